@@ -2,16 +2,17 @@
  * Memory of full batches, used again. A batch that is allocated anew costs more than the bytes that are
  * copied into it: its pages are mapped one by one, and its garbage makes the engine mark the whole heap.
  *
- * Invariants: (1) memory comes back only from a batch that has outgrown it, whose bytes were made elsewhere
+ * Invariants: (1) memory comes back only from a batch whose pieces were joined, whose bytes were made elsewhere
  * (compressed, or few), or whose first and only attempt was acknowledged: then nothing here will read it
- * again; (2) what is kept and what batches hold are together no more than the producer may have.
+ * again; (2) what is kept and what batches hold are together no more than the producer may have,
+ * and some spare: without that a producer at its bound, which needs it most, would keep nothing.
  */
 import type { MemorySource } from '../../proto/wire/record-writer.ts';
 
 /** A batch takes records until it has reached its target, so that it ends behind it. */
 const beyondTargetBytes = 64 * 1024;
-/** Slabs are so many parts of the largest: what leaves before it is full fits one of the smaller. */
-const divisors = [64, 32, 16, 8, 4, 2, 1] as const;
+/** Each size is half of the next, down to this: what leaves before it is full fits one of the smaller. */
+const slabBytesMin = 8 * 1024;
 
 interface Slabs {
   readonly bytes: number;
@@ -24,19 +25,18 @@ export class BatchMemory implements MemorySource {
   /** What the producer may have beyond what its batches hold. */
   readonly #bytesLeft: () => number;
   /** From small to large. */
-  readonly #sizes: readonly Slabs[];
+  readonly #sizes: Slabs[] = [];
+  readonly #spareBytes: number;
   readonly #largestBytes: number;
   #freeBytes = 0;
   #loans = 0;
 
-  constructor(batchBytesTarget: number, bytesLeft: () => number) {
+  constructor(batchBytesTarget: number, bytesLeft: () => number, spareBytes = 0) {
+    this.#spareBytes = spareBytes;
     this.#bytesLeft = bytesLeft;
     this.#largestBytes = batchBytesTarget + beyondTargetBytes;
-    this.#sizes = divisors.map((divisor) => ({
-      bytes: Math.floor(this.#largestBytes / divisor),
-      free: [],
-      lentAt: 0,
-    }));
+    for (let bytes = this.#largestBytes; bytes > slabBytesMin; bytes = Math.floor(bytes / 2))
+      this.#sizes.unshift({ bytes, free: [], lentAt: 0 });
   }
 
   /** Memory for a batch that is expected to fill most of it; undefined for a small one. */
@@ -48,13 +48,15 @@ export class BatchMemory implements MemorySource {
   larger(wanted: number): Buffer | undefined {
     const slabs = this.#sizes.find(({ bytes }) => bytes >= wanted);
     if (slabs === undefined || wanted < slabs.bytes / 2) return undefined;
+    // Batches that are joined while memory is used up do not round it up by more than one batch.
+    if (slabs.bytes - wanted > this.#bytesLeft() + this.#largestBytes) return undefined;
     slabs.lentAt = ++this.#loans;
     const known = slabs.free.pop();
     if (known !== undefined) {
       this.#freeBytes -= known.length;
       return known;
     }
-    this.#keepAtMost(this.#bytesLeft() - slabs.bytes);
+    this.#keepAtMost(this.#bytesLeft() + this.#spareBytes - slabs.bytes);
     return Buffer.allocUnsafeSlow(slabs.bytes);
   }
 
@@ -64,7 +66,7 @@ export class BatchMemory implements MemorySource {
     if (slabs === undefined) return;
     slabs.free.push(memory);
     this.#freeBytes += memory.length;
-    this.#keepAtMost(this.#bytesLeft());
+    this.#keepAtMost(this.#bytesLeft() + this.#spareBytes);
   }
 
   /** No batch is under way: nothing is kept for the next. */

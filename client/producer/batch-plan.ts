@@ -33,12 +33,17 @@ export function isAhead({ timestamp }: ProducerRecord, wallMs: number): boolean 
 export function planOf(
   { topic, bytesExpected }: PartitionProducer,
   memory: BatchMemory,
-  asked: Asked & OwnPlan,
+  { acks, deadlineMs }: Asked,
+  { isExclusive, expectedOffset }: OwnPlan,
 ): Plan {
   const expected = Math.max(batchHeaderBytes, bytesExpected);
+  // Field by field: what begins with a spread gets a shape of its own, and every record asks its plan.
   return {
-    ...asked,
+    acks,
+    deadlineMs,
     waiters: new BatchWaiters(),
+    isExclusive,
+    expectedOffset,
     bytesMax: Number(topic.config.get('max.message.bytes') ?? maxMessageBytesDefault),
     bytesExpected: expected,
     memory: memory.lend(expected),

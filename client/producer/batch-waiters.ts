@@ -21,11 +21,15 @@ interface GroupShare {
 }
 
 export class BatchWaiters {
+  /** The share that came last, which each record of a writer extends; not yet among `#groups`. */
+  #group: WaitingGroup | undefined;
+  #from = 0;
+  #end = 0;
+  #groups: GroupShare[] | undefined;
   /** Of the records that have a promise of their own; `#indexes` says which ones these are. */
   #resolves: CapturedPromise['resolve'][] = [];
   #rejects: CapturedPromise['reject'][] = [];
   #indexes: number[] = [];
-  #groups: GroupShare[] | undefined;
 
   /** The record at an index has a promise of its own. */
   one(index: number, waiting: Pick<CapturedPromise, 'resolve' | 'reject'>): void {
@@ -36,11 +40,12 @@ export class BatchWaiters {
 
   /** So many records from an index on belong to a group. */
   group(index: number, group: WaitingGroup, count = 1): void {
-    this.#groups ??= [];
-    const last = this.#groups.at(-1);
-    if (last !== undefined && last.group === group && last.from + last.count === index)
-      last.count += count;
-    else this.#groups.push({ group, from: index, count });
+    if (group !== this.#group || index !== this.#end) {
+      this.#shares();
+      this.#group = group;
+      this.#from = index;
+    }
+    this.#end = index + count;
   }
 
   /** Takes away who waits for the records from an index on, for a batch that begins with that one. */
@@ -50,7 +55,7 @@ export class BatchWaiters {
     rest.#resolves = this.#resolves.splice(kept);
     rest.#rejects = this.#rejects.splice(kept);
     rest.#indexes = this.#indexes.splice(kept).map((index) => index - from);
-    for (const share of this.#groups ?? []) {
+    for (const share of this.#shares()) {
       const { group, count } = share;
       share.count = Math.min(count, Math.max(0, from - share.from));
       if (share.count < count)
@@ -64,11 +69,20 @@ export class BatchWaiters {
     for (let at = 0; at < this.#resolves.length; at++) {
       this.#resolves[at]?.(new Receipt(batch, this.#indexes[at] ?? 0));
     }
-    for (const { group, from, count } of this.#groups ?? []) group.written(batch, from, count);
+    for (const { group, from, count } of this.#shares()) group.written(batch, from, count);
   }
 
   failed(error: HighwaterError): void {
     for (const reject of this.#rejects) reject(error);
-    for (const { group, count } of this.#groups ?? []) group.failed(error, count);
+    for (const { group, count } of this.#shares()) group.failed(error, count);
+  }
+
+  /** Ends the last share, and returns all. */
+  #shares(): readonly GroupShare[] {
+    const group = this.#group;
+    this.#group = undefined;
+    if (group !== undefined)
+      (this.#groups ??= []).push({ group, from: this.#from, count: this.#end - this.#from });
+    return this.#groups ?? [];
   }
 }

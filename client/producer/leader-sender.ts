@@ -24,7 +24,7 @@ import type { CompressionCodec } from '../../proto/wire/compression/codec.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
 import { errorOfFailure } from '../connection/failure.ts';
-import { mayLeave } from './core/leaving.ts';
+import { isWindowFull, mayLeave } from './core/leaving.ts';
 import { Gathering } from './gathering.ts';
 import { lostWith } from './lost-stream.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
@@ -134,30 +134,32 @@ export class LeaderSender {
     const { clock, isReady, areAllIdle } = this.#options;
     while (this.#hasRoom && isReady()) {
       const nowMs = clock.now();
-      const bytesGathered = this.#gathered(nowMs);
-      const mayGo = mayLeave({
+      const load = {
         areAllIdle: areAllIdle(),
         requestsInFlight: this.#requests.size,
         bytesInFlight: this.#bytesInFlight,
         batchesInFlight: this.#batchesInFlight,
-        bytesGathered,
+        bytesGathered: 0,
         gatheredMs: this.#gathering.gatheredMs(nowMs),
-      });
-      if (!mayGo && bytesGathered > 0) this.#gathering.wait(nowMs);
+      };
+      const enough = isWindowFull(load) ? 1 : limits.rpcMessageBytesTarget;
+      load.bytesGathered = this.#gathered(nowMs, enough);
+      const mayGo = mayLeave(load);
+      if (!mayGo && load.bytesGathered > 0) this.#gathering.wait(nowMs);
       else this.#gathering.end();
       if (!mayGo) return;
       this.#sendMessage(nowMs);
     }
   }
 
-  /** Bytes that may leave, counted up to one message; forgets partitions that have none. */
-  #gathered(nowMs: number): number {
+  /** Bytes that may leave, counted until they are enough; forgets partitions that have none. */
+  #gathered(nowMs: number, enough: number): number {
     let bytes = 0;
     for (const partition of this.#ready) {
-      const ready = partition.queue.bytesReady(nowMs, limits.rpcMessageBytesTarget - bytes);
+      const ready = partition.queue.bytesReady(nowMs, enough - bytes);
       if (ready === 0 || partition.sender !== this) this.#ready.delete(partition);
       else bytes += ready;
-      if (bytes >= limits.rpcMessageBytesTarget) break;
+      if (bytes >= enough) break;
     }
     return bytes;
   }
@@ -180,7 +182,7 @@ export class LeaderSender {
         const batch = partition.queue.next(nowMs);
         if (batch === undefined) break;
         acks ??= batch.plan.acks;
-        isFull = bytes > 0 && bytes + batch.byteLength > limits.rpcMessageBytesTarget;
+        isFull = bytes > 0 && bytes + batch.byteLength > limits.coalescedBytesMax;
         if (batch.plan.acks !== acks || isFull) break;
         const part = this.#take(partition, batch);
         bytes += part.length;
@@ -210,7 +212,7 @@ export class LeaderSender {
   }
 
   #take(partition: PartitionProducer, batch: WaitedBatch): Buffer {
-    if (batch.state === 'open') partition.filled(batch.byteLength);
+    if (batch.state === 'open') partition.filled(batch);
     const part = partition.queue.send(batch, this.#options.codec());
     // Before the next partition is chosen for records without a key.
     if (batch.plan.acks !== 'none') {

@@ -40,13 +40,12 @@ export class OpenBatches {
     asked: Asked,
     wallMs: number,
   ): Placed {
-    const { queue } = partition;
-    const open = queue.openBatch();
+    const open = partition.openBatch;
     const { batchBytesTarget, deliveryTimeoutMs } = this.#options;
-    const own = { isExclusive: isAhead(record, wallMs), expectedOffset: undefined };
+    const isExclusive = isAhead(record, wallMs);
     const takes =
       open !== undefined &&
-      !own.isExclusive &&
+      !isExclusive &&
       open.byteLength < batchBytesTarget &&
       isShared(open.plan, asked, deliveryTimeoutMs);
     if (takes && fits(open, record, wallMs)) {
@@ -54,12 +53,12 @@ export class OpenBatches {
       return { batch: open, index: open.recordCount - 1, count: 1 };
     }
     if (open !== undefined) {
-      partition.filled(open.byteLength);
+      partition.filled(open);
       this.#topics.batchClosed(partition);
     }
-    const batch = this.#begin(partition, { ...asked, ...own });
+    const batch = this.#begin(partition, asked, { isExclusive, expectedOffset: undefined });
     if (!fits(batch, record, wallMs)) {
-      queue.dropEmpty(batch);
+      partition.queue.dropEmpty(batch);
       throw tooLargeError(record, batch.plan.bytesMax);
     }
     this.#begun(partition, batch);
@@ -110,8 +109,8 @@ export class OpenBatches {
     records: readonly ProducerRecord[],
     plan: Asked & OwnPlan & { readonly wallMs: number },
   ): Placed {
-    const { wallMs, ...asked } = plan;
-    const batch = this.#begin(partition, asked);
+    const { wallMs } = plan;
+    const batch = this.#begin(partition, plan, plan);
     for (const record of records) {
       const isElsewhere =
         record.topic !== records[0]?.topic || record.partition !== records[0].partition;
@@ -125,8 +124,8 @@ export class OpenBatches {
     return { batch, index: 0, count: records.length };
   }
 
-  #begin(partition: PartitionProducer, asked: Asked & OwnPlan): WaitedBatch {
-    return partition.queue.begin(planOf(partition, this.#options.memory, asked));
+  #begin(partition: PartitionProducer, asked: Asked, own: OwnPlan): WaitedBatch {
+    return partition.begin(planOf(partition, this.#options.memory, asked, own));
   }
 
   #begun(partition: PartitionProducer, batch: WaitedBatch): void {

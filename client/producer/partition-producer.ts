@@ -7,6 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import type { Random } from '../../proto/ports/random.ts';
+import { pieceBytes } from '../../proto/wire/record-writer.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session/session.ts';
@@ -29,6 +30,8 @@ export interface PartitionHost {
   memoryFree(memory: Buffer): void;
   /** A batch has left: records without a key may go elsewhere. */
   batchLeft(partition: PartitionProducer): void;
+  /** How many batches of the producer were begun after this one. */
+  begunSince(batch: WaitedBatch): number;
   /** A batch has its outcome. */
   batchOver(batch: WaitedBatch): void;
   /** Records are sent again, or wait for a leader, because of this. */
@@ -44,8 +47,12 @@ const bytesExpectedMin = 4096;
 /** A batch that outgrows its memory is copied, so that one small batch between large ones is no news. */
 const expectedGrowth = 1.1;
 const expectedDecay = 0.75;
+/** More batches that fill side by side take their memory piece by piece: most of it would lie empty. */
+const sideBySideMax = 32;
 
 export class PartitionProducer {
+  /** The last batch that was begun for whatever comes. */
+  #shared: WaitedBatch | undefined;
   /** As the metadata shows it at present. */
   topic: TopicView;
   readonly partition: PartitionNumber;
@@ -77,6 +84,18 @@ export class PartitionProducer {
     return bytes;
   }
 
+  /** The batch that takes records, if there is one. */
+  get openBatch(): WaitedBatch | undefined {
+    return this.#shared?.state === 'open' ? this.#shared : undefined;
+  }
+
+  /** Begins a batch behind all others. */
+  begin(plan: WaitedBatch['plan']): WaitedBatch {
+    const batch = this.queue.begin(plan);
+    this.#shared = plan.isExclusive ? undefined : batch;
+    return batch;
+  }
+
   /** There is something to send, or may be. */
   wake(): void {
     this.sender?.enqueue(this);
@@ -85,14 +104,17 @@ export class PartitionProducer {
   /** Counts the memory of a batch anew: it has grown, or was compressed. */
   recount(batch: WaitedBatch): void {
     const { bytesHeld } = batch;
+    if (bytesHeld === batch.bytesCounted) return;
     this.#host.bytesChanged(bytesHeld - batch.bytesCounted);
     batch.bytesCounted = bytesHeld;
   }
 
   /** A batch takes no more records: the next one is expected to need as much, and a little more. */
-  filled(bytes: number): void {
+  filled(batch: WaitedBatch): void {
     const before = this.bytesExpected * expectedDecay;
-    this.bytesExpected = Math.ceil(Math.max(bytes * expectedGrowth, before, bytesExpectedMin));
+    const bytes = Math.ceil(Math.max(batch.byteLength * expectedGrowth, before, bytesExpectedMin));
+    const isCrowded = this.#host.begunSince(batch) > sideBySideMax;
+    this.bytesExpected = isCrowded ? Math.min(bytes, pieceBytes) : bytes;
   }
 
   /** A batch is on its way, its bytes made. */
@@ -195,6 +217,7 @@ export class PartitionProducer {
   }
 
   #giveBack(batch: WaitedBatch): void {
+    if (batch === this.#shared) this.#shared = undefined;
     this.#host.bytesChanged(-batch.bytesCounted);
     batch.bytesCounted = 0;
   }

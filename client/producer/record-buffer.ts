@@ -216,7 +216,7 @@ export class RecordBuffer {
 
   /** By when that has its outcome whose time begins now. */
   #deadlineMs(): number {
-    return this.#options.clock.now() + this.#options.deliveryTimeoutMs;
+    return Math.ceil(this.#options.clock.now() + this.#options.deliveryTimeoutMs);
   }
 
   #wallMs(): number {

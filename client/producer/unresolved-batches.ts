@@ -16,6 +16,11 @@ export class UnresolvedBatches {
     batch.number = this.#batches.add(batch);
   }
 
+  /** How many were added after this one. */
+  addedSince(batch: WaitedBatch): number {
+    return this.#batches.next - batch.number - 1;
+  }
+
   delete(batch: WaitedBatch): void {
     if (batch.parts !== undefined && --batch.parts.unresolved > 0) return;
     this.#batches.take(batch.number);

@@ -52,7 +52,8 @@ export function createWriting(
   const identities = new ProducerIdentities(parts.calls, hooks.refused);
   const line = new WaitingLine();
   const { batchBytesTarget, bufferBytesMax } = settings;
-  const memory = new BatchMemory(batchBytesTarget, () => bufferBytesMax - buffer.bytesHeld);
+  const bytesLeft = (): number => bufferBytesMax - buffer.bytesHeld;
+  const memory = new BatchMemory(batchBytesTarget, bytesLeft, bufferBytesMax / 8);
   const leaders = createLeaders(parts, settings, { ...hooks, line, calm: () => memory.release() });
   const host: PartitionHost = {
     clock: machine.clock,
@@ -63,6 +64,7 @@ export function createWriting(
     batchLeft: (partition) => topics.batchClosed(partition),
     memoryFree: (freed) => memory.takeBack(freed),
     bytesChanged: (difference) => buffer.bytesChanged(difference),
+    begunSince: (batch) => hooks.unresolved.addedSince(batch),
     batchOver: (batch) => {
       hooks.unresolved.delete(batch);
       buffer.drain();

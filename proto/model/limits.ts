@@ -12,8 +12,13 @@ export const limits = {
   clientMessageBytesMax: 4 * MiB - 64 * KiB,
   /** Largest gRPC message a server takes; a larger one is MESSAGE_TOO_LARGE before it is buffered. */
   rpcMessageBytesMax: 16 * MiB,
-  /** Messages are coalesced up to this size: larger ones gain nothing, smaller ones cost per message. */
+  /** A message of this size waits for nothing more; smaller ones cost per message. */
   rpcMessageBytesTarget: 512 * KiB,
+  /**
+   * Batches that wait already fill a message or a frame up to this: those of many partitions then pay for as
+   * few messages as full batches do. More would leave the processor's cache between copy and checksum.
+   */
+  coalescedBytesMax: 1 * MiB,
   /** HTTP/2 windows. Above about 3 MiB in both directions of one connection Node's http2 dead-locks. */
   rpcWindowBytes: 1 * MiB,
   /** Concurrent streams on one gRPC connection; more are refused by HTTP/2 itself. */

@@ -1,8 +1,8 @@
 /**
- * Builds one batch: every record's bytes are copied once, into the place they keep. No object is
- * kept for a record, and a record that does not fit leaves the batch as it was.
+ * Builds one batch: as long as its memory lasts, every record's bytes are copied once, into the place they
+ * keep. No object is kept for a record, and a record that does not fit leaves the batch as it was.
  *
- * Invariants: (1) `bytes[0..at)` is a whole batch but for its head; (2) at <= bytesMax after every
+ * Invariants: (1) the first `end` bytes are a whole batch but for its head; (2) end <= bytesMax after every
  * append; (3) offset deltas are 0, 1, 2, …
  */
 import { invariant } from '../model/invariant.ts';
@@ -21,11 +21,11 @@ import {
 export interface BatchBuilderOptions {
   /** Largest batch, uncompressed. */
   readonly bytesMax: number;
-  /** What to allocate at first: the expected size. It doubles as needed. */
+  /** What to allocate at first: the expected size. More is taken as needed. */
   readonly bytesExpected?: number;
   /** To begin with, instead of allocating; larger than the head of a batch. */
   readonly memory?: Buffer | undefined;
-  /** Gives larger memory to a batch that outgrows what it has, and takes that back. */
+  /** Gives more memory to a batch that outgrows what it has, and takes back what it leaves. */
   readonly source?: MemorySource | undefined;
 }
 
@@ -36,7 +36,7 @@ export interface BatchSeal {
   readonly producerEpoch: number;
   readonly baseSequence: number;
   /** Used if it makes the batch smaller. */
-  readonly codec?: CompressionCodec;
+  readonly codec?: CompressionCodec | undefined;
 }
 
 /** The seal of a producer that is not idempotent. */
@@ -46,20 +46,19 @@ const bytesExpectedDefault = 16 * 1024;
 /** Attributes, two deltas and the header count of an ordinary record. */
 const deltaBytesExpected = 6;
 
-export class BatchBuilder {
-  private readonly writer: RecordWriter;
+/** One object with its writer: where a thousand are open, each that a record touches has left the caches. */
+export class BatchBuilder extends RecordWriter {
   private readonly bytesMax: number;
   /** Behind the last whole record: what the writer has put there since is none. */
   private end: number = batchHeaderBytes;
   private count = 0;
   private baseTimestamp = -1;
-  private maxTimestamp = -1;
+  private timestampDeltaMax = 0;
   private isSealed = false;
 
   constructor(options: BatchBuilderOptions) {
+    super(options.memory ?? memoryFor(options), batchHeaderBytes, options.source);
     this.bytesMax = options.bytesMax;
-    const memory = options.memory ?? memoryFor(options);
-    this.writer = new RecordWriter(memory, batchHeaderBytes, options.source);
   }
 
   /** Records so far. */
@@ -72,9 +71,9 @@ export class BatchBuilder {
     return this.end;
   }
 
-  /** What the batch is built in, whole. */
+  /** Once it is sealed: what its plain bytes lie in, whole. */
   get memory(): Buffer {
-    return this.writer.bytes;
+    return this.bytes;
   }
 
   /**
@@ -91,17 +90,17 @@ export class BatchBuilder {
     invariant(Number.isSafeInteger(timestamp) && timestamp >= 0, 'a timestamp is a whole number');
     const least = leastBytes(key) + leastBytes(value);
     if (this.end + least > this.bytesMax) return false;
-    const base = this.count === 0 ? timestamp : this.baseTimestamp;
-    this.writer.at = this.end;
-    this.writer.begin(timestamp - base, this.count, least + deltaBytesExpected);
-    this.writer.field(key);
-    this.writer.field(value);
-    this.writer.headers(headers);
-    this.writer.finish();
-    if (this.writer.at > this.bytesMax) return false;
-    this.end = this.writer.at;
-    this.baseTimestamp = base;
-    if (timestamp > this.maxTimestamp) this.maxTimestamp = timestamp;
+    if (this.count === 0) this.baseTimestamp = timestamp;
+    const timestampDelta = timestamp - this.baseTimestamp;
+    this.cutTo(this.end);
+    this.begin(timestampDelta, this.count, least + deltaBytesExpected);
+    this.field(key);
+    this.field(value);
+    this.headers(headers);
+    this.finish();
+    if (this.length > this.bytesMax) return false;
+    this.end = this.length;
+    if (timestampDelta > this.timestampDeltaMax) this.timestampDeltaMax = timestampDelta;
     this.count++;
     return true;
   }
@@ -110,7 +109,8 @@ export class BatchBuilder {
   seal(seal: BatchSeal = unsequenced): Buffer {
     invariant(this.count > 0 && !this.isSealed, 'a batch is sealed once and is not empty');
     this.isSealed = true;
-    const plain = this.writer.bytes.subarray(0, this.end);
+    this.cutTo(this.end);
+    const plain = this.joined();
     const packed = seal.codec?.compress(plain.subarray(batchHeaderBytes));
     if (
       seal.codec === undefined ||
@@ -132,7 +132,7 @@ export class BatchBuilder {
     batch.writeInt16BE(attributes, layout.attributes);
     batch.writeInt32BE(this.count - 1, layout.lastOffsetDelta);
     writeInt64(batch, this.baseTimestamp, layout.baseTimestamp);
-    writeInt64(batch, this.maxTimestamp, layout.maxTimestamp);
+    writeInt64(batch, this.baseTimestamp + this.timestampDeltaMax, layout.maxTimestamp);
     writeInt64(batch, seal.producerId, layout.producerId);
     batch.writeInt16BE(seal.producerEpoch, layout.producerEpoch);
     batch.writeInt32BE(seal.baseSequence, layout.baseSequence);

@@ -1,7 +1,12 @@
 /**
- * Writes records into one growing buffer. The length of a record stands before it and is known only
+ * Writes records one behind the other. The length of a record stands before it and is known only
  * after it: space for the expected form is left and patched, and the record moves by a byte or two in
  * the rare case that the length takes another size.
+ *
+ * What outgrows its memory goes on in small pieces, which are joined once, at the end. Memory that doubled
+ * would be copied as much, and a thousand open batches would hold several times their records.
+ *
+ * Invariant: a record lies in one piece.
  */
 import { shortBytes, writeShortAscii } from './short-ascii.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from './varint.ts';
@@ -15,36 +20,82 @@ type GivenHeader = HeaderPair | { readonly key: string; readonly value: RecordBy
 /** Headers as an object; as pairs where a key occurs more than once; or as those of a record that was read. */
 export type RecordHeaders = Readonly<Record<string, RecordBytes>> | readonly GivenHeader[];
 
-/** Where memory for a batch comes from, and goes when it has outgrown it. */
+/** Where memory for a batch comes from, and where its pieces go once they are joined. */
 export interface MemorySource {
   /** For at least so many bytes; undefined if it has none that fits. */
   larger(bytes: number): Buffer | undefined;
   takeBack(memory: Buffer): void;
 }
 
+/** Memory that takes no more records, and the piece before it. */
+interface FullPiece {
+  readonly memory: Buffer;
+  readonly length: number;
+  readonly before: FullPiece | undefined;
+}
+
+/** A piece is larger only for a record that needs it. */
+export const pieceBytes = 16 * 1024;
+
 const varintBytesMax = 5;
 /** The head of a record: length, attributes, timestamp delta, offset delta. */
 const recordHeadBytesMax = varintBytesMax + 1 + 10 + varintBytesMax;
 
 export class RecordWriter {
-  bytes: Buffer;
-  /** Where the next byte goes. A caller may set it back to drop a record. */
-  at: number;
+  /** The piece that is written to. */
+  protected bytes: Buffer;
+  /** Memory of all pieces. */
+  bytesHeld: number;
+  /** Where the next byte goes in the piece. */
+  private at: number;
   private recordAt = 0;
   private lengthBytes = 1;
+  /** What the full pieces have together. */
+  private fullBytes = 0;
+  private full: FullPiece | undefined;
   private readonly source: MemorySource | undefined;
 
-  /** Writes into `memory` from `at` on; what does not fit goes into larger memory, of the source if it has some. */
+  /** Writes into `memory` from `at` on; further pieces are the source's, if it has some. */
   constructor(memory: Buffer, at: number, source?: MemorySource) {
     this.bytes = memory;
+    this.bytesHeld = memory.length;
     this.at = at;
     this.source = source;
   }
 
+  /** Bytes so far, in all pieces. */
+  get length(): number {
+    return this.fullBytes + this.at;
+  }
+
+  /** Drops the last record, whole or not, by going back to the length before it. */
+  cutTo(length: number): void {
+    this.at = length - this.fullBytes;
+  }
+
+  /** All that was written, in one piece. */
+  joined(): Buffer {
+    const { length, source } = this;
+    if (this.full === undefined) return this.bytes.subarray(0, length);
+    const last = { memory: this.bytes, length: this.at, before: this.full };
+    this.bytes = this.memoryFor(length);
+    let end = length;
+    for (let piece: FullPiece | undefined = last; piece !== undefined; piece = piece.before) {
+      end -= piece.length;
+      piece.memory.copy(this.bytes, end, 0, piece.length);
+      source?.takeBack(piece.memory);
+    }
+    this.bytesHeld = this.bytes.length;
+    this.at = length;
+    this.fullBytes = 0;
+    this.full = undefined;
+    return this.bytes.subarray(0, length);
+  }
+
   /** Starts a record. `bodyBytesExpected` says how much space to leave for its length. */
   begin(timestampDelta: number, offsetDelta: number, bodyBytesExpected: number): void {
-    this.reserve(recordHeadBytesMax);
     this.recordAt = this.at;
+    this.reserve(recordHeadBytesMax + bodyBytesExpected);
     this.lengthBytes = sizeOfVarint(bodyBytesExpected);
     const bytes = this.bytes;
     let at = this.at + this.lengthBytes;
@@ -83,12 +134,11 @@ export class RecordWriter {
 
   /** Writes the length of the record into the space left for it. */
   finish(): void {
-    const bodyAt = this.recordAt + this.lengthBytes;
-    const length = this.at - bodyAt;
+    const length = this.at - this.recordAt - this.lengthBytes;
     const size = sizeOfVarint(length);
     if (size !== this.lengthBytes) {
       this.reserve(varintBytesMax);
-      this.bytes.copyWithin(this.recordAt + size, bodyAt, this.at);
+      this.bytes.copyWithin(this.recordAt + size, this.at - length, this.at);
       this.at += size - this.lengthBytes;
     }
     writeVarint(this.bytes, length, this.recordAt);
@@ -117,9 +167,9 @@ export class RecordWriter {
 
   private text(source: string): void {
     const length = source.length;
-    this.reserve(varintBytesMax + length * 3); // A UTF-16 unit takes at most three bytes of UTF-8.
     if (length < shortBytes && this.shortAscii(source)) return;
     const byteLength = Buffer.byteLength(source);
+    this.reserve(varintBytesMax + byteLength);
     const at = writeVarint(this.bytes, byteLength, this.at);
     // Where every character is one byte, the plain copy is the fastest.
     if (byteLength === length) this.bytes.write(source, at, length, 'latin1');
@@ -129,6 +179,7 @@ export class RecordWriter {
 
   /** Writes a short string in one pass; false, with nothing kept, if it is not pure ASCII. */
   private shortAscii(source: string): boolean {
+    this.reserve(1 + source.length);
     const at = this.at + 1; // Lengths below 64 take one byte.
     if (!writeShortAscii(this.bytes, source, at)) return false;
     this.bytes[this.at] = source.length * 2;
@@ -137,13 +188,31 @@ export class RecordWriter {
   }
 
   private reserve(count: number): void {
-    const needed = this.at + count;
-    if (needed <= this.bytes.length) return;
-    const outgrown = this.bytes;
-    const wanted = Math.max(needed, outgrown.length * 2);
-    this.bytes = this.source?.larger(wanted) ?? Buffer.allocUnsafeSlow(wanted);
-    this.bytes.set(outgrown.subarray(0, this.at));
-    this.source?.takeBack(outgrown);
+    if (this.at + count > this.bytes.length) this.nextPiece(count);
+  }
+
+  /** What there is of the record moves along. One that has to move gets twice the room: it may have many fields. */
+  private nextPiece(count: number): void {
+    const { bytes: memory, recordAt, at } = this;
+    const begun = at - recordAt;
+    this.bytes = this.memoryFor(
+      Math.max(2 * begun + count, Math.min(2 * memory.length, pieceBytes)),
+    );
+    this.bytesHeld += this.bytes.length;
+    if (begun > 0) memory.copy(this.bytes, 0, recordAt, at);
+    this.recordAt = 0;
+    this.at = begun;
+    this.fullBytes += recordAt;
+    if (recordAt > 0) {
+      this.full = { memory, length: recordAt, before: this.full };
+      return;
+    }
+    this.bytesHeld -= memory.length;
+    this.source?.takeBack(memory);
+  }
+
+  private memoryFor(bytes: number): Buffer {
+    return this.source?.larger(bytes) ?? Buffer.allocUnsafeSlow(bytes);
   }
 }
 

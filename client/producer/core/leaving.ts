@@ -27,7 +27,7 @@ const requestsInFlightMax = 64;
  * has just been drained and has many partitions would send thousands of batches of a few records, while
  * the records behind them could still have joined them.
  */
-const batchCostBytes = 256 * 1024;
+const batchCostBytes = 128 * 1024;
 /** Longer makes messages larger than needed where much is sent, and is felt where little is. */
 export const gatherMsMax = 3;
 
@@ -35,9 +35,16 @@ export const gatherMsMax = 3;
 export function mayLeave(load: LeaderLoad): boolean {
   if (load.bytesGathered === 0) return false;
   if (load.areAllIdle && load.requestsInFlight === 0) return true;
-  if (load.requestsInFlight >= requestsInFlightMax) return false;
+  if (isWindowFull(load)) return false;
+  return load.bytesGathered >= limits.rpcMessageBytesTarget || load.gatheredMs >= gatherMsMax;
+}
+
+/** Nothing leaves before the next answer, whatever has gathered. */
+export function isWindowFull(
+  load: Pick<LeaderLoad, 'requestsInFlight' | 'bytesInFlight' | 'batchesInFlight'>,
+): boolean {
+  if (load.requestsInFlight >= requestsInFlightMax) return true;
   // More than the stream buffers would only wait inside the transport, where nothing coalesces.
   const costInFlight = load.bytesInFlight + load.batchesInFlight * batchCostBytes;
-  if (costInFlight >= 2 * limits.rpcStreamBufferBytesMax) return false;
-  return load.bytesGathered >= limits.rpcMessageBytesTarget || load.gatheredMs >= gatherMsMax;
+  return costInFlight >= 2 * limits.rpcStreamBufferBytesMax;
 }

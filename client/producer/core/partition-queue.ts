@@ -29,8 +29,6 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
   readonly #rules: ProducerRules;
   /** Not resolved, in order: what was sent before, then what was not, the last of it perhaps open. */
   #batches: QueuedBatch<Waiters>[] = [];
-  /** The last that was begun for whatever comes: every record asks for it. */
-  #shared: QueuedBatch<Waiters> | undefined;
   #inFlight = 0;
   /** A batch was refused: see invariant 2. */
   #isSettling = false;
@@ -76,18 +74,12 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return this.#batches;
   }
 
-  /** The batch that takes records, if there is one. */
-  openBatch(): QueuedBatch<Waiters> | undefined {
-    return this.#shared?.state === 'open' ? this.#shared : undefined;
-  }
-
   /** Begins a batch behind all others. */
   begin(plan: BatchPlan<Waiters>): QueuedBatch<Waiters> {
     const before = this.#batches.at(-1);
     if (before?.state === 'open') before.state = 'ready';
     const batch = new QueuedBatch(plan);
     this.#batches.push(batch);
-    if (!plan.isExclusive) this.#shared = batch;
     return batch;
   }
 

@@ -34,7 +34,7 @@ export interface BatchPlan<Waiters> {
   readonly bytesExpected: number;
   /** Lent as long as the batch, or an attempt under way, is in it; undefined if there was none to lend. */
   memory: Buffer | undefined;
-  /** Gives larger memory to a batch that outgrows it. */
+  /** Gives more memory to a batch that outgrows it. */
   readonly source?: MemorySource;
   readonly deadlineMs: number;
   /** Takes the records that it is begun with and no others: an atomic or a conditional batch. */
@@ -50,8 +50,13 @@ const loosePart = 1 / 4;
 const unsequenced: BatchSequence = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 
 export class QueuedBatch<Waiters> {
+  // What every record asks for comes first, and so lies together.
   readonly plan: BatchPlan<Waiters>;
   state: BatchState = 'open';
+  #builder: BatchBuilder | undefined;
+  /** Memory that is counted for it against the producer's bound. */
+  bytesCounted = 0;
+  #bytes: Buffer | undefined;
   /** Attempts so far; an answer to an earlier one is ignored. */
   attempts = 0;
   /** Some attempt may have been applied. */
@@ -65,10 +70,6 @@ export class QueuedBatch<Waiters> {
   number = 0;
   /** What it was halved into, itself included: all have one number. */
   parts: { unresolved: number } | undefined;
-  /** Memory that is counted for it against the producer's bound. */
-  bytesCounted = 0;
-  #builder: BatchBuilder | undefined;
-  #bytes: Buffer | undefined;
   #recordCount = 0;
   #bytesHeld = 0;
 
@@ -93,7 +94,7 @@ export class QueuedBatch<Waiters> {
 
   /** Memory that it holds. */
   get bytesHeld(): number {
-    return this.#builder?.memory.length ?? this.#bytesHeld;
+    return this.#builder?.bytesHeld ?? this.#bytesHeld;
   }
 
   /** Its bytes were made elsewhere than in the memory that it was lent. */
@@ -125,10 +126,8 @@ export class QueuedBatch<Waiters> {
       const builder = this.#builder;
       invariant(builder !== undefined, 'a batch without bytes has a builder');
       this.#recordCount = builder.recordCount;
-      const made = builder.seal({
-        ...(sequence ?? unsequenced),
-        ...(codec === undefined ? {} : { codec }),
-      });
+      const { producerId, producerEpoch, baseSequence } = sequence ?? unsequenced;
+      const made = builder.seal({ producerId, producerEpoch, baseSequence, codec });
       const { memory } = builder;
       this.plan.memory = memory;
       // What was compressed is in memory of its own; what was not still holds what it was begun with.

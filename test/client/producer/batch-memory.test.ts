@@ -41,14 +41,15 @@ describe('the memory of batches', () => {
     expect(memory.lend(64 * 1024) === small).toBe(true);
   });
 
-  it('comes back from a batch that has outgrown it', () => {
+  it('comes back from a batch that has outgrown it, once that is sealed', () => {
     const memory = new BatchMemory(target, () => bytesMax);
     const first = memory.lend(20 * 1024);
     const batch = new BatchBuilder({ bytesMax: target, memory: first, source: memory });
     const value = Buffer.alloc(1024);
     while (batch.byteLength < target / 2) expect(batch.append(1, null, value)).toBe(true);
-    expect(memory.lend(20 * 1024) === first).toBe(true);
+    expect(memory.lend(20 * 1024) === first).toBe(false);
     const bytes = batch.seal();
+    expect(memory.lend(20 * 1024) === first).toBe(true);
     memory.takeBack(batch.memory);
     expect(memory.lend(bytes.length)?.buffer === bytes.buffer).toBe(true);
     expect(nextBatch(bytes, 0).kind).toBe('batch');

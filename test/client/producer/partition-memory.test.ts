@@ -35,6 +35,7 @@ function writeWith(
       bytesChanged() {},
       memoryFree: (one) => freed.push(one),
       batchLeft() {},
+      begunSince: () => 0,
       batchOver() {},
       retried() {},
       identityWanted() {},

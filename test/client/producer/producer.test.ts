@@ -54,7 +54,7 @@ describe('a producer', () => {
     const hw = await cluster.connect();
     const producer = hw.producer();
     const answered: number[] = [];
-    const large = 'v'.repeat(limits.rpcMessageBytesTarget * 0.6);
+    const large = 'v'.repeat(limits.coalescedBytesMax * 0.6);
     const sends = [large, large, 'small'].map((value, partition) =>
       producer.send({ topic: 'orders', partition, value }).then(() => answered.push(partition)),
     );

@@ -74,7 +74,7 @@ function readAll(cursor: RecordCursor, records: Buffer): unknown[] {
   }
   assert.equal(read.length, header.recordCount, 'all records are read');
   if (isFaithful) {
-    const written = writer.bytes.subarray(0, writer.at);
+    const written = writer.joined();
     assert.ok(written.equals(records), 'accepted bytes come out the same when written again');
   }
   return read;

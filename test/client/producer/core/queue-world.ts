@@ -94,7 +94,7 @@ export class QueueWorld {
 
   append(count: number, acks: Acks = 'all', closes = true): void {
     const batch =
-      this.queue.openBatch() ??
+      this.queue.batches().find(({ state, plan }) => state === 'open' && !plan.isExclusive) ??
       this.queue.begin({
         acks,
         waiters: [],
