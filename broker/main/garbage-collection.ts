@@ -14,6 +14,7 @@
 import v8 from 'node:v8';
 
 const adjustMs = 5_000;
+const freedBytesKept = 48 * 1024 * 1024;
 
 /** Keeps the limit about so many bytes above the live heap, for as long as the process runs. Called once. */
 export function allowGarbage(bytes: number): void {
@@ -27,10 +28,20 @@ export function allowGarbage(bytes: number): void {
   v8.setFlagsFromString('--no-concurrent-array-buffer-sweeping');
   // Grown in one step: in a small young heap the messages around the batches cause collections.
   v8.setFlagsFromString('--semi-space-growth-factor=16');
+  keepFreedMemory(bytes);
   const adjust = (): void =>
     v8.setFlagsFromString(`--heap-growing-percent=${growingPercent(bytes)}`);
   adjust();
   setInterval(adjust, adjustMs).unref();
+}
+
+/**
+ * A collection frees 32 MiB of batches at once. glibc would give that to the kernel, and have each page mapped and
+ * cleared again for the next batches. It keeps twice the largest block that it has seen freed, so it is shown one,
+ * of which no page is ever touched. To other allocators this means nothing.
+ */
+function keepFreedMemory(bytes: number): void {
+  Buffer.allocUnsafeSlow(Math.floor(Math.min(bytes, freedBytesKept) / 2));
 }
 
 /** 0 leaves the choice to V8. */
