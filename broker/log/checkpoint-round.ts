@@ -31,6 +31,6 @@ export async function checkpointAll(busy: Set<LogLifecycle>): Promise<void> {
     // At rest with bytes that only the journal has: unwritten they would stay in memory for ever.
     const wish = isQuiet ? 'idle' : { unflushedBytesMax: isAtRest ? 0 : share };
     await life.operation(() => checkpointLog(life, wish, turns));
-    if (isQuiet && !life.isMarked) busy.delete(life);
+    if (isQuiet && !life.isMarked && !life.hasChanged) busy.delete(life);
   });
 }

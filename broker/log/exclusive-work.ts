@@ -15,7 +15,7 @@ export class ExclusiveWork {
   readonly #host: ExclusiveHost;
   #holds = 0;
   #chain: Promise<unknown> = Promise.resolve();
-  #waiting: (() => void)[] = [];
+  #waiting: (() => void)[] | undefined;
 
   constructor(host: ExclusiveHost) {
     this.#host = host;
@@ -47,12 +47,13 @@ export class ExclusiveWork {
 
   /** Resolves the next time that `ended` is called. */
   somethingEnds(): Promise<void> {
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((resolve) => (this.#waiting ??= []).push(resolve));
   }
 
   ended(): void {
     const waiting = this.#waiting;
-    this.#waiting = [];
+    if (waiting === undefined) return;
+    this.#waiting = undefined;
     for (const wake of waiting) wake();
   }
 }

@@ -28,6 +28,8 @@ export interface LogContext {
   readonly space: DiskSpace;
   readonly flusher: FlushScheduler;
   readonly flushBehind: FlushBehind;
+  /** Calls a writer when the turn is over, together with all others that have something to write. */
+  readonly pumpSoon: (writer: { pump(): void }) => void;
   readonly watch: IoWatch;
   readonly journal: FlushJournal;
   /** Accepted and not yet stored bytes over all logs. */

@@ -25,7 +25,7 @@ import type { LogListener } from './partition-log.ts';
 import { producerSettings, replayProducers } from './producer-replay.ts';
 import type { SegmentSet } from './segment-set.ts';
 import { LogTail } from './tail-cache.ts';
-import { writerHost } from './writer-host.ts';
+import { WriterHost } from './writer-host.ts';
 
 export class LogLifecycle {
   readonly key: LogKey;
@@ -70,7 +70,7 @@ export class LogLifecycle {
     this.#onBusy = onBusy;
     this.tail = new LogTail(context.tails);
     this.tail.written(start.state.logEndOffset);
-    this.writer = new LogWriter(context, writerHost(this), start.state.logEndOffset);
+    this.writer = new LogWriter(context, new WriterHost(this), start.state.logEndOffset);
   }
 
   get bytes(): number {
@@ -82,8 +82,9 @@ export class LogLifecycle {
     return { bytes: this.bytes, oldestTimestamp: oldest ?? this.state.oldestTimestamp };
   }
 
-  /** Something is to be checkpointed. */
+  /** Something is to be checkpointed: the log counts as busy until it is. */
   changed(): void {
+    if (this.#hasChanged) return;
     this.#hasChanged = true;
     this.#onBusy(this);
   }

@@ -2,11 +2,13 @@
  * The start of a data directory's storage: the parts that all logs share are built, the journal is
  * redone, and the logs that were being written when the last process ended are recovered.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { KeyValueStore } from '../../proto/ports/key-value.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import { eachAfterTurn } from '../../proto/ports/once-per-turn.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
@@ -20,13 +22,14 @@ import { IoWatch } from './io-watch.ts';
 import { nothingRedone, type RedoPlace, type RedoResult, redoJournal } from './journal-redo.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
 import { ByteBudget, type LogContext } from './log-context.ts';
-import { type LogKey, logName, parseLogName } from './log-key.ts';
+import { type LogKey, logName } from './log-key.ts';
 import { type RecoveryReport, recoverLog } from './log-recovery.ts';
 import { finishRemovals } from './log-removal.ts';
 import { LogChanges, LogStore } from './log-store.ts';
 import { logsWithoutFolder } from './missing-logs.ts';
 import { ReadBuffers } from './read-buffers.ts';
 import { sideBySide } from './side-by-side.ts';
+import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
 
 /** What a log directory is built on. The stores are opened below the data directory by the caller. */
@@ -244,6 +247,7 @@ async function buildContext(
     space: await DiskSpace.watch(fs, clock, { path, reserveBytes: limits.reserveBytes }),
     flusher: new FlushScheduler({ clock, journal, watch, onFatal }),
     flushBehind: new FlushBehind(clock),
+    pumpSoon: eachAfterTurn(clock, (writer) => writer.pump()),
     journal,
     unstored: new ByteBudget(limits.unstoredBytesMax),
     logsPath: `${path}/logs`,
@@ -282,17 +286,4 @@ async function recoverAll(
     });
   });
   return reports;
-}
-
-async function findStrays(context: LogContext): Promise<string[]> {
-  const strays: string[] = [];
-  for (const name of await context.fs.list(context.logsPath)) {
-    const key = parseLogName(name);
-    if (key !== undefined && context.store.record(key) === undefined) strays.push(name);
-  }
-  for (const name of strays) {
-    const message = 'A folder looks like a log that is not known here; it is left alone.';
-    context.logger.warn('log-stray', message, { path: `${context.logsPath}/${name}` });
-  }
-  return strays;
 }

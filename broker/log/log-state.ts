@@ -5,8 +5,8 @@
  * in a crash has its watermark lowered to what is left; the recovery point is never above the log end.
  */
 import type { FlushMode } from '../../proto/model/acks.ts';
-import type { Offset } from '../../proto/model/offset.ts';
-import type { EpochHistory } from './core/epoch-history.ts';
+import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import { type EpochHistory, latestEpoch } from './core/epoch-history.ts';
 import type { ProducerState } from './core/producer-state.ts';
 import type { DamageMark, LogPlace, LogRecord } from './log-record.ts';
 
@@ -19,7 +19,8 @@ export class LogState {
   logEndOffset: Offset;
   /** Everything below is flushed in place. Survives a crash, as of the last checkpoint. */
   recoveryPoint: LogPlace;
-  epochs: EpochHistory;
+  #epochs: EpochHistory = [];
+  #latestEpoch: LeaderEpoch | undefined;
   /** Set by replication, durable before it counts; -1 if none. */
   verifiedEpoch: number;
   damage: DamageMark | undefined;
@@ -48,6 +49,20 @@ export class LogState {
     this.journalFrom = record.journalFrom;
     this.bytes = record.bytes;
     this.oldestTimestamp = record.oldestTimestamp;
+  }
+
+  get epochs(): EpochHistory {
+    return this.#epochs;
+  }
+
+  set epochs(history: EpochHistory) {
+    this.#epochs = history;
+    this.#latestEpoch = latestEpoch(history);
+  }
+
+  /** Kept beside the history, since every batch is compared with it. */
+  get latestEpoch(): LeaderEpoch | undefined {
+    return this.#latestEpoch;
   }
 
   /** The checkpoint as of now. */

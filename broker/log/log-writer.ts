@@ -188,10 +188,11 @@ export class LogWriter {
     if (this.#isPumpDue || this.#isHeldUp || this.#trouble.waitsForRoom) return;
     if (this.#pending.isEmpty) return;
     this.#isPumpDue = true;
-    this.#context.clock.soon(this.#pump);
+    this.#context.pumpSoon(this);
   }
 
-  readonly #pump = (): void => {
+  /** Writes what waits, or has the journal take it. */
+  pump(): void {
     this.#isPumpDue = false;
     if (this.#isHeldUp || this.#exclusive.isHeld || this.#trouble.hasFailed) return;
     if (this.#pending.isEmpty) return;
@@ -201,7 +202,7 @@ export class LogWriter {
       this.#isWriting = true;
       void this.#writePending();
     }
-  };
+  }
 
   /** What comes next waits for the write in flight; not for one behind the journal. */
   get #isHeldUp(): boolean {
@@ -238,11 +239,12 @@ export class LogWriter {
         const position = active.bytes;
         this.files.writing(active);
         const writing = active.write(group, this.#context);
-        this.#pump(); // The journal may take what comes next at once.
+        this.pump(); // The journal may take what comes next at once.
         await writing;
         this.#pending.written();
         const { baseOffset: segmentBase, endOffset } = active;
-        if (endOffset <= this.#stored) this.#context.unstored.add(-group.bytes);
+        const isStored = endOffset <= this.#stored || this.#host.config().flush === 'os';
+        if (isStored) this.#context.unstored.add(-group.bytes);
         else this.#unstored.push({ segmentBase, position, endOffset, group });
         this.files.wrote(group.bytes);
         this.#afterWrite(endOffset, group.bytes);

@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, readBatchHeader } from '../../proto/wire/batch-header.ts';
-import { beginEpoch, type EpochHistory, latestEpoch } from './core/epoch-history.ts';
+import { beginEpoch, type EpochHistory } from './core/epoch-history.ts';
 import type { ProducerBatch, SequenceVerdict } from './core/producer-state.ts';
 import { logBatch } from './log-batch.ts';
 import { bytesBetween } from './log-bytes.ts';
@@ -85,7 +85,7 @@ export class PartitionLog {
 
   /** The epoch of the last record, or of the leader that began last; undefined for a fresh log. */
   get latestEpoch(): LeaderEpoch | undefined {
-    return latestEpoch(this.#life.state.epochs);
+    return this.#life.state.latestEpoch;
   }
 
   /** Undefined until one was set. Survives every crash. */
@@ -289,6 +289,7 @@ export class PartitionLog {
       invariant(false, `a batch continues the log: ${baseOffset} at ${state.logEndOffset}`);
     }
     const epoch = leaderEpoch(header.leaderEpoch);
+    if (epoch === state.latestEpoch) return;
     state.epochs = beginEpoch(state.epochs, epoch, header.baseOffset);
   }
 }

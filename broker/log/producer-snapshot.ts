@@ -13,9 +13,11 @@
  * A snapshot that is not intact counts as missing: the state is then replayed from the log, and
  * never taken to be empty (rule B6.4).
  */
+
 import { crc32c } from '../../proto/wire/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
-import type { ProducerEntry, ProducerSnapshot, RememberedBatch } from './core/producer-state.ts';
+import type { RememberedBatch } from './core/known-producer.ts';
+import type { ProducerEntry, ProducerSnapshot } from './core/producer-state.ts';
 
 const version = 1;
 const headBytes = 21;

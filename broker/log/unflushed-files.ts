@@ -20,6 +20,8 @@ export class UnflushedFiles {
   readonly #segments = new Set<ActiveSegment>();
   /** Sealed ones are let go once they are flushed; the active one stays open. */
   readonly #sealed = new Set<ActiveSegment>();
+  /** The last of `#segments`, where it is known: every write asks for it. */
+  #newest: ActiveSegment | undefined;
   #hasNewFile = false;
   #isNewFolder = false;
   #flushedTo = 0;
@@ -44,6 +46,8 @@ export class UnflushedFiles {
   /** The segment is about to be written to. */
   writing(segment: ActiveSegment): void {
     if (segment.bytes === 0) this.#hasNewFile = true;
+    if (segment === this.#newest) return;
+    this.#newest = segment;
     this.#segments.add(segment);
   }
 
@@ -103,6 +107,7 @@ export class UnflushedFiles {
   clear(): void {
     for (const segment of this.#sealed) segment.release();
     this.#segments.clear();
+    this.#newest = undefined;
     this.#sealed.clear();
     this.#flushedTo = 0;
     this.#cachedTo = 0;
@@ -129,6 +134,7 @@ export class UnflushedFiles {
       // Written to meanwhile, or being written to: it stays unflushed.
       if (segment.bytes !== bytes || segment.isWriting) continue;
       this.#segments.delete(segment);
+      this.#newest = undefined;
       if (this.#sealed.delete(segment)) segment.release();
     }
   }

@@ -29,7 +29,7 @@ export class UnstoredGroups {
   /** Forgets what ends at or below an offset; returns how many bytes that was. */
   release(upTo: Offset): number {
     let bytes = 0;
-    for (;;) {
+    while (bytes < this.#bytes) {
       const oldest = this.#groups.at(0);
       if (oldest === undefined || oldest.endOffset > upTo) break;
       bytes += oldest.group.bytes;

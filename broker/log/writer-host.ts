@@ -7,45 +7,57 @@ import type { LogKey } from './log-key.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import type { SegmentSet } from './segment-set.ts';
 
-/** What the writer needs of its log. */
-export interface WriterHost {
+/** All that the writer sees of its log. */
+export class WriterHost {
+  readonly #life: LogLifecycle;
   readonly key: LogKey;
   readonly folder: string;
-  config(): LogConfig;
-  /** True once the log is being let go: nothing is waited for that may never come. */
-  isClosing(): boolean;
-  /** True once the log is being deleted or set aside: nothing that becomes of its files matters. */
-  isAbandoned(): boolean;
-  /** Loads the segments, and marks the log as active before anything counts as stored. */
-  openForWriting(): Promise<SegmentSet>;
-  onWritten(end: Offset): void;
-  onStored(): void;
-  /** The write failed and the file was cut back: the log ends at `end`, unless that is fatal too. */
-  onFailure(caught: unknown, end: Offset): void;
-}
+  #hasFolder = false;
 
-/** The host of a log's writer. */
-export function writerHost(life: LogLifecycle): WriterHost {
-  let hasFolder = false;
-  return {
-    key: life.key,
-    folder: life.folder,
-    config: () => life.config,
-    isClosing: () => life.isClosed,
-    isAbandoned: () => life.isAbandoned,
-    openForWriting: async () => {
-      const segments = await life.segments();
-      if (!hasFolder) {
-        await life.context.fs.makeDirectory(life.folder);
-        // Without a byte in it the folder's own name may not be durable, whoever made it.
-        if (segments.bytes === 0) life.writer.files.madeFolder();
-        hasFolder = true;
-      }
-      await life.mark();
-      return segments;
-    },
-    onWritten: (end) => life.tail.written(end),
-    onStored: () => life.storedMoved(),
-    onFailure: (caught, end) => failLog(life, caught, end),
-  };
+  constructor(life: LogLifecycle) {
+    this.#life = life;
+    this.key = life.key;
+    this.folder = life.folder;
+  }
+
+  config(): LogConfig {
+    return this.#life.config;
+  }
+
+  /** True once the log is being let go: nothing is waited for that may never come. */
+  isClosing(): boolean {
+    return this.#life.isClosed;
+  }
+
+  /** True once the log is being deleted or set aside: nothing that becomes of its files matters. */
+  isAbandoned(): boolean {
+    return this.#life.isAbandoned;
+  }
+
+  /** Loads the segments, and marks the log as active before anything counts as stored. */
+  async openForWriting(): Promise<SegmentSet> {
+    const life = this.#life;
+    const segments = await life.segments();
+    if (!this.#hasFolder) {
+      await life.context.fs.makeDirectory(life.folder);
+      // Without a byte in it the folder's own name may not be durable, whoever made it.
+      if (segments.bytes === 0) life.writer.files.madeFolder();
+      this.#hasFolder = true;
+    }
+    await life.mark();
+    return segments;
+  }
+
+  onWritten(end: Offset): void {
+    this.#life.tail.written(end);
+  }
+
+  onStored(): void {
+    this.#life.storedMoved();
+  }
+
+  /** The write failed and the file was cut back: the log ends at `end`, unless that is fatal too. */
+  onFailure(caught: unknown, end: Offset): void {
+    failLog(this.#life, caught, end);
+  }
 }

@@ -85,6 +85,7 @@ export class ReplicaSurroundings implements ReplicaNode {
   }
 
   wantTicks(replica: PartitionDriver): void {
+    replica.isTicked = true;
     this.#ticking.add(replica);
     if (this.#isTicking) return;
     this.#isTicking = true;
@@ -104,7 +105,8 @@ export class ReplicaSurroundings implements ReplicaNode {
     this.#lastTickMs = nowMs;
     for (const replica of this.#ticking) {
       replica.step({ kind: 'tick', nowMs, ableToServeMs });
-      if (!needsTicks(replica.state)) this.#ticking.delete(replica);
+      replica.isTicked = needsTicks(replica.state);
+      if (!replica.isTicked) this.#ticking.delete(replica);
     }
     const restMs = restShare * (this.clock.now() - nowMs);
     this.#waitMs = Math.min(Math.max(tickMs, restMs), tickMsMax);

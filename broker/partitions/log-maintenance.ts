@@ -72,14 +72,16 @@ export class LogMaintenance {
   };
   readonly #compaction: Chore = {
     isDue: (driver) =>
-      !isStopped(driver) && this.#options.logs.mayCompact(driver, isEverywhere(driver)),
+      driver.state.metadata?.settings.isCompacted !== false &&
+      !isStopped(driver) &&
+      this.#options.logs.mayCompact(driver, isEverywhere(driver)),
     run: (driver) => this.#compact(driver),
   };
   /** Their readers ask again until another replica leads: the search may come there only after days. */
   readonly #badFiles: Chore = {
     isDue: (driver) =>
-      (!isStopped(driver) || isStoppedByLog(driver)) &&
       driver.log.badFiles.hasNew &&
+      (!isStopped(driver) || isStoppedByLog(driver)) &&
       mayOthersHaveIt(driver),
     run: (driver) => this.#scrubBadFile(driver),
   };
@@ -167,9 +169,9 @@ export class LogMaintenance {
   /** Only a full disk passes, and damage that was looked at: a log that failed otherwise refuses from then on. */
   #lookForRoom(): void {
     for (const driver of this.#options.hosted.drivers()) {
+      if (!isStoppedByLog(driver)) continue;
       if (driver.log.badFiles.hasNew && mayOthersHaveIt(driver)) continue;
-      if (isStoppedByLog(driver) && driver.log.refusalOf(roomBytes) === undefined)
-        this.#options.onRoom(driver);
+      if (driver.log.refusalOf(roomBytes) === undefined) this.#options.onRoom(driver);
     }
   }
 

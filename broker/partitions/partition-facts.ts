@@ -65,17 +65,24 @@ export function brokersDiffer(before: MetadataImage, after: MetadataImage): bool
     );
 }
 
-/** The settings that a topic's logs obey. */
+const logConfigs = new WeakMap<TopicImage['settings'], LogConfig>();
+
+/** The settings that a topic's logs obey: one object for all of them, which every batch asks. */
 export function logConfigOf(topic: TopicImage | undefined): LogConfig {
   if (topic === undefined) return defaultLogConfig;
-  const { settings } = topic;
+  const config = logConfigs.get(topic.settings) ?? makeLogConfig(topic);
+  logConfigs.set(topic.settings, config);
+  return config;
+}
+
+function makeLogConfig({ settings }: TopicImage): LogConfig {
   return {
-    ...defaultLogConfig,
     flush: settings.flush,
     segmentBytes: settings.segmentBytes,
     segmentMs: settings.segmentMs,
     retentionMs: (settings.deletes ? settings.retentionMs : undefined) ?? -1,
     retentionBytes: (settings.deletes ? settings.retentionBytes : undefined) ?? -1,
+    producerExpiryMs: defaultLogConfig.producerExpiryMs,
     compaction: settings.compacts
       ? {
           dirtyRatioMin: settings.dirtyRatioMin,

@@ -15,7 +15,7 @@ export class FeedFrame {
   /** Given back once the frame has left. */
   readonly #reads: LogRead[] = [];
   /** Bytes of batches that still fit. */
-  room: number = limits.rpcMessageBytesTarget;
+  room: number = limits.coalescedBytesMax;
 
   get isEmpty(): boolean {
     return this.#entries === 0;

@@ -4,6 +4,7 @@
  */
 import type {
   OpenReplica,
+  ReplicaReport,
   SlotBatches,
   SlotWatermark,
 } from '../../proto/generated/highwater/peer/v1/replication.ts';
@@ -15,13 +16,24 @@ import {
   type Offset,
   offset,
 } from '../../proto/model/offset.ts';
+import { Queue } from '../../proto/model/queue.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Replica } from './replica.ts';
 
 /** Bytes of one partition sent and not reported as received. */
 const windowBytes = 8 * 1024 * 1024;
 
+/** The stream that a slot is on. */
+export interface SlotFeed {
+  readonly follower: NodeId;
+  /** The slot may have batches or a watermark to send: it has its turn soon. */
+  wake(slot: FeedSlot): void;
+}
+
 export class FeedSlot {
+  readonly #feed: SlotFeed;
+  /** It waits for its turn in the next frames. */
+  isDue = false;
   readonly number: number;
   readonly replica: Replica;
   readonly stream: number;
@@ -43,17 +55,25 @@ export class FeedSlot {
   #isReading = false;
   #fetched: LogRead | undefined;
   /** Ends and sizes of what is under way, oldest first. */
-  #underWay: { readonly end: Offset; readonly bytes: number }[] = [];
+  readonly #underWay = new Queue<{ readonly end: Offset; readonly bytes: number }>();
   #bytesUnderWay = 0;
 
   constructor(
+    feed: SlotFeed,
     replica: Replica,
     { slot, stream, brokerEpoch }: Pick<OpenReplica, 'slot' | 'stream' | 'brokerEpoch'>,
   ) {
+    this.#feed = feed;
     this.number = slot;
     this.replica = replica;
     this.stream = stream;
     this.brokerEpoch = brokerEpoch;
+    replica.feedSlots = replica.feedSlots.concat(this);
+  }
+
+  /** The replica appended, or its watermark moved. */
+  touched(): void {
+    if (this.isStarted) this.#feed.wake(this);
   }
 
   start(from: Offset, epoch: LeaderEpoch, pacedBelow: Offset): void {
@@ -62,7 +82,7 @@ export class FeedSlot {
     this.#pacedBelow = pacedBelow;
     this.isStarted = true;
     this.#fetched = undefined;
-    this.#underWay = [];
+    this.#underWay.clear();
     this.#bytesUnderWay = 0;
   }
 
@@ -72,10 +92,12 @@ export class FeedSlot {
   }
 
   /** The stream is at its end, or its link. A read that is under way brings nothing any more. */
-  close(follower: NodeId): void {
+  close(): void {
     this.stop();
     const { replica, brokerEpoch, stream } = this;
+    const { follower } = this.#feed;
     const { nowMs } = replica;
+    replica.feedSlots = replica.feedSlots.filter((slot) => slot !== this);
     replica.step({ kind: 'follower-closed', follower, brokerEpoch, stream, nowMs });
   }
 
@@ -94,13 +116,23 @@ export class FeedSlot {
     return this.next < this.#pacedBelow;
   }
 
-  /** Takes note of a report; true if that opened the window for more. */
-  reported(logEnd: Offset): boolean {
+  /** A report may open the window for more. The replica takes it as one of the incarnation that opened this. */
+  reported({ stream, leaderEpoch: epoch, logEnd, storedEnd, logStart }: ReplicaReport): void {
     const wasFull = this.#bytesUnderWay >= windowBytes;
-    while (this.#underWay[0] !== undefined && this.#underWay[0].end <= logEnd) {
+    while ((this.#underWay.at(0)?.end ?? Infinity) <= logEnd) {
       this.#bytesUnderWay -= this.#underWay.shift()?.bytes ?? 0;
     }
-    return wasFull && this.hasMore;
+    if (wasFull && this.hasMore) this.#feed.wake(this);
+    this.replica.step({
+      kind: 'follower-reported',
+      follower: this.#feed.follower,
+      brokerEpoch: this.brokerEpoch,
+      stream,
+      leaderEpoch: epoch,
+      logEnd,
+      storedEnd,
+      logStart,
+    });
   }
 
   /** What goes before the batches in the frame; moves on behind them. */

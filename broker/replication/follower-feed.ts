@@ -15,6 +15,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { Queue } from '../../proto/model/queue.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../proto/ports/link.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
@@ -23,7 +24,7 @@ import type { LogRead } from '../log/log-reader.ts';
 import { encodeOpenAnswer, refusedOpen } from './answer-codec.ts';
 import type { AnswerOpen } from './core/effects.ts';
 import { FeedFrame } from './feed-frame.ts';
-import { FeedSlot } from './feed-slot.ts';
+import { FeedSlot, type SlotFeed } from './feed-slot.ts';
 import { feedStart, isPassed, readNext } from './feed-start.ts';
 import type { MovePace } from './move-pace.ts';
 import type { Replica, ReplicaLookup } from './replica.ts';
@@ -40,13 +41,13 @@ export interface FollowerFeedOptions {
   onClosed(feed: FollowerFeed): void;
 }
 
-export class FollowerFeed {
+export class FollowerFeed implements SlotFeed {
   readonly follower: NodeId;
   readonly #options: FollowerFeedOptions;
   readonly #slots = new Map<number, FeedSlot>();
   readonly #byReplica = new Map<Replica, FeedSlot>();
   /** Slots with batches or a watermark to send, in the order in which they became so. */
-  readonly #dirty = new Set<FeedSlot>();
+  readonly #due = new Queue<FeedSlot>();
   readonly #answers: ReturnType<typeof encodeOpenAnswer>[] = [];
   readonly #schedule: () => void;
   #hasCredit = true;
@@ -76,7 +77,7 @@ export class FollowerFeed {
     if (answer.answer.kind === 'start') {
       const pacedBelow = this.#options.isAdded(replica) ? replica.log.endOffset : offset(0);
       slot.start(answer.answer.from, answer.leaderEpoch, pacedBelow);
-      this.#dirty.add(slot);
+      this.wake(slot);
     } else {
       slot.stop();
     }
@@ -89,12 +90,14 @@ export class FollowerFeed {
     if (slot?.stream === stream) slot.stop();
   }
 
-  /** The replica appended, or its watermark moved. */
-  touched(replica: Replica): void {
-    const slot = this.#byReplica.get(replica);
-    if (slot?.isStarted !== true) return;
-    this.#dirty.add(slot);
+  wake(slot: FeedSlot): void {
+    this.#line(slot);
     this.#schedule();
+  }
+
+  #line(slot: FeedSlot): void {
+    if (!slot.isDue) this.#due.push(slot);
+    slot.isDue = true;
   }
 
   close(): void {
@@ -132,7 +135,7 @@ export class FollowerFeed {
     }
     const earlier = this.#byReplica.get(replica);
     if (earlier !== undefined) this.#forget(earlier.number);
-    const slot = new FeedSlot(replica, open);
+    const slot = new FeedSlot(this, replica, open);
     this.#slots.set(open.slot, slot);
     this.#byReplica.set(replica, slot);
     const start = feedStart(replica.log, open);
@@ -157,12 +160,7 @@ export class FollowerFeed {
 
   #onReport(report: ReplicaReport): void {
     const slot = this.#slots.get(report.slot);
-    if (slot === undefined || slot.stream !== report.stream) return;
-    if (slot.reported(report.logEnd)) {
-      this.#dirty.add(slot);
-      this.#schedule();
-    }
-    slot.replica.followerReported(this.follower, slot.brokerEpoch, report);
+    if (slot?.stream === report.stream) slot.reported(report);
   }
 
   #forget(number: number): void {
@@ -170,8 +168,7 @@ export class FollowerFeed {
     if (slot === undefined) return;
     this.#slots.delete(number);
     this.#byReplica.delete(slot.replica);
-    this.#dirty.delete(slot);
-    slot.close(this.follower);
+    slot.close();
   }
 
   #flush(): void {
@@ -185,12 +182,14 @@ export class FollowerFeed {
     }
   }
 
-  /** Fills a frame with what the dirty slots have, each in turn. */
+  /** Fills a frame with what the slots have that are due, each in turn. */
   #collect(frame: FeedFrame): void {
     const { pace } = this.#options;
-    for (const slot of this.#dirty) {
-      if (frame.isFull) return;
-      this.#dirty.delete(slot);
+    while (!frame.isFull) {
+      const slot = this.#due.shift();
+      if (slot === undefined) return;
+      slot.isDue = false;
+      if (!slot.isStarted) continue;
       if (slot.isPaced && !pace.isFree) {
         this.#hold(slot);
         continue;
@@ -203,7 +202,7 @@ export class FollowerFeed {
       }
       if (slot.isPaced) pace.sent(taken.bytes);
       frame.addBatches(slot.sent(taken), taken);
-      if (slot.hasMore || slot.owesStart) this.#dirty.add(slot);
+      if (slot.hasMore || slot.owesStart) this.#line(slot);
     }
   }
 
@@ -212,9 +211,7 @@ export class FollowerFeed {
     slot.isHeld = true;
     this.#options.pace.whenFree(() => {
       slot.isHeld = false;
-      if (this.#slots.get(slot.number) !== slot) return;
-      this.#dirty.add(slot);
-      this.#schedule();
+      slot.touched();
     });
   }
 
@@ -238,8 +235,7 @@ export class FollowerFeed {
     reading.then(
       (read) => {
         slot.endReading(from, read);
-        this.#dirty.add(slot);
-        this.#schedule();
+        slot.touched();
       },
       (error: unknown) => {
         slot.endReading(from, undefined);

@@ -2,12 +2,12 @@
  * Runs one replica: one queue of inputs, stepped one after the other, effects begun in order before
  * the next step. All decisions are the core's; this file only carries them out. Nothing is per record.
  */
-import type { ReplicaReport } from '../../proto/generated/highwater/peer/v1/replication.ts';
 import type { Acks } from '../../proto/model/acks.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { BrokerEpoch, LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import { stampBatch } from '../../proto/wire/batch-stamp.ts';
+import type { LogFailure } from '../log/partition-log.ts';
 import { AskedMove, type PlacedPartition } from './asked-move.ts';
 import { checkReplicated } from './batch-intake.ts';
 import type { AppendProduced, Effect, ProduceResult } from './core/effects.ts';
@@ -17,7 +17,7 @@ import { step } from './core/partition.ts';
 import type { PartitionState } from './core/state.ts';
 import { PendingRequests, waitFor } from './pending-requests.ts';
 import type { Replica, ReplicatedBatches } from './replica.ts';
-import type { ReplicaLog } from './replica-log.ts';
+import type { ReplicaLog, ReplicaLogListener } from './replica-log.ts';
 import type { ReplicaNode } from './replica-node.ts';
 
 export interface ProduceOptions {
@@ -26,19 +26,22 @@ export interface ProduceOptions {
   readonly expectedOffset: Offset | undefined;
 }
 
-export class PartitionDriver implements Replica {
+export class PartitionDriver implements Replica, ReplicaLogListener {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
   readonly state: PartitionState;
+  /** Set by the node while it gives this replica ticks. */
+  isTicked = false;
+  feedSlots: Replica['feedSlots'] = [];
   readonly #node: ReplicaNode;
-  readonly #inputs: Input[] = [];
-  readonly #effects: Effect[] = [];
+  /** Inputs that came during a step; mostly none does. */
+  #inputs: Input[] | undefined;
   readonly #requests = new PendingRequests();
-  readonly #readers = new Set<() => void>();
+  #readers: Set<() => void> | undefined;
   #isStepping = false;
   /** From the leader, until they are appended. Kept longer, they would outlive every collection. */
-  #replicated: readonly Buffer[] = [];
+  #replicated: readonly Buffer[] | undefined;
   /** Whom this replica had a stream to. */
   #followed: NodeId | undefined;
   readonly #move = new AskedMove();
@@ -54,13 +57,16 @@ export class PartitionDriver implements Replica {
     this.log = log;
     this.state = state;
     this.#node = node;
-    log.listen({
-      stored: (end, cuts) => this.step({ kind: 'stored', end, cuts }),
-      failed: (failure) => {
-        node.logFailed(this, failure);
-        this.step({ kind: 'log-failed' });
-      },
-    });
+    log.listen(this);
+  }
+
+  stored(end: Offset, cuts: number): void {
+    this.step({ kind: 'stored', end, cuts });
+  }
+
+  failed(failure: LogFailure): void {
+    this.#node.logFailed(this, failure);
+    this.step({ kind: 'log-failed' });
   }
 
   get watermark(): Offset {
@@ -110,8 +116,8 @@ export class PartitionDriver implements Replica {
 
   /** Calls back once, when the watermark has moved, or the role or the lease has changed. Returns how to stop that. */
   onceMoved(callback: () => void): () => void {
-    this.#readers.add(callback);
-    return () => this.#readers.delete(callback);
+    (this.#readers ??= new Set()).add(callback);
+    return () => this.#readers?.delete(callback);
   }
 
   /** The metadata asks this leader to move the lead to a successor, or no longer does. */
@@ -137,25 +143,11 @@ export class PartitionDriver implements Replica {
     this.#touchFollowers();
   }
 
-  followerReported(follower: NodeId, brokerEpoch: BrokerEpoch, report: ReplicaReport): void {
-    const { stream, leaderEpoch, logEnd, storedEnd, logStart } = report;
-    this.step({
-      kind: 'follower-reported',
-      follower,
-      brokerEpoch,
-      stream,
-      leaderEpoch,
-      logEnd,
-      storedEnd,
-      logStart,
-    });
-  }
-
   takeReplicated(batches: ReplicatedBatches): boolean {
     const { stream, leaderEpoch, baseOffset, watermark } = batches;
     const run = checkReplicated(batches);
     if (run === undefined) return false;
-    this.#replicated = run.batches;
+    if (run.batches.length > 0) this.#replicated = run.batches;
     this.step({
       kind: 'replicated',
       stream,
@@ -170,14 +162,14 @@ export class PartitionDriver implements Replica {
 
   step(input: Input): void {
     this.#node.judgeLease();
-    this.#inputs.push(input);
-    if (this.#isStepping) return;
+    if (this.#isStepping) return void (this.#inputs ??= []).push(input);
     this.#isStepping = true;
     try {
-      for (let next = this.#inputs.shift(); next !== undefined; next = this.#inputs.shift()) {
+      for (let next: Input | undefined = input; next !== undefined; next = this.#inputs?.shift()) {
         const { role, isLeaseHeld } = this.state;
-        step(this.state, next, this.#effects);
-        for (const effect of this.#effects.splice(0)) this.#run(effect);
+        const effects: Effect[] = [];
+        step(this.state, next, effects);
+        for (const effect of effects) this.#run(effect);
         const isSame = role === this.state.role && isLeaseHeld === this.state.isLeaseHeld;
         if (!isSame) this.#wakeReaders();
       }
@@ -194,7 +186,7 @@ export class PartitionDriver implements Replica {
     const { role } = this.state;
     if (role.kind === 'follower' && role.phase === 'closed')
       this.#node.streams.want(this, role.leader);
-    if (needsTicks(this.state)) this.#node.wantTicks(this);
+    if (!this.isTicked && needsTicks(this.state)) this.#node.wantTicks(this);
   }
 
   #run(effect: Effect): void {
@@ -251,8 +243,8 @@ export class PartitionDriver implements Replica {
   }
 
   #appendReplicated(): void {
-    const batches = this.#replicated;
-    this.#replicated = [];
+    const batches = this.#replicated ?? [];
+    this.#replicated = undefined;
     this.log.append(batches);
   }
 
@@ -263,14 +255,13 @@ export class PartitionDriver implements Replica {
   }
 
   #touchFollowers(): void {
-    const { role } = this.state;
-    if (role.kind === 'leader') this.#node.streams.touched(this, role.followers.keys());
+    if (this.state.role.kind === 'leader') for (const slot of this.feedSlots) slot.touched();
   }
 
   #wakeReaders(): void {
-    if (this.#readers.size === 0) return;
-    const readers = [...this.#readers];
-    this.#readers.clear();
+    const readers = this.#readers;
+    if (readers === undefined) return;
+    this.#readers = undefined;
     for (const wake of readers) wake();
   }
 

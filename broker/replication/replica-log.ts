@@ -11,7 +11,7 @@ import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import type { EpochHistory } from '../log/core/epoch-history.ts';
 import type { LogConfig } from '../log/log-config.ts';
 import type { LogRead } from '../log/log-reader.ts';
-import type { LogFailure, PartitionLog } from '../log/partition-log.ts';
+import type { LogFailure, LogListener, PartitionLog } from '../log/partition-log.ts';
 import { unreadable } from '../log/segment-scan.ts';
 import { BadFiles } from './bad-files.ts';
 import { baseOffsetOf } from './batch-ends.ts';
@@ -33,7 +33,7 @@ export interface ReplicaLogListener {
 /** Unstored bytes above which the sender is asked to wait. */
 const backlogBytes = 16 * 1024 * 1024;
 
-export class ReplicaLog {
+export class ReplicaLog implements LogListener {
   readonly badFiles = new BadFiles();
   /** Of a log that was opened with bad bytes in it: what lies behind may be lost. */
   readonly goodEnd: number;
@@ -41,7 +41,7 @@ export class ReplicaLog {
   #cuts = 0;
   #isCutting = false;
   #beginsAnew = false;
-  #waiting: (() => void)[] = [];
+  #waiting: (() => void)[] | undefined;
   #listener: ReplicaLogListener | undefined;
 
   constructor(log: PartitionLog) {
@@ -53,16 +53,17 @@ export class ReplicaLog {
   /** Begins to tell one listener what becomes of the log. */
   listen(listener: ReplicaLogListener): void {
     this.#listener = listener;
-    this.#log.listen({
-      onStored: (storedEnd) => {
-        if (!this.#isCutting) listener.stored(storedEnd, this.#cuts);
-        this.#release();
-      },
-      onFailure: (failure) => {
-        listener.failed(failure);
-        this.#release();
-      },
-    });
+    this.#log.listen(this);
+  }
+
+  onStored(storedEnd: Offset): void {
+    if (!this.#isCutting) this.#listener?.stored(storedEnd, this.#cuts);
+    this.#release();
+  }
+
+  onFailure(failure: LogFailure): void {
+    this.#listener?.failed(failure);
+    this.#release();
   }
 
   get startOffset(): Offset {
@@ -105,7 +106,7 @@ export class ReplicaLog {
 
   /** Resolves when writing has caught up, or has failed. */
   async drained(): Promise<void> {
-    if (this.#isBehind) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (this.#isBehind) await new Promise<void>((resolve) => (this.#waiting ??= []).push(resolve));
     await this.#log.nodeBacklog.halfFree();
   }
 
@@ -288,9 +289,9 @@ export class ReplicaLog {
   }
 
   #release(): void {
-    if (this.#waiting.length === 0 || this.#isBehind) return;
+    if (this.#waiting === undefined || this.#isBehind) return;
     const waiting = this.#waiting;
-    this.#waiting = [];
+    this.#waiting = undefined;
     for (const resolve of waiting) resolve();
   }
 }

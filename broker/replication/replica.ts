@@ -1,7 +1,6 @@
 /** One hosted replica as the streams between nodes see it; the partition driver is its implementation. */
-import type { ReplicaReport } from '../../proto/generated/highwater/peer/v1/replication.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { BrokerEpoch, LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Input } from './core/inputs.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
@@ -12,12 +11,12 @@ export interface Replica {
   readonly watermark: Offset;
   /** By the clock of its node. */
   readonly nowMs: number;
+  /** Its places on the streams of followers, kept by those: each is told when log or watermark move. */
+  feedSlots: readonly { touched(): void }[];
   /** Takes one input; effects run before it returns, unless it is called from one. */
   step(input: Input): void;
   /** Deletes records below an offset, for good. */
   deleteRecords(to: Offset): Promise<Offset>;
-  /** The incarnation is that of the stream on which the report came. */
-  followerReported(follower: NodeId, by: BrokerEpoch, report: ReplicaReport): void;
   /** Checks batches from the leader and takes them; false: they are damaged or do not fit. */
   takeReplicated(batches: ReplicatedBatches): boolean;
 }

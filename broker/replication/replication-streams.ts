@@ -70,12 +70,6 @@ export class ReplicationStreams {
     for (const feed of this.#feeds.get(follower) ?? []) feed.stop(replica, stream);
   }
 
-  /** A leader's log or watermark moved: its followers are told this turn. */
-  touched(replica: Replica, followers: Iterable<NodeId>): void {
-    for (const follower of followers)
-      for (const feed of this.#feeds.get(follower) ?? []) feed.touched(replica);
-  }
-
   /** The replica follows there and has no stream: it is told `leader-reachable` after a short pause. */
   want(replica: Replica, leader: NodeId): void {
     if (this.#isClosed) return;

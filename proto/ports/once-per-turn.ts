@@ -13,3 +13,20 @@ export function oncePerTurn(clock: Clock, work: () => void): () => void {
     clock.soon(run);
   };
 }
+
+/** The same for many: when the turn is over the work is done for each that was named in it, in one go. */
+export function eachAfterTurn<Item>(
+  clock: Clock,
+  work: (item: Item) => void,
+): (item: Item) => void {
+  let due: Item[] = [];
+  const workSoon = oncePerTurn(clock, () => {
+    const items = due;
+    due = [];
+    for (const item of items) work(item);
+  });
+  return (item) => {
+    due.push(item);
+    workSoon();
+  };
+}

@@ -10,7 +10,10 @@ const highWordMin = -(2 ** 21);
 export function readInt64(bytes: Buffer, at: number): number | undefined {
   const high = bytes.readInt32BE(at);
   if (high > highWordMax || high < highWordMin) return undefined;
-  const value = high * twoTo32 + bytes.readUInt32BE(at + 4);
+  const low = bytes.readUInt32BE(at + 4);
+  // What was multiplied by 2^32 is a float to the engine, and an object of its own in each field that keeps it.
+  if (high === 0) return low;
+  const value = high * twoTo32 + low;
   return Number.isSafeInteger(value) ? value : undefined;
 }
 

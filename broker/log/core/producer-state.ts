@@ -12,7 +12,7 @@
  *
  * Invariant: per producer the remembered batches are those last appended, oldest first, of one epoch.
  */
-import { limits } from '../../../proto/model/limits.ts';
+import { KnownProducer, type RememberedBatch } from './known-producer.ts';
 import { everyRule, type LogRules } from './rules.ts';
 
 /** Sequences go from 0 to 2^31 - 1 and begin again at 0. */
@@ -27,14 +27,6 @@ export interface ProducerBatch {
   readonly lastOffsetDelta: number;
   readonly baseOffset: number;
   readonly maxTimestamp: number;
-}
-
-/** A batch that the log holds. */
-export interface RememberedBatch {
-  readonly firstSequence: number;
-  readonly lastSequence: number;
-  readonly baseOffset: number;
-  readonly lastOffset: number;
 }
 
 /** One producer as the log knows it. */
@@ -82,7 +74,9 @@ const append: SequenceVerdict = { kind: 'append' };
 export class ProducerState {
   readonly #settings: ProducerStateSettings;
   readonly #rules: LogRules;
-  readonly #producers = new Map<number, ProducerEntry>();
+  readonly #producers = new Map<number, KnownProducer>();
+  /** Whose batch was the last, unless it is forgotten: mostly the next one is its too. */
+  #latest: KnownProducer | undefined;
   #largestTimestamp = -1;
 
   constructor(settings: ProducerStateSettings, snapshot?: ProducerSnapshot) {
@@ -90,7 +84,12 @@ export class ProducerState {
     this.#rules = settings.rules ?? everyRule;
     if (snapshot === undefined) return;
     this.#largestTimestamp = snapshot.largestTimestamp;
-    for (const entry of snapshot.entries) this.#producers.set(entry.producerId, entry);
+    for (const { producerId, epoch, lastTimestamp, batches } of snapshot.entries) {
+      const producer = new KnownProducer(producerId, epoch);
+      producer.lastTimestamp = lastTimestamp;
+      for (const batch of batches) producer.remember(batch);
+      this.#producers.set(producerId, producer);
+    }
   }
 
   /** How many producers are remembered. */
@@ -111,7 +110,7 @@ export class ProducerState {
     if (batch.producerEpoch > entry.epoch) {
       return batch.baseSequence === 0 ? append : refuse('OUT_OF_ORDER_SEQUENCE');
     }
-    const verdict = checkSequence(entry, batch);
+    const verdict = checkSequence(entry.batches(), batch);
     return verdict.kind === 'refuse' && !this.#rules.refusesGaps ? append : verdict;
   }
 
@@ -122,62 +121,74 @@ export class ProducerState {
   apply(batch: ProducerBatch, takenMs: number): void {
     if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
     if (batch.producerId < 0) return;
-    const before = this.#producers.get(batch.producerId);
+    const before = this.#known(batch.producerId);
     const isSame = before?.epoch === batch.producerEpoch && this.#rules.remembersFive;
-    const earlier = isSame ? before.batches : [];
-    const added: RememberedBatch = {
+    const producer = isSame ? before : new KnownProducer(batch.producerId, batch.producerEpoch);
+    producer.lastTimestamp = Math.max(this.#largestTimestamp, takenMs);
+    producer.remember({
       firstSequence: batch.baseSequence,
       lastSequence: sequenceAfter(batch.baseSequence, batch.lastOffsetDelta),
       baseOffset: batch.baseOffset,
       lastOffset: batch.baseOffset + batch.lastOffsetDelta,
-    };
+    });
+    if (producer === this.#latest) return;
+    this.#latest = producer;
     // Removed first, so that the map's order is the order of last batches.
     this.#producers.delete(batch.producerId);
-    this.#producers.set(batch.producerId, {
-      producerId: batch.producerId,
-      epoch: batch.producerEpoch,
-      lastTimestamp: Math.max(this.#largestTimestamp, takenMs),
-      batches: [...earlier.slice(1 - limits.producerBatchesRemembered), added],
-    });
+    this.#producers.set(batch.producerId, producer);
     if (this.#producers.size > this.#settings.producersMax) this.#forgetOldest();
   }
 
   /** The state as plain data; `endOffset` is the log end that it covers. */
   snapshot(endOffset: number): ProducerSnapshot {
-    for (const [id] of this.#producers)
-      if (this.#live(id) === undefined) this.#producers.delete(id);
+    for (const [id] of this.#producers) if (this.#live(id) === undefined) this.#forget(id);
     return {
       endOffset,
       largestTimestamp: this.#largestTimestamp,
-      entries: [...this.#producers.values()],
+      entries: [...this.#producers.values()].map(entryOf),
     };
   }
 
   /** The entry of a producer that log time has not expired. */
-  #live(producerId: number): ProducerEntry | undefined {
-    const entry = this.#producers.get(producerId);
+  #live(producerId: number): KnownProducer | undefined {
+    const entry = this.#known(producerId);
     if (entry === undefined) return undefined;
     const expired = entry.lastTimestamp + this.#settings.expiryMs < this.#largestTimestamp;
     return expired ? undefined : entry;
   }
 
+  #known(producerId: number): KnownProducer | undefined {
+    return this.#latest?.producerId === producerId ? this.#latest : this.#producers.get(producerId);
+  }
+
   #forgetOldest(): void {
-    for (const [id] of this.#producers) {
-      this.#producers.delete(id);
-      return;
-    }
+    const [oldest] = this.#producers.keys();
+    if (oldest !== undefined) this.#forget(oldest);
+  }
+
+  #forget(producerId: number): void {
+    this.#producers.delete(producerId);
+    if (this.#latest?.producerId === producerId) this.#latest = undefined;
   }
 }
 
+function entryOf(producer: KnownProducer): ProducerEntry {
+  const { producerId, epoch, lastTimestamp } = producer;
+  return { producerId, epoch, lastTimestamp, batches: producer.batches() };
+}
+
 /** Same producer, same epoch: a copy of a remembered batch, the next one, or neither. */
-function checkSequence(entry: ProducerEntry, batch: ProducerBatch): SequenceVerdict {
+function checkSequence(
+  remembered: readonly RememberedBatch[],
+  batch: ProducerBatch,
+): SequenceVerdict {
   const lastSequence = sequenceAfter(batch.baseSequence, batch.lastOffsetDelta);
-  const copy = entry.batches.find(
+  const copy = remembered.find(
     (known) => known.firstSequence === batch.baseSequence && known.lastSequence === lastSequence,
   );
   if (copy !== undefined) return { kind: 'duplicate', batch: copy };
 
-  const last = entry.batches.at(-1);
+  const last = remembered.at(-1);
   if (last === undefined || batch.baseSequence === sequenceAfter(last.lastSequence, 1)) {
     return append;
   }

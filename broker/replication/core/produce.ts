@@ -110,7 +110,15 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
   if (leader.kind !== 'leader') return;
   const { token, acks, deadlineMs, nowMs } = produce;
   const isDuplicate = produce.verdict.kind === 'duplicate';
-  const waiter: Waiter = { token, ...at, deadlineMs, degradeAtMs: Infinity, isDuplicate };
+  const { baseOffset, endOffset } = at;
+  const waiter: Waiter = {
+    token,
+    baseOffset,
+    endOffset,
+    deadlineMs,
+    degradeAtMs: Infinity,
+    isDuplicate,
+  };
   switch (acks) {
     case 'none':
       return acknowledge(state, waiter, false, effects);

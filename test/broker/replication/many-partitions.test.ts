@@ -20,7 +20,7 @@ function replicas(behaviour: Partial<Replica>): Replica[] {
   const log = { startOffset: offset(0), endOffset: end, history: [] };
   return Array.from({ length: count }, (_, partition) => {
     const place = { topicId: topicId(uuid(1)), partition: partitionNumber(partition) };
-    return { ...place, watermark: end, log, ...behaviour } as unknown as Replica;
+    return { ...place, watermark: end, log, feedSlots: [], ...behaviour } as unknown as Replica;
   });
 }
 
@@ -30,11 +30,11 @@ it('a node that follows 21,000 partitions at one leader opens them all, and hear
   const heard = { answers: 0, watermarks: 0, reports: 0, losses: 0 };
   const led = replicas({
     step(input) {
+      if (input.kind === 'follower-reported') heard.reports++;
       if (input.kind !== 'follower-opened') return;
       const answer = { kind: 'start', from: end, epochStart: end, watermark: end } as const;
       leading.answerOpen(this as Replica, { kind: 'answer-open', follower, ...identity, answer });
     },
-    followerReported: () => void heard.reports++,
   });
   const followed = replicas({
     step({ kind }) {
@@ -63,7 +63,7 @@ it('a node that follows 21,000 partitions at one leader opens them all, and hear
   // All of them move at once.
   for (const replica of led) {
     Object.assign(replica, { watermark: offset(end + 1) });
-    leading.touched(replica, [follower]);
+    for (const slot of replica.feedSlots) slot.touched();
   }
   await world.settle();
   expect(heard).toMatchObject({ watermarks: 2 * count, losses: 0 });

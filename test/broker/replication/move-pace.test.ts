@@ -33,7 +33,7 @@ function fed(time: VirtualTime, isAdded: (partition: number) => boolean, lengths
       },
     };
     const own = { topicId: theTopic, partition: partitionNumber(partition), watermark: offset(0) };
-    return { ...own, log, step: () => undefined, followerReported() {} } as unknown as Replica;
+    return { ...own, log, step: () => undefined, feedSlots: [] } as unknown as Replica;
   });
   const feed = new FollowerFeed({
     follower,
@@ -74,7 +74,7 @@ function fed(time: VirtualTime, isAdded: (partition: number) => boolean, lengths
   const append = (partition: number, count: number): void => {
     ends[partition] = (ends[partition] ?? 0) + count;
     const replica = replicas[partition];
-    if (replica !== undefined) feed.touched(replica);
+    for (const slot of replica?.feedSlots ?? []) slot.touched();
   };
   return { bytesUntil, append };
 }

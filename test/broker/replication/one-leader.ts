@@ -1,6 +1,7 @@
 /** One leader on a log of its own, to which tests speak as followers do. */
 import type { LogLimits } from '../../../broker/log/log-config.ts';
 import type { PartitionSettings } from '../../../broker/replication/core/metadata.ts';
+import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { LinkEndpoint } from '../../../proto/ports/link.ts';
@@ -41,13 +42,24 @@ export async function leaderOfOne(
   };
   /** Node 3 has stored everything: it can be read. */
   const commit = async (): Promise<void> => {
-    const { endOffset } = driver.log;
-    driver.followerReported(nodeId(3), brokerEpoch(3), {
-      ...{ slot: 1, stream: 1, leaderEpoch: leaderEpoch(1) },
-      ...{ logEnd: endOffset, storedEnd: endOffset },
-    });
+    report(driver, 3, driver.log.endOffset);
     await world.settle();
   };
   await produce();
   return { world, driver, proposals, produce, commit };
+}
+
+/** A follower says on its first stream that it has stored all below an offset. */
+export function report(
+  driver: PartitionDriver,
+  follower: number,
+  end: number,
+  logStart?: number,
+): void {
+  driver.step({
+    kind: 'follower-reported',
+    ...{ follower: nodeId(follower), brokerEpoch: brokerEpoch(follower) },
+    ...{ stream: 1, leaderEpoch: leaderEpoch(1), logEnd: offset(end), storedEnd: offset(end) },
+    logStart: logStart === undefined ? undefined : offset(logStart),
+  });
 }

@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import { tokenAuthorizer } from '../../../broker/access/token-authorizer.ts';
 import { Traffic } from '../../../broker/metrics/traffic.ts';
-import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { awaitStored } from '../../../broker/services/await-stored.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import { registerProduce } from '../../../broker/services/produce-service.ts';
@@ -11,19 +10,12 @@ import {
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
-import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import type { RpcHeaders } from '../../../proto/ports/rpc.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
-
-function stored(driver: PartitionDriver, follower: number): void {
-  driver.followerReported(nodeId(follower), brokerEpoch(follower), {
-    ...{ slot: 1, stream: 1, leaderEpoch: leaderEpoch(1) },
-    ...{ logEnd: offset(1), storedEnd: offset(1) },
-  });
-}
+import { leaderOfOne, report } from '../replication/one-leader.ts';
 
 const asked: AwaitStoredRequest = {
   ...{
@@ -37,7 +29,7 @@ const asked: AwaitStoredRequest = {
 
 it('semi-sync is not reached by replicas that no election would ask for', async () => {
   const { world, driver } = await leaderOfOne();
-  stored(driver, 2);
+  report(driver, 2, 1);
   const answer = awaitStored(driver, asked, world.clock);
   await world.settle(1_500);
   driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
@@ -46,7 +38,7 @@ it('semi-sync is not reached by replicas that no election would ask for', async 
 
 it('semi-sync is reached once its members are committed and have stored it', async () => {
   const { world, driver, proposals } = await leaderOfOne();
-  stored(driver, 3);
+  report(driver, 3, 1);
   const answer = awaitStored(driver, asked, world.clock);
   await world.settle();
   const [{ proposal, semiSync } = { proposal: 0, semiSync: 'keep' }] = proposals;

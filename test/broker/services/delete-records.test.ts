@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import { deleteRecords } from '../../../broker/services/delete-records.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import type { HostedPartitions } from '../../../broker/services/hosted.ts';
-import { nodeId, partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
-import { leaderOfOne } from '../replication/one-leader.ts';
+import { leaderOfOne, report as reportTo } from '../replication/one-leader.ts';
 
 /**
  * Node 1 leads and 3 is in sync: three records are below the watermark, and the first two are to go; of a certain
@@ -26,10 +26,7 @@ async function deleting(meant?: TopicId) {
   const limits = { clock: world.clock, deadlineMs: 1_000 };
   const answer = deleteRecords(partitions, { ...place, topicId: meant }, limits);
   const report = (follower: number, logStart: number): void =>
-    driver.followerReported(nodeId(follower), brokerEpoch(follower), {
-      ...{ slot: 1, stream: 1, leaderEpoch: leaderEpoch(1) },
-      ...{ logEnd: offset(3), storedEnd: offset(3), logStart: offset(logStart) },
-    });
+    reportTo(driver, follower, 3, logStart);
   return { world, driver, answer, report };
 }
 
