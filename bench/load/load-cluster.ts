@@ -42,9 +42,11 @@ export interface RoundResult {
   readonly megabytesPerSecond: number;
   readonly clientCpuPerGB: number;
   readonly nodesCpuPerGB: number;
+  /** From send to acknowledgement; of a saturated writer only. */
+  readonly latency: LoadAnswer['latency'];
 }
 
-export class LoadCluster {
+export class LoadCluster implements AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly client: Client;
   /** The process that produces; a second one consumes, so that both may run at once. */
@@ -108,13 +110,18 @@ export class LoadCluster {
   /**
    * Produces, measures, and checks what every replica then holds. The first `warmUp` records are part
    * of the check and not of the measure: they open what is opened once for each partition, and the
-   * producer learns how large its batches become.
+   * producer learns how large its batches become. `prepared` is awaited between the two.
    */
-  async produce(request: ProduceRequest, warmUp = 0): Promise<RoundResult> {
+  async produce(
+    request: ProduceRequest,
+    warmUp = 0,
+    prepared?: () => Promise<void>,
+  ): Promise<RoundResult> {
     const before =
       warmUp === 0
         ? none
         : await this.#acknowledged({ ...request, count: warmUp, isSaturated: false });
+    await prepared?.();
     const nodesBefore = cpuSecondsOfAll(this.cluster.nodes);
     const answer = await this.#acknowledged(request);
     const nodesCpu = cpuSecondsOfAll(this.cluster.nodes) - nodesBefore;
@@ -151,6 +158,10 @@ export class LoadCluster {
     await Promise.all([this.producer.close(), this.consumer.close()]);
     await this.client.close();
     await this.cluster.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   async #createTopic(
@@ -200,5 +211,6 @@ function roundResult(request: ProduceRequest, answer: LoadAnswer, nodesCpu: numb
     megabytesPerSecond: (recordsPerSecond * request.valueBytes) / 1e6,
     clientCpuPerGB: answer.cpuSeconds / gigabytes,
     nodesCpuPerGB: nodesCpu / gigabytes,
+    latency: answer.latency,
   };
 }

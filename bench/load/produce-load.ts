@@ -6,6 +6,8 @@ import { SteadyLoad } from './steady-load.ts';
 import type { ValueRing } from './values.ts';
 
 const groupBytes = 1024 * 1024;
+/** Of a writer's records one in so many is sent with a promise, for its latency. */
+const timedEvery = 251;
 
 /** Runs the request; the clock stops at the last acknowledgement. */
 export async function produceLoad(
@@ -76,20 +78,27 @@ async function writeAll(
   const { count, valueBytes, inFlight } = request;
   const underWayMax = inFlight / valueBytes;
   const writer = producer.writer();
+  const timings: Promise<unknown>[] = [];
+  let timed = 0;
+  const sendTimed = (record: ProducerRecord): undefined => {
+    const timing = steady.time(producer.send(record)).then(() => timed++);
+    timings.push(timing.catch((caught: unknown) => tell(faults, caught)));
+  };
   try {
     for (let sent = 0; sent < count; ) {
-      const room = writer.write(recordAt(request, ring, ++sent));
+      const record = recordAt(request, ring, ++sent);
+      const room = sent % timedEvery === 0 ? sendTimed(record) : writer.write(record);
       if (room !== undefined) await room;
-      if (sent === underWayMax) steady.begins(writer.writtenCount);
-      while (sent - writer.writtenCount >= underWayMax)
+      if (sent === 2 * underWayMax) steady.begins(writer.writtenCount + timed);
+      while (sent - writer.writtenCount - timed >= underWayMax)
         await new Promise((go) => setTimeout(go, 1));
     }
-    steady.ends(writer.writtenCount);
-    await writer.flush();
+    steady.ends(writer.writtenCount + timed);
+    await Promise.all([writer.flush(), ...timings]);
   } catch (caught) {
     tell(faults, caught);
   }
-  return writer.writtenCount;
+  return writer.writtenCount + timed;
 }
 
 function sendEach(

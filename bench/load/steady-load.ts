@@ -1,4 +1,9 @@
-/** The part of a load in which as much was under way as may be: neither the start nor the end counts. */
+/**
+ * The part of a load in which as much was under way as may be: neither the start nor the end counts. Nor
+ * does the time until what filled the window is acknowledged: meanwhile a producer with many partitions
+ * takes its memory, and its batches grow to the size that they then keep.
+ */
+import { LatencyHistogram } from '../../client/cli/load/latency-histogram.ts';
 import type { LoadOutcome } from './requests.ts';
 
 interface Moment {
@@ -7,10 +12,11 @@ interface Moment {
 }
 
 export class SteadyLoad {
+  readonly #latency = new LatencyHistogram();
   #began: Moment | undefined;
   #ended: Moment | undefined;
 
-  /** As many records are written as may be under way. */
+  /** Twice as many records are written as may be under way. */
   begins(acknowledged: number): void {
     this.#began = { atMs: performance.now(), acknowledged };
   }
@@ -20,13 +26,22 @@ export class SteadyLoad {
     this.#ended = { atMs: performance.now(), acknowledged };
   }
 
-  measured(): Pick<LoadOutcome, 'seconds' | 'measured'> {
+  /** Takes the time until a record is acknowledged that was sent just now. */
+  async time(sent: Promise<unknown>): Promise<void> {
+    const sentMs = performance.now();
+    await sent;
+    if (this.#began !== undefined && this.#ended === undefined)
+      this.#latency.record(performance.now() - sentMs);
+  }
+
+  measured(): Pick<LoadOutcome, 'seconds' | 'measured' | 'latency'> {
     const [began, ended] = [this.#began, this.#ended];
     if (began === undefined || ended === undefined)
       throw new Error('the load was over before as much was under way as may be');
     return {
       seconds: (ended.atMs - began.atMs) / 1000,
       measured: ended.acknowledged - began.acknowledged,
+      latency: this.#latency.summary(),
     };
   }
 }

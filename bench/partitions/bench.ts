@@ -3,15 +3,11 @@ import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
 import { interleave, ratios } from '../harness/rounds.ts';
 import { median } from '../harness/statistics.ts';
 import { memoryIsWarm } from '../harness/warm-memory.ts';
-import { LoadCluster, type RoundResult } from '../load/load-cluster.ts';
+import { LoadCluster, settlingIn } from '../load/load-cluster.ts';
 import { measureIdle } from './idle.ts';
+import { figuresOf, saturate } from './saturated.ts';
+import { survey } from './survey.ts';
 
-const valueBytes = 1024;
-const inFlightBytes = 64 * 1024 * 1024;
-/** More, and the memory that was warmed for it would be given back while the slower ones still write. */
-const roundBytes = 192e6;
-/** Before the clock runs: each partition has a file, and the clients and nodes have warm code. */
-const warmUpBytes = 32e6;
 const osCounts = ['10', '1000', '3000'] as const;
 const ackCounts = ['1', '100', '1000'] as const;
 
@@ -40,38 +36,34 @@ export const partitionsBench: Bench = {
   ],
   async run(context) {
     const idle = await measureIdle(context, 10_000);
-    const ours = await LoadCluster.start(await context.freshDirectory('cluster'), context.invalid);
-    try {
-      const saturated = await measureSaturated(context, ours);
-      return {
-        figures: { ...saturated.figures, ...idle },
-        samples: saturated.samples,
-        parity,
-      };
-    } finally {
-      await ours.close();
-    }
+    const { figures, samples } = await measureSaturated(context);
+    const surveyed = context.isQuick ? {} : await survey(context);
+    return { figures: { ...figures, ...idle, ...surveyed }, samples, parity };
   },
 };
 
 async function measureSaturated(
   context: BenchContext,
-  ours: LoadCluster,
 ): Promise<Pick<BenchOutcome, 'figures' | 'samples'>> {
-  const cpu: Record<string, number[]> = {};
+  await using ours = await LoadCluster.start(
+    await context.freshDirectory('cluster'),
+    context.invalid,
+  );
+  const taken: Record<string, number[]> = {};
   const contender = <Name extends string>(name: Name, flush: 'os' | 'ack') => ({
     name,
     measure: async (): Promise<number> => {
-      const result = await produceInto(ours, { partitions: Number(name), flush });
-      (cpu[`${flush}_${name}_cpu_s_per_GB_nodes`] ??= []).push(result.nodesCpuPerGB);
+      const result = await saturate(ours, { partitions: Number(name), flush });
+      for (const [key, value] of Object.entries(figuresOf(result)))
+        (taken[`${flush}_${name}_${key}`] ??= []).push(value);
       context.progress(`${flush} ${name}: ${result.megabytesPerSecond.toFixed(0)} MB/s`);
       return result.megabytesPerSecond;
     },
   });
   const roundCount = context.isQuick ? 3 : 9;
   const os = osCounts.map((name) => contender(name, 'os'));
-  await interleave(1, os.slice(0, 1)); // The compiler settles first.
-  for (const key of Object.keys(cpu)) cpu[key] = [];
+  await ours.settleIn(settlingIn(context.isQuick));
+  await saturate(ours, { partitions: 10, flush: 'os' }); // Large batches take ways of their own.
   const osRounds = await interleave(roundCount, os);
   const ackRounds = await interleave(
     roundCount,
@@ -82,27 +74,12 @@ async function measureSaturated(
     throughput_3000_vs_10: ratios(osRounds['3000'], osRounds['10']),
     ack_100_vs_1: ratios(ackRounds['100'], ackRounds['1']),
     ack_1000_vs_1: ratios(ackRounds['1000'], ackRounds['1']),
-    ...cpu,
+    ...taken,
   };
-  for (const name of osCounts) samples[`os_${name}_MB_per_s`] = osRounds[name];
-  for (const name of ackCounts) samples[`ack_${name}_MB_per_s`] = ackRounds[name];
   const figures = Object.fromEntries(
     Object.entries(samples).map(([key, values]) => [key, median(values)]),
   );
   return { figures, samples };
-}
-
-function produceInto(
-  ours: LoadCluster,
-  { partitions, flush }: { readonly partitions: number; readonly flush: 'os' | 'ack' },
-): Promise<RoundResult> {
-  const count = Math.floor(roundBytes / valueBytes);
-  const how = { form: 'writer', isSaturated: true, inFlight: inFlightBytes, acks: 'all' } as const;
-  const warmUp = Math.floor(warmUpBytes / valueBytes);
-  const warmBytes = roundBytes + warmUpBytes;
-  return ours.withTopic({ partitions, flush, valueBytes, warmBytes }, (topic) =>
-    ours.produce({ ...topic, kind: 'produce', count, ...how, isKeyed: true }, warmUp),
-  );
 }
 
 const parity: BenchOutcome['parity'] = {
@@ -115,7 +92,11 @@ const parity: BenchOutcome['parity'] = {
   page_cache: memoryIsWarm,
   topics: 'a fresh one for each round, deleted after its check',
   measured:
-    'from when 64 MiB are written until the last record is: saturated, without start and end',
-  warm_up: '32 MB into each topic before: not first touched',
+    'from when the first 64 MiB are acknowledged until the last record is written: saturated, without start and end',
+  warm_up: 'small batches into a topic that stays; 8 records for each partition before each round',
+  cpu: 'of the whole round, with its start and end',
+  latency: 'saturated: send to ack of one record in 251, the wait behind 64 MiB included',
+  survey:
+    'not with --quick; one round each; trickle: 100 records/s, open loop; rss: greatest RssAnon',
   checked: 'every record of every replica read again, counted, its checksum summed',
 };

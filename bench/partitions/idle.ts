@@ -7,7 +7,7 @@ import { createWholeTopic } from '../load/whole-topic.ts';
 
 const topicCount = 10;
 
-/** CPU of the busiest and memory of the largest node. */
+/** In a cluster of their own. */
 export async function measureIdle(
   context: BenchContext,
   partitions: number,
@@ -16,24 +16,35 @@ export async function measureIdle(
   const cluster = await ProcessCluster.start({ nodes: 3, directory });
   try {
     await createTopics(cluster.brokers, partitions);
-    await settle(context.isQuick ? 5 : 30);
-    const seconds = context.isQuick ? 10 : 60;
-    const before = cluster.nodes.map(({ pid }) => cpuSecondsOf(pid));
-    const began = performance.now();
-    await settle(seconds);
-    const elapsed = (performance.now() - began) / 1000;
-    const shares = cluster.nodes.map(
-      ({ pid }, index) => (100 * (cpuSecondsOf(pid) - (before[index] ?? 0))) / elapsed,
-    );
-    const megabytes = Math.max(...cluster.nodes.map(({ pid }) => rssAnonMegabytes(pid)));
-    context.progress(`idle: ${Math.max(...shares).toFixed(1)} %, ${megabytes.toFixed(0)} MB`);
+    const { cpuPercent, megabytes } = await idleUsage(cluster, context.isQuick ? 10 : 60);
+    context.progress(`idle: ${cpuPercent.toFixed(1)} %, ${megabytes.toFixed(0)} MB`);
     return {
-      [`idle_cpu_percent_${partitions}`]: Math.max(...shares),
+      [`idle_cpu_percent_${partitions}`]: cpuPercent,
       [`rss_MB_${partitions}`]: megabytes,
     };
   } finally {
     await cluster.stop();
   }
+}
+
+/** CPU of the busiest node over so many seconds, after half as many of rest, and memory of the largest. */
+export async function idleUsage(
+  cluster: ProcessCluster,
+  seconds: number,
+): Promise<{ readonly cpuPercent: number; readonly megabytes: number }> {
+  await settle(seconds / 2);
+  const before = cluster.nodes.map(({ pid }) => cpuSecondsOf(pid));
+  const began = performance.now();
+  await settle(seconds);
+  const elapsed = (performance.now() - began) / 1000;
+  const shares = cluster.nodes.map(
+    ({ pid }, index) => (100 * (cpuSecondsOf(pid) - (before[index] ?? 0))) / elapsed,
+  );
+  return { cpuPercent: Math.max(...shares), megabytes: largestMegabytes(cluster) };
+}
+
+export function largestMegabytes({ nodes }: ProcessCluster): number {
+  return Math.max(...nodes.map(({ pid }) => rssAnonMegabytes(pid)));
 }
 
 async function createTopics(brokers: readonly string[], partitions: number): Promise<void> {

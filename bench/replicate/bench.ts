@@ -12,6 +12,8 @@ const sizes = [
   { name: '128K', batchBytes: 128 * 1024 },
   { name: '512K', batchBytes: 512 * 1024 },
 ] as const;
+/** It has no goal, and the quick form no time for it. */
+const small = { name: '16K', batchBytes: 16 * 1024 } as const;
 const flushes = ['os', 'ack'] as const;
 
 export const replicateBench: Bench = {
@@ -61,7 +63,7 @@ async function measureRounds(context: BenchContext, sides: Sides): Promise<Bench
   const bytes = context.isQuick ? 250e6 : roundBytesMax;
   context.progress('warm-up');
   await warmUp(context, sides, bytes);
-  for (const { name, batchBytes } of sizes) {
+  for (const { name, batchBytes } of context.isQuick ? sizes : [small, ...sizes]) {
     for (const flush of flushes) {
       const key = `all_${flush}_${name}`;
       context.progress(key);
@@ -96,8 +98,8 @@ async function measureRounds(context: BenchContext, sides: Sides): Promise<Bench
 async function warmUp(context: BenchContext, sides: Sides, bytes: number): Promise<void> {
   const round = {
     flush: 'os',
-    batchBytes: 16 * 1024,
-    count: Math.floor(bytes / (16 * 1024)),
+    batchBytes: small.batchBytes,
+    count: Math.floor(bytes / small.batchBytes),
   } as const;
   const measured = (['ours', 'bare'] as const).map((name) => ({
     name,

@@ -7,6 +7,7 @@ import { filesGone } from '../harness/removed-files.ts';
 import { warmMemory } from '../harness/warm-memory.ts';
 import type { Worker } from '../harness/worker.ts';
 import { logFolders } from '../load/load-cluster.ts';
+import { createWholeTopic } from '../load/whole-topic.ts';
 import type { PipelineResult, PipelineRound } from '../pipeline/bare-pipeline.ts';
 import type { ClientAnswer, ClientRequest } from './raw-client.ts';
 import { startRawClient } from './raw-client-process.ts';
@@ -25,7 +26,12 @@ export class ClusterRounds {
 
   static async start(directory: string): Promise<ClusterRounds> {
     const cluster = await ProcessCluster.start({ nodes: 3, directory });
-    return new ClusterRounds(cluster, await connect({ brokers: cluster.brokers }));
+    const client = await connect({ brokers: cluster.brokers });
+    // A topic that stays, as a cluster in use has it: with the only one the engine throws compiled code away.
+    await createWholeTopic(client, { name: 'resident', partitions: 3 });
+    const records = [0, 1, 2].map((partition) => ({ topic: 'resident', partition, value: '' }));
+    await client.producer().sendBatch(records);
+    return new ClusterRounds(cluster, client);
   }
 
   /** One round into a fresh topic, which is read from every replica and deleted. */
