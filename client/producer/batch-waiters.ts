@@ -41,7 +41,7 @@ export class BatchWaiters {
   /** So many records from an index on belong to a group. */
   group(index: number, group: WaitingGroup, count = 1): void {
     if (group !== this.#group || index !== this.#end) {
-      this.#shares();
+      this.#endShare();
       this.#group = group;
       this.#from = index;
     }
@@ -77,12 +77,15 @@ export class BatchWaiters {
     for (const { group, count } of this.#shares()) group.failed(error, count);
   }
 
-  /** Ends the last share, and returns all. */
   #shares(): readonly GroupShare[] {
+    this.#endShare();
+    return this.#groups ?? [];
+  }
+
+  #endShare(): void {
     const group = this.#group;
     this.#group = undefined;
     if (group !== undefined)
       (this.#groups ??= []).push({ group, from: this.#from, count: this.#end - this.#from });
-    return this.#groups ?? [];
   }
 }

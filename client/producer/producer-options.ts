@@ -13,7 +13,7 @@ export interface ProducerOptions {
   readonly compression?: CompressionName;
   /** True by default: retries neither lose nor double a record. False: what may be written is not retried. */
   readonly idempotent?: boolean;
-  /** Memory for records that are not acknowledged; 64 MiB by default. */
+  /** Memory for records that are not acknowledged; 64 MiB by default. Under load an eighth more is kept for reuse. */
   readonly bufferBytesMax?: number;
   /** A batch that has reached this size is closed; 1 MiB by default. */
   readonly batchBytesTarget?: number;

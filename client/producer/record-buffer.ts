@@ -214,7 +214,7 @@ export class RecordBuffer {
     if (this.#line.pushUnknown(place, waiting)) this.#options.placeWanted(place);
   }
 
-  /** By when that has its outcome whose time begins now. */
+  /** By when that has its outcome whose time begins now. Whole, since a fraction is an object of its own. */
   #deadlineMs(): number {
     return Math.ceil(this.#options.clock.now() + this.#options.deliveryTimeoutMs);
   }

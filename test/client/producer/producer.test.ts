@@ -76,6 +76,23 @@ describe('a producer', () => {
     expect(cluster.clientClock.now() - beganMs).toBeLessThan(gatherMsMax);
   });
 
+  it('holds little more than its records where many batches fill side by side', async () => {
+    const partitions = 100;
+    cluster = new FakeCluster(1);
+    cluster.createTopic('orders', partitions);
+    const producer = (await cluster.connect()).producer();
+    const value = Buffer.alloc(1_000);
+    await cluster.run(producer.send({ topic: 'orders', value }));
+    const count = 80 * partitions;
+    const sends = Array.from({ length: count }, (_, at) =>
+      producer.send({ topic: 'orders', partition: at % partitions, value }),
+    );
+    expect(producer.bufferedBytes).toBeGreaterThan(count * value.length);
+    expect(producer.bufferedBytes).toBeLessThan(1.3 * count * value.length);
+    await cluster.run(Promise.all(sends));
+    expect(producer.bufferedBytes).toBe(0);
+  });
+
   it('keeps records of one key in one partition, in order', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders', 6);
