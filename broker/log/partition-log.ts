@@ -174,6 +174,11 @@ export class PartitionLog {
     return readOf(tail.take(from, request.maxBytes, request.upTo), from);
   }
 
+  /** A read from there is answered at once. */
+  isInMemory(from: Offset): boolean {
+    return this.#life.tail.holds(from);
+  }
+
   /** A leader begins its epoch at the log end; durable before it appends anything (rule B1.9). */
   async beginEpoch(epoch: LeaderEpoch): Promise<void> {
     const { state } = this.#life;

@@ -111,6 +111,11 @@ export class FeedSlot {
     );
   }
 
+  /** What comes next has to be read from the files first. */
+  get needsDisk(): boolean {
+    return this.hasMore && this.#fetched === undefined && !this.replica.log.isInMemory(this.next);
+  }
+
   /** What comes next is sent at a bounded rate. */
   get isPaced(): boolean {
     return this.next < this.#pacedBelow;

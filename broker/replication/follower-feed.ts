@@ -15,7 +15,6 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { Queue } from '../../proto/model/queue.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../proto/ports/link.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
@@ -26,6 +25,7 @@ import type { AnswerOpen } from './core/effects.ts';
 import { FeedFrame } from './feed-frame.ts';
 import { FeedSlot, type SlotFeed } from './feed-slot.ts';
 import { feedStart, isPassed, readNext } from './feed-start.ts';
+import { FeedTurns } from './feed-turns.ts';
 import type { MovePace } from './move-pace.ts';
 import type { Replica, ReplicaLookup } from './replica.ts';
 
@@ -46,8 +46,7 @@ export class FollowerFeed implements SlotFeed {
   readonly #options: FollowerFeedOptions;
   readonly #slots = new Map<number, FeedSlot>();
   readonly #byReplica = new Map<Replica, FeedSlot>();
-  /** Slots with batches or a watermark to send, in the order in which they became so. */
-  readonly #due = new Queue<FeedSlot>();
+  readonly #turns = new FeedTurns();
   readonly #answers: ReturnType<typeof encodeOpenAnswer>[] = [];
   readonly #schedule: () => void;
   #hasCredit = true;
@@ -77,7 +76,7 @@ export class FollowerFeed implements SlotFeed {
     if (answer.answer.kind === 'start') {
       const pacedBelow = this.#options.isAdded(replica) ? replica.log.endOffset : offset(0);
       slot.start(answer.answer.from, answer.leaderEpoch, pacedBelow);
-      this.wake(slot);
+      this.#turns.add(slot);
     } else {
       slot.stop();
     }
@@ -91,13 +90,8 @@ export class FollowerFeed implements SlotFeed {
   }
 
   wake(slot: FeedSlot): void {
-    this.#line(slot);
+    this.#turns.add(slot);
     this.#schedule();
-  }
-
-  #line(slot: FeedSlot): void {
-    if (!slot.isDue) this.#due.push(slot);
-    slot.isDue = true;
   }
 
   close(): void {
@@ -186,15 +180,13 @@ export class FollowerFeed implements SlotFeed {
   #collect(frame: FeedFrame): void {
     const { pace } = this.#options;
     while (!frame.isFull) {
-      const slot = this.#due.shift();
+      const slot = this.#turns.next();
       if (slot === undefined) return;
-      slot.isDue = false;
-      if (!slot.isStarted) continue;
       if (slot.isPaced && !pace.isFree) {
         this.#hold(slot);
         continue;
       }
-      const taken = this.#take(slot, frame.room);
+      const taken = this.#take(slot, Math.min(frame.room, limits.rpcMessageBytesTarget));
       if (taken === undefined) {
         const watermark = slot.watermarkToSend();
         if (watermark !== undefined) frame.addWatermark(watermark);
@@ -202,7 +194,7 @@ export class FollowerFeed implements SlotFeed {
       }
       if (slot.isPaced) pace.sent(taken.bytes);
       frame.addBatches(slot.sent(taken), taken);
-      if (slot.hasMore || slot.owesStart) this.#line(slot);
+      if (slot.hasMore || slot.owesStart) this.#turns.add(slot);
     }
   }
 
@@ -232,13 +224,16 @@ export class FollowerFeed implements SlotFeed {
   #awaitDisk(slot: FeedSlot, reading: Promise<LogRead>): void {
     const from = slot.next;
     slot.beginReading();
+    this.#turns.readBegan();
     reading.then(
       (read) => {
         slot.endReading(from, read);
-        slot.touched();
+        this.#turns.readEnded(slot);
+        this.#schedule();
       },
       (error: unknown) => {
         slot.endReading(from, undefined);
+        this.#turns.readEnded(slot);
         this.#options.logger.error('feed-read-failed', 'A read for a follower failed.', {
           follower: this.follower,
           error,

@@ -147,7 +147,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     const { stream, leaderEpoch, baseOffset, watermark } = batches;
     const run = checkReplicated(batches);
     if (run === undefined) return false;
-    if (run.batches.length > 0) this.#replicated = run.batches;
+    this.#replicated = run.batches;
     this.step({
       kind: 'replicated',
       stream,

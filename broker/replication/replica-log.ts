@@ -137,22 +137,11 @@ export class ReplicaLog implements LogListener {
     if (header.producerId < 0) return fresh;
     if (this.#isCutting) return undefined;
     const verdict = this.#log.checkSequence(header);
-    switch (verdict?.kind) {
-      case undefined:
-        return undefined;
-      case 'append':
-        return fresh;
-      case 'duplicate': {
-        const { baseOffset, lastOffset } = verdict.batch;
-        return {
-          kind: 'duplicate',
-          baseOffset: baseOffset as Offset,
-          endOffset: (lastOffset + 1) as Offset,
-        };
-      }
-      case 'refuse':
-        return { kind: 'refused', code: verdict.code };
-    }
+    if (verdict === undefined) return undefined;
+    if (verdict.kind === 'append') return fresh;
+    if (verdict.kind === 'refuse') return { kind: 'refused', code: verdict.code };
+    const { baseOffset, lastOffset } = verdict.batch;
+    return { kind: 'duplicate', baseOffset: offset(baseOffset), endOffset: offset(lastOffset + 1) };
   }
 
   /** Takes whole batches that continue the log, one a buffer. They were checked and there is room. */
@@ -183,6 +172,10 @@ export class ReplicaLog implements LogListener {
       // Retention may pass a reader between its decision and its read.
       return Promise.reject(HighwaterError.from(error));
     }
+  }
+
+  isInMemory(from: Offset): boolean {
+    return this.#log.isInMemory(from);
   }
 
   /** The base of the batch that holds an offset, which may lie below the start of the log. */

@@ -1,83 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { FollowerFeed } from '../../../broker/replication/follower-feed.ts';
-import { MovePace, moveRules } from '../../../broker/replication/move-pace.ts';
-import type { Replica } from '../../../broker/replication/replica.ts';
-import { FollowerFrame } from '../../../proto/generated/highwater/peer/v1/replication.ts';
-import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { moveRules } from '../../../broker/replication/move-pace.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
 import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import * as metadata from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
-
-const follower = nodeId(2);
-const batchBytes = 100_000;
-const rate = 1_000_000;
-const theTopic = topicId('00000000-0000-4000-8000-000000000001');
-
-/** A follower's feed of partitions with logs of so many batches, and when their bytes were sent. */
-function fed(time: VirtualTime, isAdded: (partition: number) => boolean, lengths: number[]) {
-  const { clock } = time;
-  const sent: { readonly atMs: number; readonly bytes: number }[] = [];
-  const ends = [...lengths];
-  const replicas = lengths.map((_, partition) => {
-    const log = {
-      startOffset: offset(0),
-      get endOffset() {
-        return offset(ends[partition] ?? 0);
-      },
-      lend: (from: number) => {
-        const bytes = batch({ baseOffset: from, payload: batchBytes });
-        const endOffset = offset(from + 1);
-        return { buffers: [bytes], bytes: bytes.length, endOffset, giveBack() {} };
-      },
-    };
-    const own = { topicId: theTopic, partition: partitionNumber(partition), watermark: offset(0) };
-    return { ...own, log, step: () => undefined, feedSlots: [] } as unknown as Replica;
-  });
-  const feed = new FollowerFeed({
-    follower,
-    stream: {
-      send(_, payload = []) {
-        const bytes = payload.reduce((sum, part) => sum + part.length, 0);
-        if (bytes > 0) sent.push({ atMs: clock.now(), bytes });
-        return true;
-      },
-      consumed() {},
-      close() {},
-    },
-    lookup: (_, partition) => replicas[partition],
-    pace: new MovePace(clock, rate),
-    isAdded: ({ partition }) => isAdded(partition),
-    clock,
-    logger: silentLogger,
-    onClosed() {},
-  });
-  for (const [partition, replica] of replicas.entries()) {
-    const epoch = { leaderEpoch: leaderEpoch(1), brokerEpoch: brokerEpoch(1) };
-    const end = { lastEpoch: undefined, logEnd: offset(0), stream: 1 };
-    const place = { slot: partition + 1, topicId: theTopic, partition: partitionNumber(partition) };
-    const open = [{ ...place, ...epoch, ...end }];
-    const header = Buffer.concat(FollowerFrame.encode({ open, reports: [], close: [] }));
-    feed.handlers.onFrame(header, Buffer.alloc(0));
-    const start = { kind: 'start', from: offset(0), epochStart: offset(0), watermark: offset(0) };
-    feed.answerOpen(replica, {
-      kind: 'answer-open',
-      follower,
-      stream: 1,
-      leaderEpoch: leaderEpoch(1),
-      answer: start as never,
-    });
-  }
-  const bytesUntil = (ms: number): number =>
-    sent.reduce((sum, { atMs, bytes }) => (atMs <= ms ? sum + bytes : sum), 0);
-  const append = (partition: number, count: number): void => {
-    ends[partition] = (ends[partition] ?? 0) + count;
-    const replica = replicas[partition];
-    for (const slot of replica?.feedSlots ?? []) slot.touched();
-  };
-  return { bytesUntil, append };
-}
+import { batchBytes, fed, follower, rate } from './fed-follower.ts';
 
 describe('a follower that a reassignment adds', () => {
   it('is sent what was there before at the rate, whatever it could take', async () => {

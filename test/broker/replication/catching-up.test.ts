@@ -1,0 +1,30 @@
+/** A follower that is behind in very many partitions costs its leader bounded memory. */
+import { expect, it } from 'vitest';
+import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
+import { batch } from '../log/batches.ts';
+import { batchBytes, fed, readMs } from './fed-follower.ts';
+
+const partitions = 200;
+const lengths = Array.from({ length: partitions }, () => 2);
+const oneBatch = batch({ baseOffset: 0, payload: batchBytes }).length;
+const isAdded = (): boolean => false;
+
+it('little is read for a follower that takes nothing, and all is sent once it does', async () => {
+  const time = new VirtualTime();
+  const { bytesUntil, feed, link, disk } = fed(time, isAdded, lengths, () => true);
+  await time.advance(3 * readMs);
+  link.hasCredit = false;
+  await time.advance(1_000);
+  expect(disk.reads - bytesUntil(Infinity) / oneBatch).toBeLessThanOrEqual(32);
+  link.hasCredit = true;
+  feed.handlers.onDrain?.();
+  await time.advance(1_000);
+  expect(bytesUntil(Infinity)).toBe(2 * partitions * oneBatch);
+});
+
+it('a partition that is fed from memory does not wait for those that need the disk', async () => {
+  const time = new VirtualTime();
+  const { bytesUntil } = fed(time, isAdded, lengths, (partition) => partition < partitions - 1);
+  await time.advance(readMs / 2);
+  expect(bytesUntil(Infinity)).toBe(2 * oneBatch);
+});
