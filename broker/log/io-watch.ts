@@ -1,6 +1,7 @@
 /**
  * Notices a disk that does not answer (rule B5.9): a hung flush would keep a dead leader alive. Every
- * write, flush and commit is watched; one timer runs while any is in flight.
+ * write, flush and commit is watched; one timer runs while any is in flight. Time in which the process
+ * itself stood still is not the disk's: its answer may be waiting behind that timer.
  */
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 
@@ -56,8 +57,14 @@ export class IoWatch {
   }
 
   #arm(): void {
-    this.#timer ??= this.#options.clock.after(this.#options.stalledMs / 4, () => {
+    if (this.#timer !== undefined) return;
+    const { clock, stalledMs } = this.#options;
+    const dueMs = clock.now() + stalledMs / 4;
+    this.#timer = clock.after(stalledMs / 4, () => {
       this.#timer = undefined;
+      const nowMs = clock.now();
+      for (const [begun, began] of this.#began)
+        this.#began.set(begun, Math.min(nowMs, began + nowMs - dueMs));
       this.#look();
       if (this.#began.size > 0) this.#arm();
     });

@@ -159,9 +159,13 @@ class LmdbKeyValueStore implements KeyValueStore {
       .then(() => undefined)
       .catch(async (error: unknown) => this.#failure(await causeOf(error)));
     return new Promise((resolve) => {
-      const timer = this.#options.clock.after(flushMsMax, () =>
-        resolve(this.#failure(new Error(`no flush within ${flushMsMax} ms`))),
-      );
+      const { clock } = this.#options;
+      // In two halves: a process that stood still uses up one at most, and hears the disk during the other.
+      let timer = clock.after(flushMsMax / 2, () => {
+        timer = clock.after(flushMsMax / 2, () =>
+          resolve(this.#failure(new Error(`no flush within ${flushMsMax} ms`))),
+        );
+      });
       void flushed.then((failure) => {
         timer.cancel();
         resolve(failure);

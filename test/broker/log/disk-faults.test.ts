@@ -4,7 +4,13 @@ import type { LogFailure, PartitionLog } from '../../../broker/log/partition-log
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import { allOf, nth, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  nth,
+  onOperation,
+  onPath,
+  slowBy,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { layout } from '../../../proto/wire/batch-layout.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';
@@ -145,6 +151,18 @@ describe('a disk that fails', () => {
     await world.settle(10_000);
     expect(world.fatal).toMatchObject({ code: 'STORAGE_ERROR' });
     rule.remove();
+  });
+
+  test('time in which the process stood still is not held against the disk', async () => {
+    const { world, log } = await started();
+    world.disk.faults.add(onOperation('sync'), slowBy(3_000));
+    log.append([batch({ baseOffset: 5 })]);
+    await world.settle();
+    world.clock.pause();
+    await world.settle(60_000);
+    world.clock.resume();
+    await world.settle(5_000);
+    expect([world.fatal, world.stalledMs, log.storedEnd]).toEqual([undefined, 0, 6]);
   });
 
   test('a flipped bit is answered with DAMAGED_LOG and its batch is never handed out', async () => {
