@@ -2,21 +2,29 @@
  * How many bytes of a log lie between two offsets: indexes say where to begin, heads of batches decide.
  * A batch counts as a whole as long as one of its records does.
  */
+
 import type { HandlePool } from './handle-pool.ts';
+import type { LogLifecycle } from './log-lifecycle.ts';
 import type { Segment } from './segment.ts';
 import { scanFile } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
 
+export const byteCountsAtOnce = 8;
+
 /** Bytes of the written batches that hold the offsets from `from` to before `to`. */
-export async function bytesBetween(
-  handles: HandlePool,
-  segments: SegmentSet,
+export function bytesBetween(
+  life: LogLifecycle,
   range: { readonly from: number; readonly to: number },
 ): Promise<number> {
-  if (range.from >= range.to) return 0;
-  const begin = await bytesBefore(handles, segments, range.from, 'of-its-batch');
-  const end = await bytesBefore(handles, segments, range.to, 'behind-its-batch');
-  return Math.max(0, end - begin);
+  const { handles, byteCounts } = life.context;
+  return byteCounts.run(async () => {
+    const segments = await life.lookAt();
+    return segments.consistently(async () => {
+      const begin = await bytesBefore(handles, segments, range.from, 'of-its-batch');
+      const end = await bytesBefore(handles, segments, range.to, 'behind-its-batch');
+      return Math.max(0, end - begin);
+    });
+  });
 }
 
 /** Bytes of the log before an offset: before the batch that holds it, or behind one that holds the one below. */

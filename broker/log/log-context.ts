@@ -4,6 +4,7 @@ import type { FileSystem } from '../../proto/ports/file-system.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogRules } from './core/rules.ts';
 import type { DiskSpace } from './disk-space.ts';
+import type { FewAtOnce } from './few-at-once.ts';
 import type { FlushBehind } from './flush-behind.ts';
 import type { FlushJournal } from './flush-journal.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
@@ -22,6 +23,8 @@ export interface LogContext {
   readonly limits: LogLimits;
   readonly handles: HandlePool;
   readonly buffers: ReadBuffers;
+  /** Counts of bytes between offsets: each holds a piece of a file, and a whole topic is asked at once. */
+  readonly byteCounts: FewAtOnce;
   readonly store: LogStore;
   readonly indexes: IndexStore;
   readonly tails: TailCache;

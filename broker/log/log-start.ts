@@ -13,6 +13,7 @@ import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
+import { FewAtOnce } from './few-at-once.ts';
 import { FlushBehind } from './flush-behind.ts';
 import { FlushJournal } from './flush-journal.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
@@ -20,6 +21,7 @@ import { HandlePool } from './handle-pool.ts';
 import { IndexStore } from './index-store.ts';
 import { IoWatch } from './io-watch.ts';
 import { nothingRedone, type RedoPlace, type RedoResult, redoJournal } from './journal-redo.ts';
+import { byteCountsAtOnce } from './log-bytes.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
 import { ByteBudget, type LogContext } from './log-context.ts';
 import { type LogKey, logName } from './log-key.ts';
@@ -241,6 +243,7 @@ async function buildContext(
     watch,
     handles: parts.handles,
     buffers: new ReadBuffers(limits.readBuffersBytesMax),
+    byteCounts: new FewAtOnce(byteCountsAtOnce),
     store: parts.store,
     indexes: new IndexStore(options.index, onFatal),
     tails: new TailCache(limits.tailCacheBytes),

@@ -234,10 +234,7 @@ export class PartitionLog {
 
   /** Bytes of the written batches that hold these offsets; what is only accepted does not count. */
   async bytesBetween(from: Offset, to: Offset): Promise<number> {
-    if (from >= to) return 0;
-    const segments = await this.#life.lookAt();
-    const range = { from, to };
-    return segments.consistently(() => bytesBetween(this.#context.handles, segments, range));
+    return from >= to ? 0 : bytesBetween(this.#life, { from, to });
   }
 
   /** Bytes from an offset on are bad; durable when it resolves, and until `clearDamage`. */
