@@ -21,14 +21,19 @@ const whole: StateMessage = {
   ),
 };
 
-it('topics that go cost the page no more than they did when they came, however many there are', () => {
+it('topics that go cost the page one look at each partition, however many there are', () => {
   const state = emptyState();
-  const cpuOf = (message: StateMessage): number => {
-    const before = process.cpuUsage();
-    applyMessage(state, message);
-    return process.cpuUsage(before).user;
-  };
-  const coming = cpuOf(whole);
-  expect(cpuOf({ ...nothing, goneTopics: handles.slice(1) })).toBeLessThan(coming);
+  applyMessage(state, whole);
+  let looks = 0;
+  for (const partition of state.ordered) {
+    const { topic } = partition;
+    const get = (): typeof topic => {
+      looks++;
+      return topic;
+    };
+    if (topic.handle > 1) Object.defineProperty(partition, 'topic', { get });
+  }
+  applyMessage(state, { ...nothing, goneTopics: handles.slice(1) });
+  expect(looks).toBe(whole.partitions.length - 3);
   expect(state.ordered).toHaveLength(3);
 });
