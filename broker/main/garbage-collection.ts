@@ -8,12 +8,14 @@
  * for as long as that (`memory-shares.ts`), there are to be no collections in between, and nothing old is
  * to refer to it.
  *
- * Invariant: the garbage that may pile up is bounded in bytes; a heap that outgrows this bound is left
- * to V8's own judgement.
+ * Invariant: the garbage that may pile up is at most twice the bytes that are allowed, or half of what lives.
  */
+import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
 import v8 from 'node:v8';
 
 const adjustMs = 5_000;
+/** A mark takes as long as the heap is large: so a large one is marked less often. */
+const growingPercentMin = 50;
 const freedBytesKept = 48 * 1024 * 1024;
 
 /** Keeps the limit about so many bytes above the live heap, for as long as the process runs. Called once. */
@@ -29,8 +31,25 @@ export function allowGarbage(bytes: number): void {
   // Grown in one step: in a small young heap the messages around the batches cause collections.
   v8.setFlagsFromString('--semi-space-growth-factor=16');
   keepFreedMemory(bytes);
-  const adjust = (): void =>
-    v8.setFlagsFromString(`--heap-growing-percent=${growingPercent(bytes)}`);
+  keepLimit(bytes);
+}
+
+/**
+ * V8 sets its limit after each mark, in percent of what it has found alive. That will lie between what the last
+ * mark left and what is old by now. Were garbage taken for alive, the limit would fall below what young batches
+ * hold, and one mark would follow the other.
+ */
+function keepLimit(bytes: number): void {
+  let left = oldBytes();
+  const adjust = (): void => {
+    const percent = Math.max(growingPercentMin, (100 * bytes) / ((left + oldBytes()) / 2));
+    v8.setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
+  };
+  new PerformanceObserver((collections) => {
+    if (!collections.getEntries().some(isMark)) return;
+    left = oldBytes();
+    adjust();
+  }).observe({ type: 'gc' });
   adjust();
   setInterval(adjust, adjustMs).unref();
 }
@@ -44,8 +63,13 @@ function keepFreedMemory(bytes: number): void {
   Buffer.allocUnsafeSlow(Math.floor(Math.min(bytes, freedBytesKept) / 2));
 }
 
-/** 0 leaves the choice to V8. */
-function growingPercent(bytes: number): number {
-  const { used_heap_size: live } = v8.getHeapStatistics();
-  return bytes < live ? 0 : Math.round((bytes / live) * 100);
+function isMark({ detail }: { readonly entryType: string; readonly detail?: unknown }): boolean {
+  return (detail as NodeGCPerformanceDetail).kind === constants.NODE_PERFORMANCE_GC_MAJOR;
+}
+
+function oldBytes(): number {
+  const spaces = v8
+    .getHeapSpaceStatistics()
+    .filter((space) => !space.space_name.startsWith('new_'));
+  return spaces.reduce((bytes, space) => bytes + space.space_used_size, 0);
 }
