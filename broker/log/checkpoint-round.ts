@@ -3,8 +3,8 @@
  * flushing it costs the disk in any case; so a log is flushed for its record's sake only once it has
  * its share of what a recovery may read, and the share is small while many logs are busy.
  */
-import { FewAtOnce } from './few-at-once.ts';
-import { checkpointLog } from './log-checkpoint.ts';
+import { FewAtOnce } from '../../proto/model/few-at-once.ts';
+import { bytesAbove, checkpointLog } from './log-checkpoint.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import { sideBySide } from './side-by-side.ts';
 
@@ -17,6 +17,9 @@ const recoveryBytesPerLogMax = 64 * 1024 * 1024;
 /** Logs at a time, so that their records share commits. */
 const checkpointsAtOnce = 16;
 
+/** The same where there is nothing to flush: for all of them one commit is all that the disk does. */
+const recordsAtOnce = 256;
+
 /** Flushes among them: no acknowledgement waits for these, and reads and writes need threads too. */
 const flushesAtOnce = 2;
 
@@ -24,7 +27,7 @@ const flushesAtOnce = 2;
 export async function checkpointAll(busy: Set<LogLifecycle>): Promise<void> {
   const share = Math.min(recoveryBytesPerLogMax, recoveryBytesMax / busy.size);
   const turns = new FewAtOnce(flushesAtOnce);
-  await sideBySide([...busy], checkpointsAtOnce, async (life) => {
+  const checkpoint = async (life: LogLifecycle): Promise<void> => {
     const { stored, unstoredBytes } = life.writer;
     const isAtRest = !life.hasChanged && stored === life.state.logEndOffset;
     const isQuiet = isAtRest && unstoredBytes === 0;
@@ -32,5 +35,17 @@ export async function checkpointAll(busy: Set<LogLifecycle>): Promise<void> {
     const wish = isQuiet ? 'idle' : { unflushedBytesMax: isAtRest ? 0 : share };
     await life.operation(() => checkpointLog(life, wish, turns));
     if (isQuiet && !life.isMarked && !life.hasChanged) busy.delete(life);
-  });
+  };
+  const onlyRecorded: LogLifecycle[] = [];
+  const others: LogLifecycle[] = [];
+  for (const life of busy) (isBelowShare(life, share) ? onlyRecorded : others).push(life);
+  await sideBySide(onlyRecorded, recordsAtOnce, checkpoint);
+  await sideBySide(others, checkpointsAtOnce, checkpoint);
+}
+
+function isBelowShare({ hasChanged, loadedSegments, state }: LogLifecycle, share: number): boolean {
+  return (
+    hasChanged &&
+    (loadedSegments === undefined || bytesAbove(loadedSegments, state.recoveryPoint) < share)
+  );
 }

@@ -1,18 +1,21 @@
 /**
- * Indexes of sealed segments, in the `index` store. It is not synced and may be wiped at any time:
- * an index that is missing or does not fit its segment is rebuilt from the segment.
+ * Indexes of sealed segments, and of the last one of a log at rest, in the `index` store. It is not synced
+ * and may be wiped at any time: an index that is missing or does not fit its segment is rebuilt from that.
+ *
+ * Invariant: an index is removed before other batches take the place of those that it knows.
  *
  * Key: log key (20 bytes), base offset (8). Value:
  *
  * | bytes | field |
  * |---|---|
  * | 8 | bytes of the segment that the index covers |
+ * | 8 | timestamp of the first batch |
  * | 8 | largest timestamp |
  * | 24 × n | offset, position, largest timestamp before it |
  * | 4 | CRC-32C of all before |
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { KeyValueOpener, KeyValueStore } from '../../proto/ports/key-value.ts';
+import type { KeyValueChange, KeyValueOpener, KeyValueStore } from '../../proto/ports/key-value.ts';
 import { crc32c } from '../../proto/wire/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { type IndexSnapshot, SparseIndex } from './core/sparse-index.ts';
@@ -23,6 +26,7 @@ import type { Segment } from './segment.ts';
 export const indexTables = ['segment-index'] as const;
 
 const table = indexTables[0];
+const headBytes = 24;
 
 /** What can be made anew keeps nobody from starting: a damaged store is replaced by an empty one. */
 export async function openIndex(keyValue: KeyValueOpener, path: string): Promise<KeyValueStore> {
@@ -49,16 +53,14 @@ export class IndexStore {
     this.#onFatal = onFatal;
   }
 
-  /** Keeps the index of a segment that will not change any more. */
+  /** Keeps the index of a segment as it is now. */
   save(log: LogKey, segment: Segment): void {
     if (segment.index === undefined) return;
-    const value = encodeIndex(segment.index.snapshot());
-    this.#store
-      .commit([{ table, key: indexKey(log, segment.baseOffset), value }])
-      .catch(this.#onFatal);
+    const key = indexKey(log, segment.baseOffset);
+    void this.#commit({ table, key, value: encodeIndex(segment.index.snapshot()) });
   }
 
-  /** The stored index, if it covers exactly the segment. */
+  /** The stored index, if it ends where the segment does. */
   load(log: LogKey, segment: IndexedSegment): SparseIndex | undefined {
     const value = this.#store.get(table, indexKey(log, segment.baseOffset));
     const snapshot = value === undefined ? undefined : decodeIndex(value);
@@ -66,10 +68,12 @@ export class IndexStore {
   }
 
   /** Forgets the indexes of a log from a base offset on, or up to one. */
-  remove(log: LogKey, from: number, to: number): void {
-    this.#store
-      .commit([{ table, key: indexKey(log, from), removeTo: indexKey(log, to) }])
-      .catch(this.#onFatal);
+  remove(log: LogKey, from = 0, to = Number.MAX_SAFE_INTEGER): Promise<void> {
+    return this.#commit({ table, key: indexKey(log, from), removeTo: indexKey(log, to) });
+  }
+
+  #commit(change: KeyValueChange): Promise<void> {
+    return this.#store.commit([change]).catch(this.#onFatal);
   }
 }
 
@@ -80,10 +84,11 @@ function indexKey(log: LogKey, baseOffset: number): Buffer {
 }
 
 function encodeIndex(snapshot: IndexSnapshot): Buffer {
-  const bytes = Buffer.alloc(16 + 8 * snapshot.entries.length + 4);
+  const bytes = Buffer.alloc(headBytes + 8 * snapshot.entries.length + 4);
   writeInt64(bytes, snapshot.indexedTo, 0);
-  writeInt64(bytes, snapshot.largestTimestamp, 8);
-  let at = 16;
+  writeInt64(bytes, snapshot.firstTimestamp, 8);
+  writeInt64(bytes, snapshot.largestTimestamp, 16);
+  let at = headBytes;
   for (const number of snapshot.entries) {
     writeInt64(bytes, number, at);
     at += 8;
@@ -94,13 +99,14 @@ function encodeIndex(snapshot: IndexSnapshot): Buffer {
 
 function decodeIndex(bytes: Buffer): IndexSnapshot | undefined {
   const end = bytes.length - 4;
-  if (end < 16 || (end - 16) % 24 !== 0) return undefined;
+  if (end < headBytes || (end - headBytes) % 24 !== 0) return undefined;
   if (crc32c(bytes.subarray(0, end)) !== bytes.readUInt32BE(end)) return undefined;
   const entries: number[] = [];
-  for (let at = 16; at < end; at += 8) entries.push(readInt64(bytes, at) ?? 0);
+  for (let at = headBytes; at < end; at += 8) entries.push(readInt64(bytes, at) ?? 0);
   return {
     indexedTo: readInt64(bytes, 0) ?? 0,
-    largestTimestamp: readInt64(bytes, 8) ?? -1,
+    firstTimestamp: readInt64(bytes, 8) ?? -1,
+    largestTimestamp: readInt64(bytes, 16) ?? -1,
     entries,
   };
 }

@@ -5,16 +5,25 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { finishSwaps } from './compaction/segment-swap.ts';
 import type { LogContext } from './log-context.ts';
-import { trimFiles } from './log-files.ts';
+import { type FilesPlace, trimFiles } from './log-files.ts';
 import { type LogKey, logName } from './log-key.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges, removableTo } from './log-store.ts';
-import { SegmentSet } from './segment-set.ts';
+import { type SegmentPlace, SegmentSet } from './segment-set.ts';
 
 /** What the directory gives each log. */
 export interface LogIdentity {
   readonly key: LogKey;
   readonly folder: string;
+}
+
+/** One log, with what its files and segments need of the directory. */
+export function placeIn(
+  context: LogContext,
+  { key, folder }: LogIdentity,
+): SegmentPlace & FilesPlace {
+  const { fs, handles, indexes, indexScans, space } = context;
+  return { fs, handles, indexes, indexScans, space, key, folder };
 }
 
 /** The segments up to the recovery point; never beside another loading, nor while the log is written. */
@@ -23,16 +32,16 @@ export async function loadSegments(
   { key, folder }: LogIdentity,
   log: { readonly state: LogState; readonly isTidy: boolean },
 ): Promise<SegmentSet> {
-  const { fs, handles, indexes, store } = context;
-  const place = { fs, handles, indexes, key, folder };
+  const { store } = context;
+  const place = placeIn(context, { key, folder });
   const { logStartOffset, highWatermark, recoveryPoint } = log.state;
   // An exchange of this process is over before the log is loaded again; a pass may be writing.
   if (!log.isTidy) await finishSwaps(place);
   // Bytes behind the record were written by a process that died before it told anybody.
   const removeTo = removableTo(store, { key, logStartOffset, highWatermark });
-  await trimFiles(place, { removeTo, end: recoveryPoint });
+  const files = await trimFiles(place, { removeTo, end: recoveryPoint });
   try {
-    return await SegmentSet.load(place, recoveryPoint);
+    return await SegmentSet.load(place, files, recoveryPoint);
   } catch (caught) {
     // The files do not hold what the record says. The next start looks at them, which it would not at rest.
     if (HighwaterError.from(caught).code === 'DAMAGED_LOG')

@@ -56,12 +56,12 @@ async function positionIn(
 ): Promise<number> {
   const { segment, sought, place } = wanted;
   if (segment.bytes === 0 || sought < segment.baseOffset) return 0;
-  const entry = (await segments.indexOf(segment)).floor(sought);
-  let found = entry?.position ?? 0;
+  const entry = await segments.entryFor(segment, sought);
+  let found = entry.position;
   const range = {
     from: found,
     to: segment.bytes,
-    nextOffset: entry?.offset ?? segment.baseOffset,
+    nextOffset: entry.offset,
     epoch: -1,
     checkCrc: false,
   };

@@ -4,13 +4,11 @@
  * not looked at after a crash.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Offset } from '../../proto/model/offset.ts';
-import type { FewAtOnce } from './few-at-once.ts';
+import type { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import type { LogPlace } from './log-record.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges } from './log-store.ts';
-import { unreadable } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
 
 /**
@@ -47,15 +45,13 @@ export async function checkpointLog(
   // Taken with the log end it covers; that end is flushed before the snapshot is kept.
   const snapshot = life.producers()?.snapshot(state.logEndOffset);
   await writer.reached(state.logEndOffset, typeof wish === 'object' ? 'tried' : 'written');
-  let reached = life.writtenPlace(segments);
-  const flushFiles = (upTo: Offset): Promise<void> => {
-    reached = life.writtenPlace(segments);
-    return writer.files.flush(upTo);
-  };
-  const flush = (): Promise<void> => writer.flushWith(flushFiles);
+  // Not where the flush will find it: after a crash producers are replayed from the snapshot on, and a
+  // batch below the recovery point is found only by reading its segment from the beginning.
+  const reached = life.writtenPlace(segments);
+  const flush = (): Promise<void> => writer.flushWith((upTo) => writer.files.flush(upTo));
   if (context.rules.flushesBelowPoint) await (turns === undefined ? flush() : turns.run(flush));
   state.recoveryPoint = reached;
-  await noteFiles(state, segments);
+  noteFiles(state, segments);
 
   const changes = new LogChanges();
   if (snapshot !== undefined && snapshot.endOffset <= state.recoveryPoint.offset) {
@@ -83,13 +79,9 @@ function unlessDamaged(caught: unknown): undefined {
 }
 
 /** What is known of the log while it rests: how much it holds, and how old the oldest of it is. */
-export async function noteFiles(state: LogState, segments: SegmentSet): Promise<void> {
+export function noteFiles(state: LogState, segments: SegmentSet): void {
   state.bytes = segments.bytes;
-  const [oldest] = segments.all();
-  if (oldest === undefined) return;
-  // What cannot be read is found by the search for damage; its age stays as it was known.
-  const index = await segments.indexOf(oldest).catch(unreadable);
-  if (index !== undefined) state.oldestTimestamp = index.largestTimestamp;
+  state.oldestTimestamp = segments.oldestTimestamp ?? state.oldestTimestamp;
 }
 
 /** What lies behind a place: at the recovery point, what recovery would read. */

@@ -1,10 +1,11 @@
 /** What all logs of one data directory share. Built once by the log directory. */
+
+import type { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { FileSystem } from '../../proto/ports/file-system.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogRules } from './core/rules.ts';
 import type { DiskSpace } from './disk-space.ts';
-import type { FewAtOnce } from './few-at-once.ts';
 import type { FlushBehind } from './flush-behind.ts';
 import type { FlushJournal } from './flush-journal.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
@@ -27,6 +28,7 @@ export interface LogContext {
   readonly byteCounts: FewAtOnce;
   readonly store: LogStore;
   readonly indexes: IndexStore;
+  readonly indexScans: FewAtOnce;
   readonly tails: TailCache;
   readonly space: DiskSpace;
   readonly flusher: FlushScheduler;

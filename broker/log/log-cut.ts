@@ -58,10 +58,8 @@ export async function cutLog(
     forgetCompaction(changes, context.store, { key: life.key, end: end.offset });
     // What lies below the start is still among the loaded segments: it goes when they are loaded anew.
     await carryOut(life, { removeTo: offset(0), end }, changes);
-    // Where a part of it was unreadable it has no index yet: what is left can be read.
-    const last = segments.floor(end.segmentBase);
-    if (last !== undefined) await segments.indexOf(last);
     segments.cutTo(end);
+    await context.indexes.remove(life.key, end.segmentBase);
     const request = { key: life.key, segments, config: life.config, end: end.offset };
     if (context.rules.cutsProducers) state.producers = await replayProducers(context, request);
     life.resetMemory(end.offset);
@@ -86,6 +84,7 @@ export async function restartAt(life: LogLifecycle, start: Offset): Promise<void
     forgetCompaction(changes, context.store, { key: life.key, end: 0 });
     await carryOut(life, { removeTo: start, end }, changes);
     segments.restart(end);
+    await context.indexes.remove(life.key);
     state.producers = undefined;
     life.tail.clear();
     life.resetMemory(start);
@@ -162,11 +161,11 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
   for (const segment of gone) await life.context.handles.remove(segment.path);
   const last = gone.at(-1);
   if (last !== undefined) {
-    life.context.indexes.remove(life.key, 0, last.endOffset);
+    void life.context.indexes.remove(life.key, 0, last.endOffset);
     await life.context.fs.syncDirectory(life.folder);
     state.bytes = segments.bytes;
     // Not read for it: where nobody has looked yet, retention will.
-    state.oldestTimestamp = segments.all()[0]?.index?.largestTimestamp ?? -1;
+    state.oldestTimestamp = segments.oldestTimestamp ?? -1;
   }
   life.changed();
   return offset(state.logStartOffset);

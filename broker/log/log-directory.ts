@@ -112,8 +112,7 @@ export class LogDirectory {
 
   /** Sets a log aside that should not be here. Nothing of it is removed; resolves to its new path. */
   async quarantine(key: LogKey): Promise<string> {
-    const open = this.#logs.get(logName(key));
-    await open?.life.checkpoint('idle');
+    await this.#logs.get(logName(key))?.life.checkpoint('idle');
     this.#leaving.add(logName(key));
     await this.#forget([key]);
     const path = await this.#setAside(key);
@@ -137,6 +136,7 @@ export class LogDirectory {
     const { fs, clock, logsPath } = this.#context;
     const aside = `${this.#options.directory.path}/quarantine`;
     const path = `${aside}/${logName(key)}-${clock.wall()}`;
+    await this.#context.indexes.remove(key);
     await fs.makeDirectory(aside);
     if ((await fs.stat(this.#folderOf(key))) === undefined) return path;
     await fs.rename(this.#folderOf(key), path);

@@ -6,8 +6,8 @@ import type { Offset } from '../../proto/model/offset.ts';
 import { type FileSystem, writeAll } from '../../proto/ports/file-system.ts';
 import type { HandlePool } from './handle-pool.ts';
 import type { LogPlace } from './log-record.ts';
+import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
 import { readFully, unreadable } from './segment-scan.ts';
-import { listSegmentFiles, type SegmentFile } from './segment-set.ts';
 
 /** Which files of a log stay. */
 export interface LogBounds {
@@ -26,12 +26,13 @@ export interface FilesPlace {
 /**
  * Makes the files agree with the bounds: what lies behind the end goes, newest first, so that a
  * crash on the way leaves an unbroken log; then segments wholly below the start. Durable once it
- * resolves.
+ * resolves, to the files that are left.
  */
-export async function trimFiles(place: FilesPlace, bounds: LogBounds): Promise<void> {
+export async function trimFiles(place: FilesPlace, bounds: LogBounds): Promise<SegmentFile[]> {
   const { fs, handles, folder } = place;
   const files = await listSegmentFiles(fs, folder);
   let hasRemoved = false;
+  let hasCut = false;
   const remove = async (file: SegmentFile): Promise<void> => {
     await handles.remove(file.path);
     hasRemoved = true;
@@ -40,6 +41,7 @@ export async function trimFiles(place: FilesPlace, bounds: LogBounds): Promise<v
     if (file.baseOffset > bounds.end.segmentBase) await remove(file);
     else if (file.baseOffset === bounds.end.segmentBase && file.bytes > bounds.end.position) {
       await cutFile(handles, file.path, bounds.end.position);
+      hasCut = true;
     }
   }
   for (const [at, file] of files.entries()) {
@@ -50,6 +52,7 @@ export async function trimFiles(place: FilesPlace, bounds: LogBounds): Promise<v
     }
   }
   if (hasRemoved) await fs.syncDirectory(folder);
+  return hasRemoved || hasCut ? listSegmentFiles(fs, folder) : files;
 }
 
 /** How much the segments of a log hold, and how many they are. */

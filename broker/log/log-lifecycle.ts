@@ -78,7 +78,7 @@ export class LogLifecycle {
   }
 
   get retentionHint(): RetentionHint {
-    const oldest = this.#segments?.all()[0]?.index?.largestTimestamp;
+    const oldest = this.#segments?.oldestTimestamp;
     return { bytes: this.bytes, oldestTimestamp: oldest ?? this.state.oldestTimestamp };
   }
 
@@ -210,6 +210,7 @@ export class LogLifecycle {
   /** Only in the writer's exclusive work, with everything recorded: back to the record alone. */
   becomeIdle(): void {
     this.writer.rest();
+    if (!this.isAbandoned) this.#segments?.keepIndex();
     this.#segments?.active.release();
     this.#segments = undefined;
     this.#loading = undefined;
@@ -271,13 +272,10 @@ export class LogLifecycle {
   }
 
   async #load(): Promise<SegmentSet> {
-    const identity = { key: this.key, folder: this.folder };
     // The files at its place belong to the log that was made anew there.
-    if (this.isAbandoned) throw wasRemoved(identity);
-    this.#segments = await loadSegments(this.context, identity, {
-      state: this.state,
-      isTidy: this.#isTidy,
-    });
+    if (this.isAbandoned) throw wasRemoved(this);
+    const log = { state: this.state, isTidy: this.#isTidy };
+    this.#segments = await loadSegments(this.context, this, log);
     this.#isTidy = true;
     return this.#segments;
   }

@@ -22,9 +22,9 @@ export async function placeOf(
   if (at >= segment.endOffset) {
     return { offset: segment.endOffset, segmentBase: segment.baseOffset, position: segment.bytes };
   }
-  // A segment that cannot be read whole has none, and is looked through from its beginning.
-  const index = await segments.indexOf(segment).catch(unreadable);
-  const entry = index?.floor(at) ?? { offset: segment.baseOffset, position: 0 };
+  // A segment that cannot be read whole has no index, and is looked through from its beginning.
+  const known = await segments.entryFor(segment, at).catch(unreadable);
+  const entry = known ?? { offset: segment.baseOffset, position: 0 };
   return scanTo(handles, segment, { entry, at, endsUnreadable });
 }
 

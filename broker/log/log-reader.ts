@@ -183,12 +183,11 @@ export class LogReader {
   async #startIn(segment: Segment, from: Offset): Promise<LogPlace> {
     const known = this.#places.get(from);
     if (known !== undefined && known.segmentBase === segment.baseOffset) return known;
-    const index = await this.segments.indexOf(segment);
-    const entry = index.floor(from);
+    const entry = await this.segments.entryFor(segment, from);
     return {
-      offset: offset(entry?.offset ?? segment.baseOffset),
+      offset: offset(entry.offset),
       segmentBase: segment.baseOffset,
-      position: entry?.position ?? 0,
+      position: entry.position,
     };
   }
 

@@ -10,17 +10,19 @@ import { finishSwaps } from './compaction/segment-swap.ts';
 import { beginEpoch, type EpochHistory, epochAt } from './core/epoch-history.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { TailVerdict } from './core/tail-verdict.ts';
+import { type LogIdentity, placeIn } from './load-segments.ts';
 import { defaultLogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { type FilesPlace, keepAside, totalOf, trimFiles } from './log-files.ts';
 import { type LogKey, logName } from './log-key.ts';
-import { freshRecord, type LogPlace, type LogRecord } from './log-record.ts';
+import { freshRecord, type LogRecord } from './log-record.ts';
 import { forgetCompaction, LogChanges, removableTo } from './log-store.ts';
 import { replayProducers } from './producer-replay.ts';
 import { fromOldest, reaches, shortened } from './recovery-start.ts';
 import { type FoundEnd, judgeEnd, type RecoveryInput } from './recovery-verdict.ts';
+import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
 import { scanSegment, unreadable } from './segment-scan.ts';
-import { listSegmentFiles, type SegmentFile, SegmentSet } from './segment-set.ts';
+import { SegmentSet } from './segment-set.ts';
 
 /** What recovery did to one log. */
 export interface RecoveryReport {
@@ -135,7 +137,7 @@ async function scan(
       epochs = [...epochs, entry];
     }
   }
-  return { end, epochs, bytesScanned, scanned, reason };
+  return { start: from.recoveryPoint, end, epochs, bytesScanned, scanned, reason };
 }
 
 function withBatch(epochs: EpochHistory, epoch: number, baseOffset: Offset): EpochHistory {
@@ -197,7 +199,7 @@ async function finish(
     damage,
     wasCached: known.flushMode === 'os',
   };
-  const snapshot = await producersAt(context, { key, folder: place.folder }, found.end);
+  const snapshot = await replayEnd(context, { key, folder: place.folder }, found);
   const changes = new LogChanges().cutProducers(key, found.end.offset);
   forgetCompaction(changes, context.store, { key, end: found.end.offset });
   changes.producers(key, snapshot, 0).record(key, record).markIdle(key);
@@ -213,14 +215,17 @@ async function finish(
   };
 }
 
-/** The producers of the segments that are left. */
-async function producersAt(
+/** The producers of the segments that are left. What was scanned gets an index: replicas and readers go on there. */
+async function replayEnd(
   context: LogContext,
-  log: { readonly key: LogKey; readonly folder: string },
-  end: LogPlace,
+  log: LogIdentity,
+  { start, end }: FoundEnd,
 ): Promise<ProducerSnapshot> {
-  const { fs, handles, indexes } = context;
-  const segments = await SegmentSet.load({ fs, handles, indexes, ...log }, end);
+  await context.indexes.remove(log.key, start.segmentBase);
+  const files = await listSegmentFiles(context.fs, log.folder);
+  const segments = await SegmentSet.load(placeIn(context, log), files, end);
+  await segments.indexFrom(start);
+  segments.keepIndex();
   const whole = { config: defaultLogConfig, end: end.offset, needsAll: true };
   const request = { key: log.key, segments, ...whole };
   return (await replayProducers(context, request)).snapshot(end.offset);

@@ -27,9 +27,8 @@ export async function finishRemovals(context: LogContext): Promise<void> {
 
 async function removeFiles(context: LogContext, keys: readonly LogKey[]): Promise<void> {
   const { fs, indexes, logsPath, store } = context;
-  await sideBySide(keys, removalsAtOnce, (key) => {
-    indexes.remove(key, 0, Number.MAX_SAFE_INTEGER);
-    return fs.removeTree(`${logsPath}/${logName(key)}`);
+  await sideBySide(keys, removalsAtOnce, async (key) => {
+    await Promise.all([indexes.remove(key), fs.removeTree(`${logsPath}/${logName(key)}`)]);
   });
   await fs.syncDirectory(logsPath);
   const changes = new LogChanges();

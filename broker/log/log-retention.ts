@@ -38,7 +38,7 @@ export async function retainLog(life: LogLifecycle, nowMs: number): Promise<Offs
   });
   if (start <= state.logStartOffset) {
     const { bytes, oldestTimestamp } = state;
-    await noteFiles(state, segments);
+    noteFiles(state, segments);
     const isNews = state.bytes !== bytes || state.oldestTimestamp !== oldestTimestamp;
     if (isNews) life.changed();
     return state.logStartOffset;

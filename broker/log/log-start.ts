@@ -4,6 +4,7 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { KeyValueStore } from '../../proto/ports/key-value.ts';
@@ -13,7 +14,6 @@ import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
-import { FewAtOnce } from './few-at-once.ts';
 import { FlushBehind } from './flush-behind.ts';
 import { FlushJournal } from './flush-journal.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
@@ -30,6 +30,7 @@ import { finishRemovals } from './log-removal.ts';
 import { LogChanges, LogStore } from './log-store.ts';
 import { logsWithoutFolder } from './missing-logs.ts';
 import { ReadBuffers } from './read-buffers.ts';
+import { indexScansAtOnce } from './segment-index.ts';
 import { sideBySide } from './side-by-side.ts';
 import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
@@ -246,6 +247,7 @@ async function buildContext(
     byteCounts: new FewAtOnce(byteCountsAtOnce),
     store: parts.store,
     indexes: new IndexStore(options.index, onFatal),
+    indexScans: new FewAtOnce(indexScansAtOnce),
     tails: new TailCache(limits.tailCacheBytes),
     space: await DiskSpace.watch(fs, clock, { path, reserveBytes: limits.reserveBytes }),
     flusher: new FlushScheduler({ clock, journal, watch, onFatal }),

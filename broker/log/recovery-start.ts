@@ -1,7 +1,7 @@
 /** Where recovery begins to check a log: at its recovery point, or where that is lost at its oldest file. */
 import type { EpochHistory } from './core/epoch-history.ts';
 import type { LogRecord } from './log-record.ts';
-import type { SegmentFile } from './segment-set.ts';
+import type { SegmentFile } from './segment-files.ts';
 
 /** True if the record speaks of bytes that lie in a file. */
 export function hasBytes({ recoveryPoint, logStartOffset }: LogRecord): boolean {

@@ -4,11 +4,13 @@ import type { EpochHistory } from './core/epoch-history.ts';
 import { judgeTail, type TailVerdict } from './core/tail-verdict.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogPlace, LogRecord } from './log-record.ts';
+import type { SegmentFile } from './segment-files.ts';
 import { unreadableReason } from './segment-scan.ts';
-import type { SegmentFile } from './segment-set.ts';
 
 /** The end as the scan found it. */
 export interface FoundEnd {
+  /** Where the search began. */
+  readonly start: LogPlace;
   readonly end: LogPlace;
   readonly epochs: EpochHistory;
   readonly bytesScanned: number;

@@ -7,63 +7,17 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import type { FileSystem } from '../../proto/ports/file-system.ts';
-import { parseSwapFileName } from './compaction/swap-names.ts';
-import { SparseIndex } from './core/sparse-index.ts';
-import type { HandlePool } from './handle-pool.ts';
-import type { IndexStore } from './index-store.ts';
-import type { LogKey } from './log-key.ts';
+import { type IndexEntry, SparseIndex } from './core/sparse-index.ts';
+import type { LogContext } from './log-context.ts';
 import type { LogPlace } from './log-record.ts';
-import {
-  ActiveSegment,
-  parseSegmentFileName,
-  type SealedSegment,
-  type Segment,
-  segmentFileName,
-} from './segment.ts';
-import { scanFile } from './segment-scan.ts';
-
-/** A segment file as it lies in the folder. */
-export interface SegmentFile {
-  readonly baseOffset: Offset;
-  readonly path: string;
-  readonly bytes: number;
-}
+import { ActiveSegment, type SealedSegment, type Segment, segmentFileName } from './segment.ts';
+import type { SegmentFile } from './segment-files.ts';
+import { extendIndex, type IndexPlace, indexToGoOn, knownIndex } from './segment-index.ts';
 
 /** What a set needs of its directory. */
-export interface SegmentPlace {
-  readonly fs: FileSystem;
-  readonly handles: HandlePool;
-  readonly indexes: IndexStore;
-  readonly key: LogKey;
+export interface SegmentPlace extends IndexPlace, Pick<LogContext, 'space'> {
   /** The log's folder. */
   readonly folder: string;
-}
-
-/**
- * The segment files of a folder, oldest first; none if the folder is not there yet. A swap that was
- * not finished counts in the place of what it replaces.
- */
-export async function listSegmentFiles(fs: FileSystem, folder: string): Promise<SegmentFile[]> {
-  if ((await fs.stat(folder)) === undefined) return [];
-  const names = await fs.list(folder);
-  const swaps = names.flatMap((name) => {
-    const swap = parseSwapFileName(name);
-    return swap?.kind === 'swap' ? [{ ...swap, name }] : [];
-  });
-  const files: SegmentFile[] = [];
-  const add = async (name: string, baseOffset: Offset): Promise<void> => {
-    const path = `${folder}/${name}`;
-    files.push({ baseOffset, path, bytes: (await fs.stat(path))?.bytes ?? 0 });
-  };
-  for (const name of names) {
-    const base = parseSegmentFileName(name);
-    if (base === undefined) continue;
-    const isReplaced = swaps.some((swap) => base >= swap.baseOffset && base < swap.endOffset);
-    if (!isReplaced) await add(name, base);
-  }
-  for (const swap of swaps) await add(swap.name, swap.baseOffset);
-  return files.sort((one, other) => one.baseOffset - other.baseOffset);
 }
 
 /** Owned by one partition log. */
@@ -83,8 +37,11 @@ export class SegmentSet {
   }
 
   /** Loads a log whose end is known: after a clean stop, or once recovery has found it. */
-  static async load(place: SegmentPlace, end: LogPlace): Promise<SegmentSet> {
-    const files = await listSegmentFiles(place.fs, place.folder);
+  static async load(
+    place: SegmentPlace,
+    files: readonly SegmentFile[],
+    end: LogPlace,
+  ): Promise<SegmentSet> {
     const sealed: SealedSegment[] = [];
     let active: ActiveSegment | undefined;
     for (const [at, file] of files.entries()) {
@@ -175,7 +132,7 @@ export class SegmentSet {
     await changing;
     const { key, indexes } = this.#place;
     this.#sealed.splice(at, old.length, by);
-    indexes.remove(key, by.baseOffset, by.endOffset);
+    void indexes.remove(key, by.baseOffset, by.endOffset);
     indexes.save(key, by);
     this.version++;
     this.#exchange = undefined;
@@ -219,22 +176,60 @@ export class SegmentSet {
     this.#active = emptySegment(this.#place, end.offset);
   }
 
-  /** The index of a segment, read from the store or rebuilt from the heads of its batches. */
+  /** The index of all of a segment, which may have to be read for it. */
   async indexOf(segment: Segment): Promise<SparseIndex> {
-    if (segment.index !== undefined) return segment.index;
-    const stored = this.#place.indexes.load(this.#place.key, segment);
-    const index = stored ?? (await buildIndex(this.#place.handles, segment, segment.bytes));
-    // An index of the bytes that were here before an exchange serves its asker alone.
-    if (segment.kind === 'active' || !this.#sealed.includes(segment)) return index;
-    segment.index = index;
-    if (stored === undefined) this.#place.indexes.save(this.#place.key, segment);
-    return index;
+    await this.#extend(segment, startOf(segment));
+    return knownIndex(this.#place, segment);
   }
+
+  /** Where to begin looking for the batch that holds an offset. */
+  async entryFor(segment: Segment, at: number): Promise<IndexEntry> {
+    if (at <= segment.baseOffset) return startOf(segment);
+    const known = knownIndex(this.#place, segment).floor(at);
+    return known ?? (await this.indexOf(segment)).floor(at) ?? startOf(segment);
+  }
+
+  /** Everything from a place on is found without reading what lies before it. */
+  async indexFrom(place: LogPlace): Promise<void> {
+    for (const segment of this.all()) {
+      if (segment.baseOffset < place.segmentBase) continue;
+      await this.#extend(
+        segment,
+        segment.baseOffset === place.segmentBase ? place : startOf(segment),
+      );
+    }
+  }
+
+  /** The largest timestamp in the oldest segment, if that is known without reading it. */
+  get oldestTimestamp(): number | undefined {
+    const index = knownIndex(this.#place, this.#sealed[0] ?? this.#active);
+    return index.indexedFrom === 0 ? index.largestTimestamp : undefined;
+  }
+
+  /** Before the set is let go. Not on a full disk, where a store that cannot grow would end the node. */
+  keepIndex(): void {
+    const { indexes, key, space } = this.#place;
+    const active = this.#active;
+    if (active.bytes === 0 || !space.hasRoom(0)) return;
+    if (indexes.load(key, active)?.indexedFrom !== active.index.indexedFrom)
+      indexes.save(key, active);
+  }
+
+  async #extend(segment: Segment, from: IndexEntry): Promise<void> {
+    const isNews = await extendIndex(this.#place, segment, from);
+    // An index of the bytes that were here before an exchange serves its asker alone.
+    if (isNews && segment.kind === 'sealed' && this.#sealed.includes(segment))
+      this.#place.indexes.save(this.#place.key, segment);
+  }
+}
+
+function startOf({ baseOffset }: Segment): IndexEntry {
+  return { offset: baseOffset, position: 0 };
 }
 
 /** The active segment with what lies behind the end gone; the caller has cut the file. */
 function reopened(place: SegmentPlace, from: Segment, end: LogPlace): ActiveSegment {
-  const index = from.index ?? new SparseIndex();
+  const index = knownIndex(place, from);
   index.truncate(end.position);
   const content = { bytes: end.position, endOffset: end.offset, index };
   return new ActiveSegment(
@@ -250,8 +245,7 @@ async function loadActive(
   end: LogPlace,
 ): Promise<ActiveSegment> {
   if (file.bytes < end.position) throw shorter(file.path, end, file.bytes);
-  // What the disk cannot read of it keeps nobody from writing on, nor from cutting it there.
-  const index = await buildIndex(place.handles, file, end.position, true);
+  const index = await indexToGoOn(place, { ...file, bytes: end.position });
   return new ActiveSegment(place.handles, file, {
     bytes: end.position,
     endOffset: end.offset,
@@ -263,28 +257,6 @@ function emptySegment(place: SegmentPlace, baseOffset: Offset): ActiveSegment {
   const path = `${place.folder}/${segmentFileName(baseOffset)}`;
   const content = { bytes: 0, endOffset: baseOffset, index: new SparseIndex() };
   return new ActiveSegment(place.handles, { path, baseOffset }, content);
-}
-
-async function buildIndex(
-  handles: HandlePool,
-  file: { readonly path: string; readonly baseOffset: Offset },
-  bytes: number,
-  endsUnreadable = false,
-): Promise<SparseIndex> {
-  const index = new SparseIndex();
-  if (bytes === 0) return index;
-  const heads = { nextOffset: file.baseOffset, epoch: -1, checkCrc: false };
-  const range = { from: 0, to: bytes, endsUnreadable, ...heads };
-  await scanFile(handles, file.path, range, ({ header, position }) => {
-    index.add({
-      baseOffset: header.baseOffset,
-      position,
-      bytes: header.byteLength,
-      maxTimestamp: header.maxTimestamp,
-    });
-    return 'go-on';
-  });
-  return index;
 }
 
 function shorter(path: string, end: LogPlace, bytes: number): HighwaterError {

@@ -6,11 +6,11 @@ import {
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
-import { FewAtOnce } from '../log/few-at-once.ts';
 import { latestOffset } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { failureFrom } from './failure.ts';

@@ -3,6 +3,9 @@
  * timestamp seen so far. It only says where to begin reading; the batches themselves decide. So it
  * may be lost at any time and is rebuilt from the segment.
  *
+ * It may begin in the middle of its segment: a log is written on, and read at its end, without anybody
+ * reading what it held before. That is put in front when somebody needs it.
+ *
  * Entries are three numbers in one flat array (offset, position, max timestamp before the position):
  * no object per entry.
  */
@@ -28,15 +31,31 @@ export interface IndexedBatch {
 
 /** Mutable: owned by one segment. Lives in memory only, its snapshot goes to the index store. */
 export class SparseIndex {
-  readonly #entries: number[];
-  #firstTimestamp = -1;
+  #entries: number[];
+  #firstTimestamp: number;
   #largestTimestamp: number;
   #indexedTo: number;
 
   constructor(snapshot?: IndexSnapshot) {
     this.#entries = snapshot === undefined ? [] : [...snapshot.entries];
+    this.#firstTimestamp = snapshot?.firstTimestamp ?? -1;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
     this.#indexedTo = snapshot?.indexedTo ?? 0;
+  }
+
+  /** Knows nothing of the batches below a byte position. */
+  static behind(position: number, firstTimestamp = -1): SparseIndex {
+    return new SparseIndex({
+      entries: [],
+      firstTimestamp,
+      largestTimestamp: -1,
+      indexedTo: position,
+    });
+  }
+
+  /** Byte position below which nobody has looked; it only falls. Until it is 0 nothing is known by time. */
+  get indexedFrom(): number {
+    return Math.min(this.#entries[1] ?? this.#indexedTo, this.#indexedTo);
   }
 
   /** Byte position up to which batches have been added: behind a place that nobody could read it stays. */
@@ -44,12 +63,12 @@ export class SparseIndex {
     return this.#indexedTo;
   }
 
-  /** Timestamp of the first batch; -1 if it has none, and in an index that was stored. */
+  /** Timestamp of the first batch; -1 if it has none, or it is not known. */
   get firstTimestamp(): number {
     return this.#firstTimestamp;
   }
 
-  /** Largest batch timestamp of the segment, -1 if it is empty. */
+  /** Largest timestamp of the batches that were added, -1 without any. */
   get largestTimestamp(): number {
     return this.#largestTimestamp;
   }
@@ -63,6 +82,18 @@ export class SparseIndex {
     if (batch.position === 0) this.#firstTimestamp = batch.maxTimestamp;
     if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
     if (batch.position <= this.#indexedTo) this.#indexedTo = batch.position + batch.bytes;
+  }
+
+  /** Takes the index of the batches that end where this one begins, or before that at bad bytes. */
+  prepend(front: SparseIndex): void {
+    if (front.#indexedTo < this.indexedFrom) this.#indexedTo = front.#indexedTo;
+    const largest = front.#largestTimestamp;
+    const own = this.#entries.map((number, at) =>
+      at % width === 2 ? Math.max(number, largest) : number,
+    );
+    this.#entries = front.#entries.concat(own);
+    this.#firstTimestamp = Math.max(this.#firstTimestamp, front.#firstTimestamp);
+    this.#largestTimestamp = Math.max(this.#largestTimestamp, largest);
   }
 
   /** The last entry at or below an offset: the batch that holds it begins there or later. */
@@ -86,6 +117,7 @@ export class SparseIndex {
   snapshot(): IndexSnapshot {
     return {
       entries: this.#entries,
+      firstTimestamp: this.#firstTimestamp,
       largestTimestamp: this.#largestTimestamp,
       indexedTo: this.#indexedTo,
     };
@@ -109,6 +141,7 @@ export class SparseIndex {
 /** Everything of an index, as plain data. */
 export interface IndexSnapshot {
   readonly entries: readonly number[];
+  readonly firstTimestamp: number;
   readonly largestTimestamp: number;
   readonly indexedTo: number;
 }

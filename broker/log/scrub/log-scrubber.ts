@@ -12,7 +12,7 @@ import { IoPace } from '../io-pace.ts';
 import { copyAside } from '../log-files.ts';
 import { logName } from '../log-key.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
-import { listSegmentFiles, type SegmentFile } from '../segment-set.ts';
+import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
 import { walkSegment } from '../segment-walk.ts';
 
 /** Bad bytes in a segment. */

@@ -4,8 +4,8 @@ import { compressionNames } from '../../../proto/wire/compression-id.ts';
 import { openBatch } from '../../../proto/wire/open-batch.ts';
 import type { RecordCursor } from '../../../proto/wire/record-cursor.ts';
 import { type LogKey, logName } from '../log-key.ts';
+import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
 import { type ScannedBatch, scanFile } from '../segment-scan.ts';
-import { listSegmentFiles, type SegmentFile } from '../segment-set.ts';
 import type { StoppedDirectory } from './stopped-directory.ts';
 
 /** Which part of which log. Offsets are half-open. */

@@ -7,8 +7,8 @@ import { offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../core/epoch-history.ts';
 import { type LogKey, logName } from '../log-key.ts';
 import type { LogRecord } from '../log-record.ts';
+import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
 import { type ScanEnd, scanFile } from '../segment-scan.ts';
-import { listSegmentFiles, type SegmentFile } from '../segment-set.ts';
 import { type StoppedDirectory, strayLogs } from './stopped-directory.ts';
 
 /** What is wrong with a log, where. A torn tail is no fault: the next start cuts it. */

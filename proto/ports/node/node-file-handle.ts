@@ -1,8 +1,8 @@
 /** An open file of the real machine: one promise and one call to the thread pool per operation. */
 import * as fs from 'node:fs';
+import type { FewAtOnce } from '../../model/few-at-once.ts';
 import { type FileHandle, FileSystemError } from '../file-system.ts';
 import { gather } from './gather.ts';
-import type { SyncGate } from './sync-gate.ts';
 
 type Callback<Value> = (error: NodeJS.ErrnoException | null, value: Value) => void;
 
@@ -10,9 +10,9 @@ export class NodeFileHandle implements FileHandle {
   /** Undefined once closed: the number may be another file's by then. */
   #descriptor: number | undefined;
   readonly #path: string;
-  readonly #gate: SyncGate;
+  readonly #gate: FewAtOnce;
 
-  constructor(descriptor: number, path: string, gate: SyncGate) {
+  constructor(descriptor: number, path: string, gate: FewAtOnce) {
     this.#descriptor = descriptor;
     this.#path = path;
     this.#gate = gate;

@@ -5,6 +5,7 @@
 import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { FewAtOnce } from '../../model/few-at-once.ts';
 import {
   type DirectoryLock,
   type FileHandle,
@@ -15,7 +16,6 @@ import {
 import { lockFile } from './directory-lock.ts';
 import { makeDirectories } from './make-directories.ts';
 import { NodeFileHandle } from './node-file-handle.ts';
-import { SyncGate, syncsAtOnce } from './sync-gate.ts';
 
 export interface NodeFileSystemOptions {
   /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
@@ -25,17 +25,19 @@ export interface NodeFileSystemOptions {
 /** libuv's default. */
 const threadPoolSizeDefault = 4;
 
-/** The file system of this machine. One for each process, since it bounds its fsyncs. */
+/**
+ * The file system of this machine. One for each process, since it bounds its fsyncs: each holds a thread of the
+ * pool for as long as the disk takes, so half of them stay free for reads, writes and DNS (rule B5.9).
+ */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
-  return new NodeFileSystem(
-    new SyncGate(syncsAtOnce(options.threadPoolSize ?? threadPoolSizeDefault)),
-  );
+  const threads = options.threadPoolSize ?? threadPoolSizeDefault;
+  return new NodeFileSystem(new FewAtOnce(Math.max(1, Math.floor(threads / 2))));
 }
 
 class NodeFileSystem implements FileSystem {
-  readonly #gate: SyncGate;
+  readonly #gate: FewAtOnce;
 
-  constructor(gate: SyncGate) {
+  constructor(gate: FewAtOnce) {
     this.#gate = gate;
   }
 
@@ -61,9 +63,9 @@ class NodeFileSystem implements FileSystem {
       const isDirectory = found.isDirectory();
       return { bytes: isDirectory ? 0 : found.size, isDirectory, modifiedMs: found.mtimeMs };
     } catch (error) {
-      const failure = fileSystemError(error, 'stat', path);
-      if (failure.errno === 'ENOENT' || failure.errno === 'ENOTDIR') return undefined;
-      throw failure;
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+      throw fileSystemError(error, 'stat', path);
     }
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { IoPace } from '../../../broker/log/io-pace.ts';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { failWith } from '../../../proto/ports/memory/disk-faults.ts';
+import { failWith, onOperation, slowBy } from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
@@ -63,10 +63,26 @@ test('where the log is still written to it goes on, and is cut there and filled 
   expect(world.fatal).toBeUndefined();
 });
 
-test('where a crash follows, the log begins again with what lies before the place', async () => {
+test('a start after a crash leaves it to the search for damage, and keeps what lies behind', async () => {
   const world = await unreadable('08.log');
   world.log().append([batch({ baseOffset: 10, payload: 100 })]);
   await world.settle();
+  world.kill();
+  await world.start();
+  expect(world.log().logEndOffset).toBe(11);
+  const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  expect(found?.damage).toMatchObject({ at: 9 });
+});
+
+test('a start that has to read it for its producers begins again with what lies before the place', async () => {
+  const world = await unreadable('08.log');
+  world.log().append([batch({ baseOffset: 10 })]);
+  const flushed = world.log().flush();
+  // Behind the snapshot of that checkpoint, and in the write that it waits for.
+  world.disk.faults.add(onOperation('make-directory'), slowBy(100));
+  await world.settle();
+  world.log().append([batch({ baseOffset: 11 })]);
+  await world.run(flushed);
   world.kill();
   await world.start();
   expect(world.log()).toMatchObject({ logEndOffset: 9, damage: { at: 9 } });
@@ -77,6 +93,7 @@ test('a time is not looked for behind it, also where much was written since', as
   world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
   await world.start();
   await world.appendSingly(await world.create(), 2, 600);
+  await world.run(world.log().flush());
   world.kill();
   await world.start();
   loseByte(world, '00.log', 900);

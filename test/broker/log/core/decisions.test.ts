@@ -167,21 +167,27 @@ describe('the other decisions', () => {
     expect(planFlush([share], plan.crowdedFor).way).toBe('in-place');
   });
 
-  test('an index never points behind the batch that is looked for', () => {
+  test('an index never points behind the batch that is looked for, wherever it was begun', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ bytes: fc.integer({ min: 61, max: 90_000 }), time: fc.nat(1000) })),
         fc.nat(),
         fc.nat(1000),
-        (batches, wanted, timestamp) => {
-          const index = new SparseIndex();
+        fc.nat(5),
+        (batches, wanted, timestamp, begunAt) => {
+          const front = new SparseIndex();
+          let index = front;
           const placed: { position: number; time: number }[] = [];
           let position = 0;
           for (const [at, { bytes, time }] of batches.entries()) {
+            if (at === begunAt) index = SparseIndex.behind(position);
             index.add({ baseOffset: at, position, bytes, maxTimestamp: time });
             placed.push({ position, time });
             position += bytes;
           }
+          if (index !== front) index.prepend(front);
+          expect([index.indexedFrom, index.indexedTo]).toEqual([0, position]);
+          expect(index.largestTimestamp).toBe(Math.max(-1, ...placed.map(({ time }) => time)));
           const at = batches.length === 0 ? 0 : wanted % batches.length;
           const found = index.floor(at);
           if (placed[at] !== undefined)

@@ -7,7 +7,6 @@ import { writeAll } from '../../../../proto/ports/file-system.ts';
 import { gather } from '../../../../proto/ports/node/gather.ts';
 import { nodeFileSystem } from '../../../../proto/ports/node/node-file-system.ts';
 import { loggerTo } from '../../../../proto/ports/node/pino-logger.ts';
-import { SyncGate, syncsAtOnce } from '../../../../proto/ports/node/sync-gate.ts';
 import { errnoOf } from '../file-system.conformance.ts';
 import { scratch } from './scratch.ts';
 
@@ -70,36 +69,6 @@ test('a directory goes although somebody makes a file in it meanwhile', async ()
   await removing;
   expect(existsSync(folder)).toBe(false);
   await dispose();
-});
-
-describe('the sync gate', () => {
-  test('lets half of the pool sync at once and the rest in order', async () => {
-    const gate = new SyncGate(syncsAtOnce(4));
-    const ends: (() => void)[] = [];
-    const begun: number[] = [];
-    const all = [0, 1, 2, 3, 4].map((index) =>
-      gate.run(() => {
-        begun.push(index);
-        return new Promise<void>((resolve) => {
-          ends.push(resolve);
-        });
-      }),
-    );
-    await turn();
-    expect(begun).toEqual([0, 1]);
-    for (let ended = 0; ended < 5; ended++) {
-      ends[ended]?.();
-      await turn();
-    }
-    await Promise.all(all);
-    expect(begun).toEqual([0, 1, 2, 3, 4]);
-  });
-
-  test('goes on after a failed sync', async () => {
-    const gate = new SyncGate(1);
-    await expect(gate.run(() => Promise.reject(new Error('EIO')))).rejects.toThrow('EIO');
-    expect(await gate.run(() => Promise.resolve('next'))).toBe('next');
-  });
 });
 
 describe('gather', () => {

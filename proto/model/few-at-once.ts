@@ -1,8 +1,4 @@
-/**
- * Runs work a few pieces at a time, in the order in which it came. Each flush of a file holds a thread of the
- * pool for as long as the disk takes: were the pool full of them, all reads and writes of the node would
- * stand still behind a disk that is merely busy.
- */
+/** Runs work a few pieces at a time, in the order in which it came. */
 export class FewAtOnce {
   #free: number;
   readonly #waiting: (() => void)[] = [];
@@ -18,6 +14,7 @@ export class FewAtOnce {
       return await work();
     } finally {
       const next = this.#waiting.shift();
+      // The place is handed on, so nobody can slip in between.
       if (next === undefined) this.#free++;
       else next();
     }
