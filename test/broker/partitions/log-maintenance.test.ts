@@ -79,7 +79,7 @@ it('retention goes on with the other logs where one cannot be read', async () =>
   world.limits = { retentionCheckMs: 1_000, checkpointMs: 100, scrubBytesPerSecond: 0 };
   world.config = { ...world.config, segmentBytes: 500, retentionBytes: 600 };
   const { maintenance } = await maintained(world);
-  world.disk.faults.add(allOf(onOperation('open'), onPath(/-0\/.*\.log$/)), failWith('EMFILE'));
+  world.disk.faults.add(allOf(onOperation('list', 'open'), onPath(/-0(\/|$)/)), failWith('EMFILE'));
   maintenance.start();
   await world.settle(3_000);
   maintenance.stop();
