@@ -4,7 +4,7 @@
  * its share of what a recovery may read, and the share is small while many logs are busy.
  */
 import { FewAtOnce } from '../../proto/model/few-at-once.ts';
-import { bytesAbove, checkpointLog } from './log-checkpoint.ts';
+import { bytesAbove, type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import { sideBySide } from './side-by-side.ts';
 
@@ -17,10 +17,10 @@ const recoveryBytesPerLogMax = 64 * 1024 * 1024;
 /** Logs at a time, so that their records share commits. */
 const checkpointsAtOnce = 16;
 
-/** The same where there is nothing to flush: for all of them one commit is all that the disk does. */
-const recordsAtOnce = 256;
+/** The same where nothing is left to flush: one commit is all that the disk does for them. */
+const recordsAtOnce = 64;
 
-/** Flushes among them: no acknowledgement waits for these, and reads and writes need threads too. */
+/** Flushes at a time: no acknowledgement waits for these, and reads and writes need threads too. */
 const flushesAtOnce = 2;
 
 /** Brings the records of these logs up to their files; what is quiet becomes idle and leaves the set. */
@@ -28,24 +28,46 @@ export async function checkpointAll(busy: Set<LogLifecycle>): Promise<void> {
   const share = Math.min(recoveryBytesPerLogMax, recoveryBytesMax / busy.size);
   const turns = new FewAtOnce(flushesAtOnce);
   const checkpoint = async (life: LogLifecycle): Promise<void> => {
-    const { stored, unstoredBytes } = life.writer;
-    const isAtRest = !life.hasChanged && stored === life.state.logEndOffset;
-    const isQuiet = isAtRest && unstoredBytes === 0;
-    // At rest with bytes that only the journal has: unwritten they would stay in memory for ever.
-    const wish = isQuiet ? 'idle' : { unflushedBytesMax: isAtRest ? 0 : share };
+    const wish = wishOf(life, share);
     await life.operation(() => checkpointLog(life, wish, turns));
-    if (isQuiet && !life.isMarked && !life.hasChanged) busy.delete(life);
+    if (wish === 'idle' && !life.isMarked && !life.hasChanged) busy.delete(life);
   };
-  const onlyRecorded: LogLifecycle[] = [];
+  const large: LogLifecycle[] = [];
   const others: LogLifecycle[] = [];
-  for (const life of busy) (isBelowShare(life, share) ? onlyRecorded : others).push(life);
-  await sideBySide(onlyRecorded, recordsAtOnce, checkpoint);
-  await sideBySide(others, checkpointsAtOnce, checkpoint);
+  for (const life of busy) (unflushedBytes(life) >= share ? large : others).push(life);
+  await sideBySide(large, checkpointsAtOnce, checkpoint);
+  for (let at = 0; at < others.length; at += recordsAtOnce) {
+    const some = others.slice(at, at + recordsAtOnce);
+    // Flushed by their checkpoints they would end one by one, each with a commit of its own.
+    await sideBySide(some, flushesAtOnce, flushIfQuiet);
+    await Promise.all(some.map(checkpoint));
+  }
 }
 
-function isBelowShare({ hasChanged, loadedSegments, state }: LogLifecycle, share: number): boolean {
-  return (
-    hasChanged &&
-    (loadedSegments === undefined || bytesAbove(loadedSegments, state.recoveryPoint) < share)
-  );
+/** The last checkpoint of each log, when its node stops. */
+export function closeAll(logs: readonly LogLifecycle[]): Promise<void> {
+  return sideBySide(logs, checkpointsAtOnce, (life) => life.close());
+}
+
+function isQuiet({ hasChanged, writer, state }: LogLifecycle): boolean {
+  return !hasChanged && writer.stored === state.logEndOffset;
+}
+
+function wishOf(life: LogLifecycle, share: number): CheckpointWish {
+  if (!isQuiet(life)) return { unflushedBytesMax: share };
+  // Bytes that only the journal has would stay in memory for ever unless they are written.
+  return life.writer.unstoredBytes === 0 ? 'idle' : { unflushedBytesMax: 0 };
+}
+
+function flushIfQuiet(life: LogLifecycle): Promise<void> {
+  const { writer, state, context } = life;
+  return life.operation(async () => {
+    if (!life.isMarked || !isQuiet(life) || context.fatal() !== undefined) return;
+    await writer.reached(state.logEndOffset, 'tried');
+    await writer.flushWith((upTo) => writer.files.flush(upTo));
+  });
+}
+
+function unflushedBytes({ loadedSegments, state }: LogLifecycle): number {
+  return loadedSegments === undefined ? 0 : bytesAbove(loadedSegments, state.recoveryPoint);
 }

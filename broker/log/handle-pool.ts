@@ -27,9 +27,9 @@ interface PooledHandle {
 export class HandlePool {
   readonly #fs: FileSystem;
   readonly #idleMax: number;
-  /** Least recently used first. */
   readonly #open = new Map<string, PooledHandle>();
-  #idle = 0;
+  /** Those without a lease, least recently used first. */
+  readonly #idle = new Set<PooledHandle>();
 
   constructor(fs: FileSystem, idleMax: number) {
     this.#fs = fs;
@@ -44,8 +44,8 @@ export class HandlePool {
   /** Opens the file for reading and writing, or shares the handle that is open already. */
   async lease(path: string, mode: 'write' | 'create'): Promise<HandleLease> {
     const known = this.#open.get(path);
-    if (known?.leases === 0) this.#idle--;
     const pooled = known ?? this.#begin(path, mode);
+    this.#idle.delete(pooled);
     pooled.leases++;
     try {
       return this.#leaseOf(pooled, await pooled.opening);
@@ -90,9 +90,7 @@ export class HandlePool {
     const pooled = this.#open.get(path);
     if (pooled === undefined) return;
     this.#open.delete(path);
-    if (pooled.leases > 0) return;
-    this.#idle--;
-    await closeQuietly(pooled);
+    if (this.#idle.delete(pooled)) await closeQuietly(pooled);
   }
 
   /** The same for all files of these folders, once they are gone and before logs are made anew there. */
@@ -106,7 +104,7 @@ export class HandlePool {
   async close(): Promise<void> {
     const all = [...this.#open.values()];
     this.#open.clear();
-    this.#idle = 0;
+    this.#idle.clear();
     for (const pooled of all) await closeQuietly(pooled);
   }
 
@@ -127,21 +125,10 @@ export class HandlePool {
       void closeQuietly(pooled);
       return;
     }
-    // To the end of the order: most recently used.
-    this.#open.delete(pooled.path);
-    this.#open.set(pooled.path, pooled);
-    this.#idle++;
-    if (this.#idle > this.#idleMax) this.#closeOldestIdle();
-  }
-
-  #closeOldestIdle(): void {
-    for (const [path, pooled] of this.#open) {
-      if (pooled.leases > 0) continue;
-      this.#open.delete(path);
-      this.#idle--;
-      void closeQuietly(pooled);
-      return;
-    }
+    this.#idle.add(pooled);
+    if (this.#idle.size <= this.#idleMax) return;
+    const [oldest = pooled] = this.#idle;
+    void this.forget(oldest.path);
   }
 }
 

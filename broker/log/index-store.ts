@@ -19,7 +19,7 @@ import type { KeyValueChange, KeyValueOpener, KeyValueStore } from '../../proto/
 import { crc32c } from '../../proto/wire/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { type IndexSnapshot, SparseIndex } from './core/sparse-index.ts';
-import { encodeLogKey, type LogKey } from './log-key.ts';
+import { encodeLogKeyAt, type LogKey } from './log-key.ts';
 import type { Segment } from './segment.ts';
 
 /** Tables of the `index` store. */
@@ -56,20 +56,24 @@ export class IndexStore {
   /** Keeps the index of a segment as it is now. */
   save(log: LogKey, segment: Segment): void {
     if (segment.index === undefined) return;
-    const key = indexKey(log, segment.baseOffset);
+    const key = encodeLogKeyAt(log, segment.baseOffset);
     void this.#commit({ table, key, value: encodeIndex(segment.index.snapshot()) });
   }
 
   /** The stored index, if it ends where the segment does. */
   load(log: LogKey, segment: IndexedSegment): SparseIndex | undefined {
-    const value = this.#store.get(table, indexKey(log, segment.baseOffset));
+    const value = this.#store.get(table, encodeLogKeyAt(log, segment.baseOffset));
     const snapshot = value === undefined ? undefined : decodeIndex(value);
     return snapshot?.indexedTo === segment.bytes ? new SparseIndex(snapshot) : undefined;
   }
 
   /** Forgets the indexes of a log from a base offset on, or up to one. */
   remove(log: LogKey, from = 0, to = Number.MAX_SAFE_INTEGER): Promise<void> {
-    return this.#commit({ table, key: indexKey(log, from), removeTo: indexKey(log, to) });
+    return this.#commit({
+      table,
+      key: encodeLogKeyAt(log, from),
+      removeTo: encodeLogKeyAt(log, to),
+    });
   }
 
   #commit(change: KeyValueChange): Promise<void> {
@@ -77,14 +81,8 @@ export class IndexStore {
   }
 }
 
-function indexKey(log: LogKey, baseOffset: number): Buffer {
-  const number = Buffer.alloc(8);
-  writeInt64(number, baseOffset, 0);
-  return Buffer.concat([encodeLogKey(log), number]);
-}
-
 function encodeIndex(snapshot: IndexSnapshot): Buffer {
-  const bytes = Buffer.alloc(headBytes + 8 * snapshot.entries.length + 4);
+  const bytes = Buffer.allocUnsafe(headBytes + 8 * snapshot.entries.length + 4);
   writeInt64(bytes, snapshot.indexedTo, 0);
   writeInt64(bytes, snapshot.firstTimestamp, 8);
   writeInt64(bytes, snapshot.largestTimestamp, 16);

@@ -6,7 +6,6 @@
  * point: all others are in their segments, or their log was cut, deleted or made anew since.
  */
 import type { FileHandle, FileSystem } from '../../proto/ports/file-system.ts';
-import { writeAll } from '../../proto/ports/file-system.ts';
 import type { LogRules } from './core/rules.ts';
 import type { HandlePool } from './handle-pool.ts';
 import {
@@ -18,9 +17,9 @@ import {
   paddedBytes,
   readBlockHead,
 } from './journal-format.ts';
-import { type LogKey, logName } from './log-key.ts';
+import { logName } from './log-key.ts';
 import type { LogPlace, LogRecord } from './log-record.ts';
-import { segmentFileName } from './segment.ts';
+import { RedoneWrites } from './redone-writes.ts';
 import { readFully, unreadable } from './segment-scan.ts';
 
 /** What the redo rests on. */
@@ -34,8 +33,8 @@ export interface RedoPlace {
   readonly floor: number;
   /** So many files the ring has: what is missing may have held what was stored. */
   readonly fileCount: number;
-  /** The record of a log that is marked active; undefined for all others. */
-  recordOf(key: LogKey): LogRecord | undefined;
+  /** By log name: the records of the logs that are marked active. */
+  readonly active: ReadonlyMap<string, LogRecord>;
 }
 
 /** What the journal held. */
@@ -69,7 +68,6 @@ interface Run {
 /** Redoes all files of the ring in the order of their sequences. */
 export async function redoJournal(place: RedoPlace): Promise<RedoResult> {
   const files: FileHandle[] = [];
-  const storedTo = new Map<string, Omit<LogPlace, 'offset'>>();
   const lost = new Set<string>();
   try {
     const runs: Run[] = [];
@@ -92,14 +90,7 @@ export async function redoJournal(place: RedoPlace): Promise<RedoResult> {
 
     const isShort = files.length < place.fileCount;
     const hasLost = isShort || hasGap(runs, place.floor) || (await haveLaterBlock(rests, last));
-    for (const run of runs) {
-      await eachBlock(run.file, run.first, async (head, block) => {
-        const entries = decodeBlock(block);
-        if (entries === undefined) return false;
-        for (const entry of entries) await redoEntry(place, storedTo, { entry, head });
-        return true;
-      });
-    }
+    const storedTo = await redoRuns(place, runs);
     // What cannot be read may have been stored.
     const isDamaged = hasLost || lost.size > 0;
     const skipped = isDamaged ? unreadableMax : Number(place.rules.skipsTornSequence);
@@ -142,33 +133,34 @@ function hasGap(runs: readonly Run[], floor: number): boolean {
   return false;
 }
 
-async function redoEntry(
-  place: RedoPlace,
-  storedTo: Map<string, Omit<LogPlace, 'offset'>>,
-  redo: { readonly entry: JournalEntry; readonly head: BlockHead },
-): Promise<void> {
-  const { entry, head } = redo;
-  const record = place.recordOf(entry.key);
-  if (record === undefined) return;
-  if (head.sequence < record.journalFrom && place.rules.keepsFences) return;
-  const end = entry.position + entry.bytes;
-  const point = record.recoveryPoint;
-  if (entry.segmentBase < point.segmentBase) return;
-  if (entry.segmentBase === point.segmentBase && end <= point.position) return;
+async function redoRuns(place: RedoPlace, runs: readonly Run[]): Promise<RedoResult['storedTo']> {
+  const storedTo = new Map<string, Omit<LogPlace, 'offset'>>();
+  const writes = new RedoneWrites(place.fs, place.handles);
+  const redoBlock = async (head: BlockHead, block: Buffer): Promise<boolean> => {
+    const entries = decodeBlock(block);
+    if (entries === undefined) return false;
+    for (const entry of entries) {
+      const name = logName(entry.key);
+      const record = place.active.get(name);
+      if (record === undefined || isFlushed(entry, record.recoveryPoint)) continue;
+      if (head.sequence < record.journalFrom && place.rules.keepsFences) continue;
+      writes.add(`${place.logsPath}/${name}`, entry);
+      storedTo.set(name, {
+        segmentBase: entry.segmentBase,
+        position: entry.position + entry.bytes,
+      });
+    }
+    await writes.blockEnded(block.length);
+    return true;
+  };
+  for (const run of runs) await eachBlock(run.file, run.first, redoBlock);
+  await writes.write();
+  return storedTo;
+}
 
-  const name = logName(entry.key);
-  const folder = `${place.logsPath}/${name}`;
-  await place.fs.makeDirectory(folder);
-  const lease = await place.handles.lease(
-    `${folder}/${segmentFileName(entry.segmentBase)}`,
-    'create',
-  );
-  try {
-    await writeAll(lease.handle, entry.buffers, entry.position);
-  } finally {
-    lease.release();
-  }
-  storedTo.set(name, { segmentBase: entry.segmentBase, position: end });
+function isFlushed({ segmentBase, position, bytes }: JournalEntry, point: LogPlace): boolean {
+  if (segmentBase !== point.segmentBase) return segmentBase < point.segmentBase;
+  return position + bytes <= point.position;
 }
 
 async function readRun(file: ReadFile): Promise<Run | undefined> {

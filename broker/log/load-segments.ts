@@ -11,6 +11,12 @@ import type { LogState } from './log-state.ts';
 import { LogChanges, removableTo } from './log-store.ts';
 import { type SegmentPlace, SegmentSet } from './segment-set.ts';
 
+/**
+ * Logs that are opened at one time. One message may wake thousands: all at once they would fill the threads for
+ * files for seconds, and behind them wait the commits of the quorum, and so the lease of the node.
+ */
+export const loadsAtOnce = 32;
+
 /** What the directory gives each log. */
 export interface LogIdentity {
   readonly key: LogKey;
@@ -36,7 +42,7 @@ export async function loadSegments(
   const place = placeIn(context, { key, folder });
   const { logStartOffset, highWatermark, recoveryPoint } = log.state;
   // An exchange of this process is over before the log is loaded again; a pass may be writing.
-  if (!log.isTidy) await finishSwaps(place);
+  if (!log.isTidy && recoveryPoint.offset > 0) await finishSwaps(place);
   // Bytes behind the record were written by a process that died before it told anybody.
   const removeTo = removableTo(store, { key, logStartOffset, highWatermark });
   const files = await trimFiles(place, { removeTo, end: recoveryPoint });

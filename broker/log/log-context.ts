@@ -13,6 +13,7 @@ import type { HandlePool } from './handle-pool.ts';
 import type { IndexStore } from './index-store.ts';
 import type { IoWatch } from './io-watch.ts';
 import type { LogLimits } from './log-config.ts';
+import type { LogFolders } from './log-folders.ts';
 import type { LogStore } from './log-store.ts';
 import type { ReadBuffers } from './read-buffers.ts';
 import type { TailCache } from './tail-cache.ts';
@@ -23,6 +24,9 @@ export interface LogContext {
   readonly logger: Logger;
   readonly limits: LogLimits;
   readonly handles: HandlePool;
+  readonly folders: LogFolders;
+  /** Logs whose files are being opened. */
+  readonly loads: FewAtOnce;
   readonly buffers: ReadBuffers;
   /** Counts of bytes between offsets: each holds a piece of a file, and a whole topic is asked at once. */
   readonly byteCounts: FewAtOnce;

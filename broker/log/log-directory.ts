@@ -11,7 +11,7 @@ import { invariant } from '../../proto/model/invariant.ts';
 import { type BrokerEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/ports/clock.ts';
 import { BackgroundWork } from './background-work.ts';
-import { checkpointAll } from './checkpoint-round.ts';
+import { checkpointAll, closeAll } from './checkpoint-round.ts';
 import {
   type CompactionReport,
   type CompactionRequest,
@@ -224,7 +224,7 @@ export class LogDirectory {
     const { store, handles, journal, flushBehind } = this.#context;
     flushBehind.stop();
     await this.#background.close();
-    for (const { life } of this.#logs.values()) await life.close();
+    await closeAll(Array.from(this.#logs.values(), ({ life }) => life));
     await journal.close();
     await handles.close();
     if (this.#context.fatal() !== undefined) return;

@@ -26,11 +26,15 @@ export interface FilesPlace {
 /**
  * Makes the files agree with the bounds: what lies behind the end goes, newest first, so that a
  * crash on the way leaves an unbroken log; then segments wholly below the start. Durable once it
- * resolves, to the files that are left.
+ * resolves, to the files that are left. Whoever has just `listed` them saves it that.
  */
-export async function trimFiles(place: FilesPlace, bounds: LogBounds): Promise<SegmentFile[]> {
+export async function trimFiles(
+  place: FilesPlace,
+  bounds: LogBounds,
+  listed?: SegmentFile[],
+): Promise<SegmentFile[]> {
   const { fs, handles, folder } = place;
-  const files = await listSegmentFiles(fs, folder);
+  const files = listed ?? (await listSegmentFiles(fs, folder));
   let hasRemoved = false;
   let hasCut = false;
   const remove = async (file: SegmentFile): Promise<void> => {
@@ -53,15 +57,6 @@ export async function trimFiles(place: FilesPlace, bounds: LogBounds): Promise<S
   }
   if (hasRemoved) await fs.syncDirectory(folder);
   return hasRemoved || hasCut ? listSegmentFiles(fs, folder) : files;
-}
-
-/** How much the segments of a log hold, and how many they are. */
-export async function totalOf({
-  fs,
-  folder,
-}: FilesPlace): Promise<{ readonly bytes: number; readonly count: number }> {
-  const files = await listSegmentFiles(fs, folder);
-  return { bytes: files.reduce((sum, file) => sum + file.bytes, 0), count: files.length };
 }
 
 /** Cuts a file durably. */

@@ -9,6 +9,7 @@ import {
   type TopicId,
   topicId,
 } from '../../proto/model/ids.ts';
+import { writeInt64 } from '../../proto/wire/int64.ts';
 
 /** Which log. */
 export interface LogKey {
@@ -21,9 +22,17 @@ export const logKeyBytes = 20;
 
 /** The key in the stores. */
 export function encodeLogKey(key: LogKey): Buffer {
-  const bytes = Buffer.alloc(logKeyBytes);
+  // From Node's pool: memory of its own would cost more than all that is done with it.
+  const bytes = Buffer.allocUnsafe(logKeyBytes).fill(0);
   bytes.write(key.topicId.replaceAll('-', ''), 0, 'hex');
   bytes.writeUInt32BE(key.partition, 16);
+  return bytes;
+}
+
+/** The key of something that a log has at an offset. */
+export function encodeLogKeyAt(key: LogKey, at: number): Buffer {
+  const bytes = Buffer.concat([encodeLogKey(key)], logKeyBytes + 8);
+  writeInt64(bytes, at, logKeyBytes);
   return bytes;
 }
 

@@ -132,7 +132,7 @@ export class LogLifecycle {
 
   /** Loads the segments, once. */
   segments(): Promise<SegmentSet> {
-    this.#loading ??= this.#load();
+    this.#loading ??= this.context.loads.run(() => this.#load());
     return this.#loading;
   }
 

@@ -99,7 +99,7 @@ export function encodeLogRecord(record: LogRecord): Buffer {
   ];
   if (record.damage !== undefined) numbers.push(record.damage.at, record.damage.logEndBefore);
 
-  const bytes = Buffer.alloc(2 + 8 * numbers.length + 4 + 12 * record.epochs.length + 4);
+  const bytes = Buffer.allocUnsafe(2 + 8 * numbers.length + 4 + 12 * record.epochs.length + 4);
   bytes[0] = version;
   bytes[1] =
     (record.flushMode === 'os' ? flags.os : 0) |

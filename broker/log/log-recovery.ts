@@ -13,7 +13,7 @@ import type { TailVerdict } from './core/tail-verdict.ts';
 import { type LogIdentity, placeIn } from './load-segments.ts';
 import { defaultLogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
-import { type FilesPlace, keepAside, totalOf, trimFiles } from './log-files.ts';
+import { type FilesPlace, keepAside, trimFiles } from './log-files.ts';
 import { type LogKey, logName } from './log-key.ts';
 import { freshRecord, type LogRecord } from './log-record.ts';
 import { forgetCompaction, LogChanges, removableTo } from './log-store.ts';
@@ -171,7 +171,7 @@ async function finish(
     const marked = new LogChanges().record(key, { ...known, damage });
     await context.store.commit(marked.markActive(key));
   }
-  const before = await totalOf(place);
+  const before = await listSegmentFiles(context.fs, place.folder);
   for (const file of found.scanned) {
     if (context.rules.flushesRecovered) await syncFile(context, file);
   }
@@ -180,12 +180,11 @@ async function finish(
   const highWatermark =
     found.end.offset < known.highWatermark ? found.end.offset : known.highWatermark;
   const removeTo = removableTo(context.store, { key, logStartOffset, highWatermark });
-  await trimFiles(place, { removeTo, end: found.end });
-  if (before.count > 0) {
+  const left = await trimFiles(place, { removeTo, end: found.end }, before);
+  if (before.length > 0) {
     await context.fs.syncDirectory(place.folder);
-    await context.fs.syncDirectory(context.logsPath);
+    await context.folders.flush();
   }
-  const after = await totalOf(place);
 
   const record: LogRecord = {
     ...known,
@@ -194,12 +193,12 @@ async function finish(
     recoveryPoint: found.end,
     isTruncating: false,
     journalFrom: context.journal.nextSequence,
-    bytes: after.bytes,
+    bytes: bytesOf(left),
     epochs: found.epochs,
     damage,
     wasCached: known.flushMode === 'os',
   };
-  const snapshot = await replayEnd(context, { key, folder: place.folder }, found);
+  const snapshot = await replayEnd(context, { key, folder: place.folder }, found, left);
   const changes = new LogChanges().cutProducers(key, found.end.offset);
   forgetCompaction(changes, context.store, { key, end: found.end.offset });
   changes.producers(key, snapshot, 0).record(key, record).markIdle(key);
@@ -209,7 +208,7 @@ async function finish(
     verdict,
     logEndOffset: found.end.offset,
     bytesScanned: found.bytesScanned,
-    bytesCut: before.bytes - after.bytes,
+    bytesCut: bytesOf(before) - bytesOf(left),
     reason: found.reason ?? outcome.suspicion,
     keptPaths,
   };
@@ -220,15 +219,19 @@ async function replayEnd(
   context: LogContext,
   log: LogIdentity,
   { start, end }: FoundEnd,
+  files: readonly SegmentFile[],
 ): Promise<ProducerSnapshot> {
   await context.indexes.remove(log.key, start.segmentBase);
-  const files = await listSegmentFiles(context.fs, log.folder);
   const segments = await SegmentSet.load(placeIn(context, log), files, end);
   await segments.indexFrom(start);
   segments.keepIndex();
   const whole = { config: defaultLogConfig, end: end.offset, needsAll: true };
   const request = { key: log.key, segments, ...whole };
   return (await replayProducers(context, request)).snapshot(end.offset);
+}
+
+function bytesOf(files: readonly SegmentFile[]): number {
+  return files.reduce((sum, file) => sum + file.bytes, 0);
 }
 
 /** The bytes may be in the page cache only: before they are promised again they are flushed. */

@@ -21,17 +21,20 @@ import { HandlePool } from './handle-pool.ts';
 import { IndexStore } from './index-store.ts';
 import { IoWatch } from './io-watch.ts';
 import { nothingRedone, type RedoPlace, type RedoResult, redoJournal } from './journal-redo.ts';
+import { loadsAtOnce } from './load-segments.ts';
 import { byteCountsAtOnce } from './log-bytes.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
 import { ByteBudget, type LogContext } from './log-context.ts';
+import { LogFolders } from './log-folders.ts';
 import { type LogKey, logName } from './log-key.ts';
-import { type RecoveryReport, recoverLog } from './log-recovery.ts';
+import type { LogRecord } from './log-record.ts';
+import type { RecoveryReport } from './log-recovery.ts';
 import { finishRemovals } from './log-removal.ts';
 import { LogChanges, LogStore } from './log-store.ts';
 import { logsWithoutFolder } from './missing-logs.ts';
 import { ReadBuffers } from './read-buffers.ts';
+import { recoverAll } from './recovery-round.ts';
 import { indexScansAtOnce } from './segment-index.ts';
-import { sideBySide } from './side-by-side.ts';
 import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
 
@@ -54,9 +57,6 @@ export interface LogDirectoryOptions {
   /** Called once: storage has failed, nothing is acknowledged any more, the node must end. */
   onFatal(caught: unknown): void;
 }
-
-/** Logs recovered at once at start: enough to keep a disk busy, few enough for the thread pool. */
-const recoveriesAtOnce = 4;
 
 /** What a start results in. */
 export interface StorageStart {
@@ -136,17 +136,18 @@ export function redoByStore(
   },
 ): Promise<RedoResult> {
   const { path, store, ...files } = place;
-  const active = new Set(store.activeKeys().map(logName));
+  const active = new Map<string, LogRecord>();
+  for (const key of store.activeKeys()) {
+    const record = store.record(key);
+    if (typeof record === 'object') active.set(logName(key), record);
+  }
   return redoJournal({
     ...files,
     journalPath: `${path}/journal`,
     logsPath: `${path}/logs`,
     floor: floorOf(store),
     fileCount: readNumber(store, fileCountName) ?? 0,
-    recordOf: (key) => {
-      const record = active.has(logName(key)) ? store.record(key) : undefined;
-      return record === 'damaged' ? undefined : record;
-    },
+    active,
   });
 }
 
@@ -243,6 +244,8 @@ async function buildContext(
     rules,
     watch,
     handles: parts.handles,
+    folders: new LogFolders(fs, `${path}/logs`),
+    loads: new FewAtOnce(loadsAtOnce),
     buffers: new ReadBuffers(limits.readBuffersBytesMax),
     byteCounts: new FewAtOnce(byteCountsAtOnce),
     store: parts.store,
@@ -260,35 +263,4 @@ async function buildContext(
     onFatal,
     fatal: () => fatal.error,
   };
-}
-
-async function recoverAll(
-  context: LogContext,
-  redo: RedoResult,
-  missing: readonly LogKey[],
-): Promise<RecoveryReport[]> {
-  const active = context.store.activeKeys();
-  const names = new Set(active.map(logName));
-  // A log at rest is looked at as well where its record is bad: without one it could not even be opened.
-  const bad = [...context.store.damagedKeys(), ...missing];
-  const damaged = bad.filter((key) => !names.has(logName(key)));
-  const gone = new Set(missing.map(logName));
-  const reports: RecoveryReport[] = [];
-  await sideBySide([...active, ...damaged], recoveriesAtOnce, async (key) => {
-    const record = context.store.record(key);
-    if (record === undefined) return;
-    const report = await recoverLog(context, key, {
-      record,
-      storedTo: redo.storedTo.get(logName(key)),
-      isSuspect: redo.isDamaged,
-      isGone: gone.has(logName(key)),
-    });
-    reports.push(report);
-    if (report.verdict === 'whole') return;
-    context.logger.warn('log-tail-cut', 'The end of a log was cut at start.', {
-      log: logName(key),
-      ...report,
-    });
-  });
-  return reports;
 }

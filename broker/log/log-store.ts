@@ -7,7 +7,7 @@
  */
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/ports/key-value.ts';
-import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
+import { readInt64 } from '../../proto/wire/int64.ts';
 import {
   type CompactionMark,
   decodeCompactionMark,
@@ -15,7 +15,7 @@ import {
 } from './compaction/compaction-mark.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { IoWatch } from './io-watch.ts';
-import { decodeLogKey, encodeLogKey, type LogKey } from './log-key.ts';
+import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey } from './log-key.ts';
 import { decodeLogRecord, encodeLogRecord, type LogRecord } from './log-record.ts';
 import { decodeProducers, encodeProducers } from './producer-snapshot.ts';
 
@@ -55,20 +55,21 @@ export class LogChanges {
 
   /** Keeps a snapshot of producer state and forgets those below `keepFrom`. */
   producers(key: LogKey, snapshot: ProducerSnapshot, keepFrom: number): this {
-    this.list.push({
-      table: producers,
-      key: snapshotKey(key, 0),
-      removeTo: snapshotKey(key, keepFrom),
-    });
+    if (keepFrom > 0)
+      this.list.push({
+        table: producers,
+        key: encodeLogKeyAt(key, 0),
+        removeTo: encodeLogKeyAt(key, keepFrom),
+      });
     const value = encodeProducers(snapshot);
-    this.list.push({ table: producers, key: snapshotKey(key, snapshot.endOffset), value });
+    this.list.push({ table: producers, key: encodeLogKeyAt(key, snapshot.endOffset), value });
     return this;
   }
 
   /** Forgets the snapshots that cover anything at or above an offset. */
   cutProducers(key: LogKey, end: number): this {
-    const removeTo = snapshotKey(key, Number.MAX_SAFE_INTEGER);
-    this.list.push({ table: producers, key: snapshotKey(key, end + 1), removeTo });
+    const removeTo = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
+    this.list.push({ table: producers, key: encodeLogKeyAt(key, end + 1), removeTo });
     return this;
   }
 
@@ -86,8 +87,8 @@ export class LogChanges {
     this.markIdle(key);
     this.list.push({
       table: producers,
-      key: snapshotKey(key, 0),
-      removeTo: snapshotKey(key, Number.MAX_SAFE_INTEGER),
+      key: encodeLogKeyAt(key, 0),
+      removeTo: encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER),
     });
     return this;
   }
@@ -138,6 +139,7 @@ export function removableTo(
   store: LogStore,
   log: { readonly key: LogKey; readonly logStartOffset: Offset; readonly highWatermark: Offset },
 ): Offset {
+  if (log.logStartOffset === 0) return log.logStartOffset;
   let covered = 0;
   for (const end of store.snapshotEnds(log.key)) if (end <= log.highWatermark) covered = end;
   return covered < log.logStartOffset ? offset(covered) : log.logStartOffset;
@@ -193,7 +195,11 @@ export class LogStore {
 
   /** The latest intact snapshot that covers nothing above `end`. */
   producersAt(key: LogKey, end: number): ProducerSnapshot | undefined {
-    const range = { from: snapshotKey(key, 0), to: snapshotKey(key, end + 1), reverse: true };
+    // A log at rest has one at its end, and thousands may wake in one turn: a range costs far more.
+    const atEnd = this.#store.get(producers, encodeLogKeyAt(key, end));
+    const exact = atEnd && decodeProducers(atEnd);
+    if (exact !== undefined || end === 0) return exact;
+    const range = { from: encodeLogKeyAt(key, 0), to: encodeLogKeyAt(key, end + 1), reverse: true };
     for (const entry of this.#store.range(producers, range)) {
       const snapshot = decodeProducers(entry.value);
       if (snapshot !== undefined) return snapshot;
@@ -203,19 +209,12 @@ export class LogStore {
 
   /** End offsets of the snapshots of a log, rising. */
   snapshotEnds(key: LogKey): number[] {
-    const to = snapshotKey(key, Number.MAX_SAFE_INTEGER);
-    const range = { from: snapshotKey(key, 0), to };
+    const to = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
+    const range = { from: encodeLogKeyAt(key, 0), to };
     return [...this.#store.range(producers, range)].map((entry) => readInt64(entry.key, 20) ?? 0);
   }
 
   nodeValue(name: string): Buffer | undefined {
     return this.#store.get(node, Buffer.from(name));
   }
-}
-
-function snapshotKey(key: LogKey, end: number): Buffer {
-  const bytes = Buffer.alloc(28);
-  encodeLogKey(key).copy(bytes);
-  writeInt64(bytes, end, 20);
-  return bytes;
 }

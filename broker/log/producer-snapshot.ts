@@ -27,7 +27,7 @@ const batchBytes = 24;
 export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
   let size = headBytes + 4;
   for (const entry of snapshot.entries) size += entryBytes + batchBytes * entry.batches.length;
-  const bytes = Buffer.alloc(size);
+  const bytes = Buffer.allocUnsafe(size);
   bytes[0] = version;
   writeInt64(bytes, snapshot.endOffset, 1);
   writeInt64(bytes, snapshot.largestTimestamp, 9);

@@ -128,7 +128,7 @@ export class UnflushedFiles {
     const { rules } = this.#context;
     if (rules.flushesFiles) for (const { segment } of flushed) await segment.sync();
     if (hadNewFile && rules.flushesNames) await this.#context.fs.syncDirectory(this.#folder);
-    if (hadNewFolder) await this.#context.fs.syncDirectory(parentOf(this.#folder));
+    if (hadNewFolder) await this.#context.folders.flush();
 
     for (const { segment, bytes } of flushed) {
       // Written to meanwhile, or being written to: it stays unflushed.
@@ -138,8 +138,4 @@ export class UnflushedFiles {
       if (this.#sealed.delete(segment)) segment.release();
     }
   }
-}
-
-function parentOf(path: string): string {
-  return path.slice(0, path.lastIndexOf('/'));
 }

@@ -12,7 +12,6 @@ export class WriterHost {
   readonly #life: LogLifecycle;
   readonly key: LogKey;
   readonly folder: string;
-  #hasFolder = false;
 
   constructor(life: LogLifecycle) {
     this.#life = life;
@@ -38,11 +37,10 @@ export class WriterHost {
   async openForWriting(): Promise<SegmentSet> {
     const life = this.#life;
     const segments = await life.segments();
-    if (!this.#hasFolder) {
-      await life.context.fs.makeDirectory(life.folder);
-      // Without a byte in it the folder's own name may not be durable, whoever made it.
-      if (segments.bytes === 0) life.writer.files.madeFolder();
-      this.#hasFolder = true;
+    // Without a byte in it the folder's own name may not be durable, whoever made it.
+    if (segments.bytes === 0) {
+      await life.context.folders.make(life.folder);
+      life.writer.files.madeFolder();
     }
     await life.mark();
     return segments;

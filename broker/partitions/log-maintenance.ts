@@ -44,6 +44,8 @@ export interface MaintenanceCounts {
 
 /** Pause between two rounds of the search: a node with little data does not read it all the time. */
 const scrubPauseMs = 60_000;
+/** What opening a log costs, in bytes of the search: thousands of small ones would otherwise have no pace. */
+const scrubbedLogBytes = 512 * 1024;
 /** How soon a full disk is told, and room made there. */
 const diskCheckMs = 1_000;
 /** How often replicas that it has stopped are looked for, and files in which readers met bad bytes. */
@@ -110,7 +112,7 @@ export class LogMaintenance {
     if (pace === undefined) return;
     const search: Chore = {
       isDue: (driver) => !isStopped(driver) && this.#options.logs.mayScrub(driver),
-      run: (driver) => this.#scrub(driver, pace),
+      run: (driver) => this.#scrub(driver, pace).finally(() => pace.take(scrubbedLogBytes)),
     };
     this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#each(search));
   }

@@ -181,9 +181,10 @@ class LmdbKeyValueStore implements KeyValueStore {
       const puts = written.get(change.table) ?? [];
       if ('removeTo' in change) {
         const { key: from, removeTo } = change;
-        for (const { key } of this.#read(change.table, { from, to: removeTo })) {
-          void table.remove(key).catch(() => {});
-        }
+        const stored = Array.from(table.getKeys({ start: from, end: removeTo }), (key) =>
+          Buffer.from(key),
+        );
+        for (const key of stored) void table.remove(key).catch(() => {});
         for (const key of puts) {
           const isInside = Buffer.compare(key, from) >= 0 && Buffer.compare(key, removeTo) < 0;
           if (isInside) void table.remove(key).catch(() => {});

@@ -1,10 +1,11 @@
 /**
- * Files of the real machine. Data operations use descriptors and callbacks, the cheapest way there
- * is; the rest is rare and uses promises.
+ * Files of the real machine. What is done for each batch or each log uses descriptors and callbacks, the
+ * cheapest way there is; the rest is rare and uses `node:fs/promises`.
  */
 import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { promisify } from 'node:util';
 import { FewAtOnce } from '../../model/few-at-once.ts';
 import {
   type DirectoryLock,
@@ -21,6 +22,12 @@ export interface NodeFileSystemOptions {
   /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
   readonly threadPoolSize?: number;
 }
+
+const open = promisify(fs.open);
+const close = promisify(fs.close);
+const fsync = promisify(fs.fsync);
+const readdir = promisify(fs.readdir);
+const stat = promisify(fs.stat);
 
 /** libuv's default. */
 const threadPoolSizeDefault = 4;
@@ -44,22 +51,17 @@ class NodeFileSystem implements FileSystem {
   async open(path: string, mode: 'read' | 'write' | 'create'): Promise<FileHandle> {
     const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
     const flags = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT }[mode];
-    const descriptor = await new Promise<number>((resolve, reject) => {
-      fs.open(path, flags, 0o644, (error, opened) => {
-        if (error === null) resolve(opened);
-        else reject(fileSystemError(error, 'open', path));
-      });
-    });
+    const descriptor = await attempt('open', path, () => open(path, flags, 0o644));
     return new NodeFileHandle(descriptor, path, this.#gate);
   }
 
   list(directory: string): Promise<string[]> {
-    return attempt('list', directory, async () => (await files.readdir(directory)).sort());
+    return attempt('list', directory, async () => (await readdir(directory)).sort());
   }
 
   async stat(path: string): Promise<FileStat | undefined> {
     try {
-      const found = await files.stat(path);
+      const found = await stat(path);
       const isDirectory = found.isDirectory();
       return { bytes: isDirectory ? 0 : found.size, isDirectory, modifiedMs: found.mtimeMs };
     } catch (error) {
@@ -99,11 +101,11 @@ class NodeFileSystem implements FileSystem {
   syncDirectory(path: string): Promise<void> {
     return this.#gate.run(() =>
       attempt('sync-directory', path, async () => {
-        const directory = await files.open(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
+        const directory = await open(path, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
         try {
-          await directory.sync();
+          await fsync(directory);
         } finally {
-          await directory.close();
+          await close(directory);
         }
       }),
     );

@@ -55,7 +55,7 @@ async function redo(...contents: readonly Buffer[]) {
     floor: 1,
     fileCount: 0,
   };
-  const result = await world.run(redoJournal({ ...place, recordOf: () => undefined }));
+  const result = await world.run(redoJournal({ ...place, active: new Map() }));
   return { result, largestRead };
 }
 

@@ -79,7 +79,7 @@ test('a start that has to read it for its producers begins again with what lies 
   world.log().append([batch({ baseOffset: 10 })]);
   const flushed = world.log().flush();
   // Behind the snapshot of that checkpoint, and in the write that it waits for.
-  world.disk.faults.add(onOperation('make-directory'), slowBy(100));
+  world.stores.faults.add(onOperation('commit'), slowBy(100));
   await world.settle();
   world.log().append([batch({ baseOffset: 11 })]);
   await world.run(flushed);

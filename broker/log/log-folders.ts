@@ -1,0 +1,26 @@
+/** Makes the folders of logs, and their names durable (rule B5.1): one flush serves all that were made before it. */
+import type { FileSystem } from '../../proto/ports/file-system.ts';
+
+/** One per data directory. */
+export class LogFolders {
+  readonly #fs: FileSystem;
+  readonly #path: string;
+  /** The flush that began behind the last folder. At first there is none: an earlier process may have made one. */
+  #flushed: Promise<void> | undefined;
+
+  constructor(fs: FileSystem, path: string) {
+    this.#fs = fs;
+    this.#path = path;
+  }
+
+  async make(folder: string): Promise<void> {
+    await this.#fs.makeDirectory(folder);
+    this.#flushed = undefined;
+  }
+
+  /** Resolves when the names of all folders so far are durable. */
+  flush(): Promise<void> {
+    this.#flushed ??= this.#fs.syncDirectory(this.#path);
+    return this.#flushed;
+  }
+}

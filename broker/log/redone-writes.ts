@@ -1,0 +1,69 @@
+/**
+ * Writes entries of the journal to their places, those that follow each other in a segment at once. The journal
+ * may hold a million of them, each for another file than the one before.
+ */
+import { type FileSystem, writeAll } from '../../proto/ports/file-system.ts';
+import type { HandlePool } from './handle-pool.ts';
+import type { JournalEntry } from './journal-format.ts';
+import { segmentFileName } from './segment.ts';
+import { sideBySide } from './side-by-side.ts';
+
+/** Entries keep their blocks in memory: behind so many bytes of these they are written. */
+const heldBytesMax = 16 * 1024 * 1024;
+const logsAtOnce = 8;
+
+interface Stretch {
+  readonly segmentBase: number;
+  readonly position: number;
+  readonly buffers: Uint8Array[];
+  bytes: number;
+}
+
+export class RedoneWrites {
+  readonly #fs: FileSystem;
+  readonly #handles: HandlePool;
+  /** By the folder of their log, in the order of the journal. */
+  readonly #waiting = new Map<string, Stretch[]>();
+  readonly #made = new Set<string>();
+  #heldBytes = 0;
+
+  constructor(fs: FileSystem, handles: HandlePool) {
+    this.#fs = fs;
+    this.#handles = handles;
+  }
+
+  add(folder: string, { segmentBase, position, buffers, bytes }: JournalEntry): void {
+    const stretches = this.#waiting.get(folder) ?? [];
+    this.#waiting.set(folder, stretches);
+    const last = stretches.at(-1);
+    if (last?.segmentBase === segmentBase && last.position + last.bytes === position) {
+      last.buffers.push(...buffers);
+      last.bytes += bytes;
+    } else {
+      stretches.push({ segmentBase, position, buffers: [...buffers], bytes });
+    }
+  }
+
+  /** The entries of a block of so many bytes have been added. */
+  async blockEnded(bytes: number): Promise<void> {
+    this.#heldBytes += bytes;
+    if (this.#heldBytes >= heldBytesMax) await this.write();
+  }
+
+  /** Everything that was added is in its file when it resolves, and not flushed. */
+  async write(): Promise<void> {
+    await sideBySide(this.#waiting, logsAtOnce, async ([folder, stretches]) => {
+      if (!this.#made.has(folder)) await this.#fs.makeDirectory(folder);
+      this.#made.add(folder);
+      for (const { segmentBase, buffers, position } of stretches) {
+        const lease = await this.#handles.lease(
+          `${folder}/${segmentFileName(segmentBase)}`,
+          'create',
+        );
+        await writeAll(lease.handle, buffers, position).finally(() => lease.release());
+      }
+    });
+    this.#waiting.clear();
+    this.#heldBytes = 0;
+  }
+}
