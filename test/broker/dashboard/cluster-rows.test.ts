@@ -6,6 +6,7 @@ import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { after, clusterOf, state, uuid } from '../../proto/metadata/metadata-builders.ts';
+import { callsOf } from '../../support/calls-of.ts';
 
 const partitions = Array.from({ length: 10 }, (_, at) => partitionNumber(at));
 const topics = Array.from({ length: 2_000 }, (_, at) => topicId(uuid(100 + at)));
@@ -29,20 +30,19 @@ function momentOf(image: MetadataImage): ClusterMoment {
   return { image, wallMs: 0, nowMs: 0, isStale: false, controller: undefined, term: 1, heard };
 }
 
-function cpuOf(work: () => void): number {
-  const before = process.cpuUsage();
-  work();
-  return process.cpuUsage(before).user;
+/** Steps through all maps. */
+function stepsOf(work: () => void): number {
+  return callsOf(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
 }
 
-it('topics that go cost no more than they did when they came, however many there are', () => {
+it('topics that go cost a few steps each, however many there are', () => {
   const rows = new ClusterRows();
   const empty = clusterOf(1);
   const full = after(empty, ...created);
   const deleted = topics.slice(1).map((id) => record('topicDeleted', { topicId: id }));
   const [came, gone] = [momentOf(full), momentOf(after(full, ...deleted))];
-  const coming = cpuOf(() => expect(rows.delta(came).replicas).toHaveLength(20_000));
-  const going = cpuOf(() => expect(rows.delta(gone).goneTopics).toHaveLength(1_999));
+  expect(rows.delta(came).replicas).toHaveLength(20_000);
+  const going = stepsOf(() => expect(rows.delta(gone).goneTopics).toHaveLength(1_999));
   expect(rows.whole(gone).replicas).toHaveLength(10);
-  expect(going).toBeLessThan(coming);
+  expect(going).toBeLessThan(10 * topics.length);
 });

@@ -3,6 +3,7 @@ import { emptyGroup, type GroupState } from '../../../broker/group/core/group-st
 import { lagFacts } from '../../../broker/group/group-lag.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
+import { callsOf } from '../../support/calls-of.ts';
 
 const partitions = Array.from({ length: 2_000 }, (_, at) =>
   state([1, 2], { partition: partitionNumber(at) }),
@@ -21,18 +22,11 @@ function groupOf(members: number): GroupState {
   return group;
 }
 
-function cpuOf(work: () => void): number {
-  const before = process.cpuUsage();
-  work();
-  return process.cpuUsage(before).user;
-}
-
 it('what a group is behind costs as much as it has partitions, however many members share them', () => {
   const [one, many] = [groupOf(1), groupOf(1_000)];
   expect(lagFacts(many, image)).toEqual(lagFacts(one, image));
   expect(lagFacts(many, image)).toHaveLength(2_000);
-  const hundredTimes = cpuOf(() => {
-    for (let times = 0; times < 100; times++) lagFacts(one, image);
-  });
-  expect(cpuOf(() => lagFacts(many, image))).toBeLessThan(hundredTimes);
+  const adds = (group: GroupState): number =>
+    callsOf(Set.prototype, 'add', () => lagFacts(group, image));
+  expect(adds(many)).toBeLessThan(2 * adds(one));
 });

@@ -1,0 +1,20 @@
+/** How often work calls a method of the language's own collections: what it costs, without a clock. */
+export function callsOf<Owner extends object>(
+  owner: Owner,
+  name: keyof Owner,
+  work: () => unknown,
+): number {
+  const method = owner[name] as (...args: unknown[]) => unknown;
+  let calls = 0;
+  function counted(this: unknown, ...args: unknown[]): unknown {
+    calls++;
+    return method.apply(this, args);
+  }
+  Reflect.set(owner, name, counted);
+  try {
+    work();
+  } finally {
+    Reflect.set(owner, name, method);
+  }
+  return calls;
+}
