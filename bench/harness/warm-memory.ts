@@ -8,7 +8,8 @@
  * let go only just now. So the file goes when the removals before it are that long ago, or the pages
  * of one contender were gone before he began, and those of another were not, as it happened to fall.
  */
-import { open, unlink } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,6 +18,10 @@ const piece = Buffer.alloc(4 * 1024 * 1024, 1);
 /** What a round holds beyond its files: buffers of sockets, heaps that grow. */
 const spareBytes = 64e6;
 const givenBackAfterMs = 2_300;
+const portionBytes = 8 * piece.length;
+/** More than three replicas write between two looks. */
+const aheadBytes = 4 * portionBytes;
+const lookEveryMs = 50;
 
 /** A round of so many bytes is over before that memory, too, is given back. */
 export const roundBytesMax = 300e6;
@@ -27,20 +32,57 @@ export const memoryIsWarm =
 
 /** The page cache can have so many bytes, and some more, without asking anybody. */
 export async function warmMemory(directory: string, bytes: number): Promise<void> {
-  const letGo = await holdMemory(directory, bytes);
-  await letGo();
+  await using held = await HeldMemory.take(directory, bytes);
+  await held.letGo();
 }
 
 /** The same for a round that is still being prepared: it can have them once they are let go. */
-export async function holdMemory(directory: string, bytes: number): Promise<() => Promise<void>> {
-  const path = join(directory, 'warm-memory');
-  const wanted = Math.min(bytes + spareBytes, freemem() / 2);
-  const began = performance.now();
-  const file = await open(path, 'w');
-  await unlink(path); // Its bytes stay until it is closed, and not longer than this process.
-  for (let at = 0; at < wanted; at += piece.length) await file.write(piece);
-  return async () => {
-    await sleep(Math.max(0, began + givenBackAfterMs - performance.now()));
-    await file.close();
-  };
+export class HeldMemory implements AsyncDisposable {
+  readonly #beganMs = performance.now();
+  /** Without a name: their bytes stay until they are closed, and not longer than this process. */
+  readonly #portions: FileHandle[] = [];
+  #doling: Promise<void> | undefined;
+
+  static async take(directory: string, bytes: number): Promise<HeldMemory> {
+    const held = new HeldMemory();
+    const path = join(directory, 'warm-memory');
+    const wanted = Math.min(bytes + spareBytes, freemem() / 2);
+    while (held.#portions.length * portionBytes < wanted) {
+      const file = await open(path, 'w');
+      held.#portions.push(file);
+      await unlink(path);
+      for (let at = 0; at < portionBytes; at += piece.length) await file.write(piece);
+    }
+    return held;
+  }
+
+  /** All of it, or so many bytes. */
+  async letGo(bytes = Number.POSITIVE_INFINITY): Promise<void> {
+    await sleep(Math.max(0, this.#beganMs + givenBackAfterMs - performance.now()));
+    for (const file of this.#portions.splice(0, Math.ceil(bytes / portionBytes)))
+      await file.close();
+  }
+
+  /** For a round that may last for more than two seconds: some now, the rest as that is used up. */
+  async letGoAsUsed(): Promise<void> {
+    await this.letGo(aheadBytes);
+    this.#doling = this.#keepUnused(unusedBytes());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const file of this.#portions.splice(0)) await file.close();
+    await this.#doling;
+  }
+
+  async #keepUnused(bytes: number): Promise<void> {
+    while (this.#portions.length > 0) {
+      await sleep(lookEveryMs);
+      await this.letGo(Math.max(0, bytes - unusedBytes()));
+    }
+  }
+}
+
+/** Not even by the page cache, which `freemem` counts as free. */
+function unusedBytes(): number {
+  return Number(/^MemFree:\s+(\d+) kB$/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1]) * 1024;
 }

@@ -4,7 +4,7 @@ import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import { filesGone } from '../harness/removed-files.ts';
 import { untilCalm } from '../harness/until-calm.ts';
-import { holdMemory, warmMemory } from '../harness/warm-memory.ts';
+import { HeldMemory, warmMemory } from '../harness/warm-memory.ts';
 import type { Worker } from '../harness/worker.ts';
 import { cpuSecondsOfAll, startLoadClient } from './load-client.ts';
 import type { LoadAnswer, LoadRequest, LoadTopic, ProduceRequest } from './requests.ts';
@@ -97,10 +97,10 @@ export class LoadCluster implements AsyncDisposable {
     run: (topic: LoadTopic) => Promise<Result>,
   ): Promise<Result> {
     const { warmBytes = 0 } = shape;
-    const letGo =
-      warmBytes > 0 ? await holdMemory(this.cluster.directory, 3 * warmBytes) : undefined;
+    await using held =
+      warmBytes > 0 ? await HeldMemory.take(this.cluster.directory, 3 * warmBytes) : undefined;
     const { topic, topicId } = await this.#createTopic(`load-${this.#topics++}`, shape);
-    await letGo?.();
+    await held?.letGo();
     const result = await run(topic);
     await this.client.admin.deleteTopic(topic.topic);
     await filesGone(logFolders(this.cluster), topicId);

@@ -1,10 +1,9 @@
 /** One round of a writer that keeps 64 MiB under way, spread over all partitions of a fresh topic. */
-import { holdMemory } from '../harness/warm-memory.ts';
+import { HeldMemory } from '../harness/warm-memory.ts';
 import type { LoadCluster, RoundResult, TopicShape } from '../load/load-cluster.ts';
 
 export const valueBytes = 1024;
 const inFlightBytes = 64 * 1024 * 1024;
-/** More, and the memory that was warmed for it would be given back while the slower ones still write. */
 const roundBytes = 256e6;
 /** Before the clock runs: so many records for each partition that nearly all have a file. */
 const warmUpRecords = 8;
@@ -15,10 +14,10 @@ export async function saturate(ours: LoadCluster, spread: Spread): Promise<Round
   const count = Math.floor(roundBytes / valueBytes);
   const how = { form: 'writer', isSaturated: true, inFlight: inFlightBytes, acks: 'all' } as const;
   // Let go after the warm-up, which takes the longer the more files it makes: it is as warm for everybody.
-  const letGo = await holdMemory(ours.cluster.directory, 3 * roundBytes);
-  return ours.withTopic({ ...spread, valueBytes }, (topic) => {
+  await using held = await HeldMemory.take(ours.cluster.directory, 3 * roundBytes);
+  return await ours.withTopic({ ...spread, valueBytes }, (topic) => {
     const request = { ...topic, kind: 'produce', count, ...how, isKeyed: true } as const;
-    return ours.produce(request, warmUpRecords * spread.partitions, letGo);
+    return ours.produce(request, warmUpRecords * spread.partitions, () => held.letGoAsUsed());
   });
 }
 
