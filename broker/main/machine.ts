@@ -70,20 +70,20 @@ export interface NodeMachine extends Machine {
   renewCertificates(): void;
 }
 
-/** Threads for files: enough that a slow disk does not stop everything else (rule B5.9). */
-export const threadPoolSize = 16;
-
-/** The machine of a real process. `testDisk` makes a killed process lose what was not flushed. */
+/** The machine of a real process. With `HIGHWATER_TEST_DISK=lossy` a killed one loses what was not flushed. */
 export function createNodeMachine(
   settings: NodeSettings,
-  testDisk: string | undefined,
+  environment: Readonly<Record<string, string | undefined>> = {},
   clock: Clock = nodeClock,
 ): NodeMachine {
   const { logger, flush } = pinoLogger(logLevel(settings));
   const node = logger.with({ node: Number(settings.get('node-id')) });
-  const files = nodeFileSystem({ threadPoolSize });
+  const files = nodeFileSystem({
+    threadPoolSize: Number(environment['UV_THREADPOOL_SIZE']),
+    inlineBytesMax: Number(settings.get('inline-write-bytes')),
+  });
   const stores = lmdbKeyValueOpener({ clock });
-  const isLossy = testDisk === 'lossy';
+  const isLossy = environment['HIGHWATER_TEST_DISK'] === 'lossy';
   const certificates = openCertificates(settings, node);
   const asksClients = settings.get('tls-client-auth') !== 'none';
   return {

@@ -32,7 +32,7 @@ export const serverVerb: Verb = {
   ],
   async run(input) {
     const settings = readConfiguration(input);
-    const machine = createNodeMachine(settings, input.environment['HIGHWATER_TEST_DISK']);
+    const machine = createNodeMachine(settings, input.environment);
     const stop = followCertificates(machine);
     return serve(settings, machine, input).finally(stop);
   },

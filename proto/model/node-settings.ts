@@ -143,6 +143,12 @@ export const nodeSettings: readonly SettingRow[] = [
     'A flush pending for this long fences the node; twice as long ends it.',
   ),
   bytes(
+    'inline-write-bytes',
+    [0, 16 * MiB],
+    256 * 1024,
+    'While many logs take turns, writes up to this size go into the page cache without a thread; 0: never.',
+  ),
+  bytes(
     'memory-bytes',
     [64 * MiB, 1024 * 1024 * MiB],
     256 * MiB,

@@ -2,6 +2,9 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
+import { createNodeMachine } from '../../broker/main/machine.ts';
+import { loneNodeSettings } from '../broker/main/lone-node.ts';
+import { scratch } from '../proto/ports/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 const run = promisify(execFile);
@@ -28,3 +31,20 @@ test.runIf(process.platform === 'linux')(
     expect(own - one).toBe(7);
   },
 );
+
+test.each([
+  { threads: '8', flushes: 4 },
+  { threads: undefined, flushes: 2 },
+])('of $threads threads flushes hold $flushes', async ({ threads, flushes }) => {
+  const { root, dispose } = await scratch();
+  const { fileSystem } = createNodeMachine(loneNodeSettings(root), { UV_THREADPOOL_SIZE: threads });
+  const file = await fileSystem.open(`${root}/file`, 'create');
+  const inPool = (): number =>
+    process.getActiveResourcesInfo().filter((name) => name === 'FSReqCallback').length;
+  const before = inPool();
+  const flushing = Array.from({ length: 20 }, () => file.sync());
+  expect(inPool() - before).toBe(flushes);
+  await Promise.all(flushing);
+  await file.close();
+  await dispose();
+});

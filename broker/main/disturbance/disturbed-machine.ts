@@ -30,7 +30,7 @@ export function disturbedMachine(settings: NodeSettings): {
   readonly disturbance: Disturbance;
 } {
   const clock = new HeldClock(nodeClock);
-  const base = createNodeMachine(settings, undefined, clock);
+  const base = createNodeMachine(settings, {}, clock);
   const gate = new InputGate(nodeClock);
   const network = new GatedNetwork(base.network, gate, nodeClock);
   const servers = new Set<ReturnType<NodeMachine['createRpcServer']>>();

@@ -1,8 +1,9 @@
-/** An open file of the real machine: one promise and one call to the thread pool per operation. */
+/** An open file of the real machine: one promise per operation, and as a rule one call to the thread pool. */
 import * as fs from 'node:fs';
 import type { FewAtOnce } from '../../model/few-at-once.ts';
 import { type FileHandle, FileSystemError } from '../file-system.ts';
 import { gather } from './gather.ts';
+import type { InlineWrites } from './inline-writes.ts';
 
 type Callback<Value> = (error: NodeJS.ErrnoException | null, value: Value) => void;
 
@@ -11,11 +12,15 @@ export class NodeFileHandle implements FileHandle {
   #descriptor: number | undefined;
   readonly #path: string;
   readonly #gate: FewAtOnce;
+  readonly #inline: InlineWrites;
+  /** The number of its last write among those to all files. */
+  #lastWrite: number | undefined;
 
-  constructor(descriptor: number, path: string, gate: FewAtOnce) {
+  constructor(descriptor: number, path: string, gate: FewAtOnce, inline: InlineWrites) {
     this.#descriptor = descriptor;
     this.#path = path;
     this.#gate = gate;
+    this.#inline = inline;
   }
 
   read(target: Uint8Array, position: number): Promise<number> {
@@ -26,9 +31,14 @@ export class NodeFileHandle implements FileHandle {
 
   write(buffers: readonly Uint8Array[], position: number): Promise<number> {
     const gathered = gather(buffers);
+    const number = this.#inline.next();
+    const since = number - (this.#lastWrite ?? number);
+    this.#lastWrite = number;
     return this.#call<number>('write', (descriptor, done) => {
       const [first] = gathered;
       if (first === undefined) done(null, 0);
+      else if (this.#inline.allows(gathered, since))
+        this.#writeInline(descriptor, gathered, position, done);
       else if (gathered.length > 1) fs.writev(descriptor, gathered, position, done);
       else fs.write(descriptor, first, 0, first.length, position, done);
     });
@@ -62,6 +72,22 @@ export class NodeFileHandle implements FileHandle {
       this.#descriptor = undefined;
       fs.close(open, (error) => done(error ?? null));
     });
+  }
+
+  #writeInline(
+    descriptor: number,
+    buffers: readonly Uint8Array[],
+    position: number,
+    done: Callback<number>,
+  ): void {
+    try {
+      done(
+        null,
+        this.#inline.timed(() => fs.writevSync(descriptor, buffers, position)),
+      );
+    } catch (error) {
+      done(error as NodeJS.ErrnoException, 0);
+    }
   }
 
   #call<Value>(

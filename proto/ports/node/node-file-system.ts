@@ -15,12 +15,16 @@ import {
   FileSystemError,
 } from '../file-system.ts';
 import { lockFile } from './directory-lock.ts';
+import { InlineWrites } from './inline-writes.ts';
 import { makeDirectories } from './make-directories.ts';
+import { nodeClock } from './node-clock.ts';
 import { NodeFileHandle } from './node-file-handle.ts';
 
 export interface NodeFileSystemOptions {
-  /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
+  /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started; NaN where it was not. */
   readonly threadPoolSize?: number;
+  /** Largest write that the event loop may make itself (`inline-writes.ts`); by default it makes none. */
+  readonly inlineBytesMax?: number;
 }
 
 const open = promisify(fs.open);
@@ -37,22 +41,26 @@ const threadPoolSizeDefault = 4;
  * pool for as long as the disk takes, so half of them stay free for reads, writes and DNS (rule B5.9).
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
-  const threads = options.threadPoolSize ?? threadPoolSizeDefault;
-  return new NodeFileSystem(new FewAtOnce(Math.max(1, Math.floor(threads / 2))));
+  const { threadPoolSize = Number.NaN, inlineBytesMax = 0 } = options;
+  const threads = Number.isNaN(threadPoolSize) ? threadPoolSizeDefault : threadPoolSize;
+  const gate = new FewAtOnce(Math.max(1, Math.floor(threads / 2)));
+  return new NodeFileSystem(gate, new InlineWrites(nodeClock, inlineBytesMax));
 }
 
 class NodeFileSystem implements FileSystem {
   readonly #gate: FewAtOnce;
+  readonly #inline: InlineWrites;
 
-  constructor(gate: FewAtOnce) {
+  constructor(gate: FewAtOnce, inline: InlineWrites) {
     this.#gate = gate;
+    this.#inline = inline;
   }
 
   async open(path: string, mode: 'read' | 'write' | 'create'): Promise<FileHandle> {
     const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
     const flags = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT }[mode];
     const descriptor = await attempt('open', path, () => open(path, flags, 0o644));
-    return new NodeFileHandle(descriptor, path, this.#gate);
+    return new NodeFileHandle(descriptor, path, this.#gate, this.#inline);
   }
 
   list(directory: string): Promise<string[]> {

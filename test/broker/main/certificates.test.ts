@@ -103,7 +103,7 @@ it('renewed files are used once they fit together; until then what is in use sta
 });
 
 it('a node that renews its files before it serves clients shows them the renewed ones', async () => {
-  const machine = createNodeMachine(settingsWith({ 'log-level': 'silent' }), undefined);
+  const machine = createNodeMachine(settingsWith({ 'log-level': 'silent' }));
   place('renewed-server', 'renewed-server');
   machine.renewCertificates();
   const server = machine.createRpcServer();

@@ -9,7 +9,7 @@ export function startLoneNode(
   host = '127.0.0.1',
 ): Promise<RunningNode> {
   const all = loneNodeSettings(data, settings, host);
-  return startNode(all, createNodeMachine(all, undefined), new AbortController().signal);
+  return startNode(all, createNodeMachine(all), new AbortController().signal);
 }
 
 export function loneNodeSettings(

@@ -27,7 +27,7 @@ it('a node that waits for the other voters is alive, not ready, and says what it
       () => 'no answer',
     );
   const stop = new AbortController();
-  const machine = createNodeMachine(read.settings, undefined);
+  const machine = createNodeMachine(read.settings);
   const started = startNode(read.settings, machine, stop.signal).catch((error: unknown) => error);
   await expect.poll(() => ask('/healthz')).toBe('200 ok\n');
   expect(await ask('/readyz')).toBe('503 no cluster is found yet\n');

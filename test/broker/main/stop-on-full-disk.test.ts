@@ -49,7 +49,7 @@ it('a node whose disk fails while it stops ends all the same', async () => {
   });
   const storage = new MemoryKeyValueStorage();
   const settings = loneNodeSettings(data, { 'disk-stall-ms': '1000' });
-  const machine = { ...createNodeMachine(settings, undefined), keyValue: storage.mount() };
+  const machine = { ...createNodeMachine(settings), keyValue: storage.mount() };
   const stop = new AbortController();
   const value = (): void => {
     storage.faults.add(() => true, hang);

@@ -13,7 +13,7 @@ import { TroubledFileSystem } from './troubled-file-system.ts';
 import { troubledKeyValueOpener } from './troubled-key-value.ts';
 
 function spoiledMachine(settings: NodeSettings): Machine {
-  const machine = createNodeMachine(settings, 'lossy');
+  const machine = createNodeMachine(settings, { ...process.env, HIGHWATER_TEST_DISK: 'lossy' });
   const watch = TroubleWatch.start(machine.absolutePath(settings.get('data') ?? ''));
   return {
     ...machine,
