@@ -1,0 +1,106 @@
+/** What many logs that wake, rest, recover or close at once ask of the disk: they share, and take turns. */
+import { expect, test } from 'vitest';
+import { loadsAtOnce } from '../../../broker/log/load-segments.ts';
+import {
+  allOf,
+  failWith,
+  hang,
+  nth,
+  onOperation,
+  onPath,
+  slowBy,
+} from '../../../proto/ports/memory/disk-faults.ts';
+import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { keyOf, LogWorld } from './log-world.ts';
+
+const keys = Array.from({ length: 3 * loadsAtOnce }, (_, partition) => keyOf(partition));
+const restMs = 15_000;
+
+/** Logs with so many batches each, which have not come to rest. */
+async function written(batches: number): Promise<LogWorld> {
+  const world = new LogWorld();
+  await world.start();
+  await world.run(world.directory.create(keys));
+  for (let at = 0; at < batches; at++) await world.appendToEach(keys, at);
+  return world;
+}
+
+function storedEnds(world: LogWorld): Set<number> {
+  return new Set(keys.map(({ partition }) => world.log(partition).storedEnd));
+}
+
+test('logs that wake at once are opened a few at a time, and all in the end', async () => {
+  const world = await written(1);
+  await world.settle(restMs);
+  const lists = world.disk.faults.add(onOperation('list'), hang);
+  await world.appendToEach(keys, 1);
+  expect(lists.hitCount).toBe(loadsAtOnce);
+  lists.remove();
+  await world.settle();
+  expect(storedEnds(world)).toEqual(new Set([2]));
+});
+
+test('new logs share the flushes of their names, and are there after a power loss', async () => {
+  const world = await written(0);
+  const flushes = world.disk.faults.add(
+    allOf(onOperation('sync-directory'), onPath(/\/logs$/)),
+    slowBy(0),
+  );
+  // The later ones are made behind the flush that served the earlier ones.
+  for (const some of [keys.slice(0, loadsAtOnce), keys.slice(loadsAtOnce)]) {
+    await world.appendToEach(some, 0);
+    await world.settle(restMs);
+  }
+  expect(flushes.hitCount).toBeLessThanOrEqual(4);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(world.directory.damaged()).toEqual([]);
+  expect(storedEnds(world)).toEqual(new Set([1]));
+});
+
+test('what the journal holds of a log is redone in one write', async () => {
+  const world = await written(20);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  const writes = world.disk.faults.add(allOf(onOperation('write'), onPath(/\.log$/)), slowBy(0));
+  await world.start();
+  expect(writes.hitCount).toBe(keys.length);
+  expect(storedEnds(world)).toEqual(new Set([20]));
+});
+
+test('logs that come to rest commit together, however their flushes end', async () => {
+  const world = await written(1);
+  world.disk.faults.add(onOperation('sync'), slowBy(1));
+  await world.run(world.directory.checkpoint());
+  // The store makes one flush of the commits that it is given at one time.
+  const times: number[] = [];
+  world.stores.faults.add(({ path }) => {
+    if (path.endsWith('/meta')) times.push(world.clock.now());
+    return false;
+  }, hang);
+  await world.run(world.directory.checkpoint());
+  expect(times).toHaveLength(keys.length);
+  expect(new Set(times).size).toBeLessThanOrEqual(4);
+});
+
+test('a start that fails in one log has let go of the disk when it says so', async () => {
+  const world = await written(2);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  const onLogs = allOf(onOperation('write'), onPath(/\.log$/));
+  const writes = world.disk.faults.add(onLogs, slowBy(1));
+  world.disk.faults.add(allOf(onLogs, nth(1)), failWith('ENOSPC'));
+  await expect(world.start()).rejects.toMatchObject({ code: 'DISK_FULL' });
+  const { hitCount } = writes;
+  await world.settle(restMs);
+  expect(writes.hitCount).toBe(hitCount);
+});
+
+test('a close that fails in one log says so when the flushes of the others have ended', async () => {
+  const world = await written(1);
+  world.disk.faults.add(allOf(onOperation('sync'), nth(1)), failWith('EIO'));
+  world.disk.faults.add(onOperation('sync'), slowBy(1));
+  const names = world.disk.faults.add(onOperation('sync-directory'), slowBy(1));
+  await expect(world.stop()).rejects.toThrow('EIO');
+  const { hitCount } = names;
+  await world.settle(restMs);
+  expect(names.hitCount).toBe(hitCount);
+});
