@@ -49,7 +49,9 @@ export function closeAll(logs: readonly LogLifecycle[]): Promise<void> {
   return sideBySide(logs, checkpointsAtOnce, (life) => life.close());
 }
 
-function isQuiet({ hasChanged, writer, state }: LogLifecycle): boolean {
+function isQuiet({ hasChanged, writer, state, loadedSegments }: LogLifecycle): boolean {
+  // Let go now it would lose that index, and each read of it would wait for the whole segment again.
+  if (loadedSegments?.isIndexing === true) return false;
   return !hasChanged && writer.stored === state.logEndOffset;
 }
 

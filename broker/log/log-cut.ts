@@ -154,6 +154,8 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
   deleteCompacted(changes, life.context.store, { key: life.key, bytes });
   state.logStartOffset = to;
   state.epochs = trimEpochs(state.epochs, to);
+  // After a crash nothing would correct the time of a segment that is gone, and retention would wait for it.
+  if (bytes > 0) state.oldestTimestamp = -1;
   // The new start is durable before a byte goes; what a crash in between leaves is removed when the
   // log is opened again.
   await life.saveRecord(changes);

@@ -214,8 +214,8 @@ export class LogDirectory {
   }
 
   /**
-   * Flushes and records everything, closes the files and marks the stop as clean. After a storage
-   * error there is no mark, so that the next start recovers (rule B3.15).
+   * Flushes and records everything, closes the files and the indexes, which only that makes durable, and marks
+   * the stop as clean. After a storage error there is no mark, so that the next start recovers (rule B3.15).
    */
   async close(stop: { readonly brokerEpoch: BrokerEpoch | undefined }): Promise<void> {
     if (this.#isClosed) return;
@@ -226,7 +226,7 @@ export class LogDirectory {
     await this.#background.close();
     await closeAll(Array.from(this.#logs.values(), ({ life }) => life));
     await journal.close();
-    await handles.close();
+    await Promise.all([handles.close(), this.#options.index.close()]);
     if (this.#context.fatal() !== undefined) return;
     await store.commit(journalFloor(journal.nextSequence));
     this.#context.watch.close();

@@ -211,7 +211,7 @@ export class LogLifecycle {
   becomeIdle(): void {
     this.writer.rest();
     if (!this.isAbandoned) this.#segments?.keepIndex();
-    this.#segments?.active.release();
+    this.#segments?.release();
     this.#segments = undefined;
     this.#loading = undefined;
     this.#reader?.forgetPlaces();

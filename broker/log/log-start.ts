@@ -45,7 +45,7 @@ export interface LogDirectoryOptions {
   readonly logger: Logger;
   /** A `synced` store with the tables `logTables`. */
   readonly meta: KeyValueStore;
-  /** An `unsynced` store with the tables `indexTables`. */
+  /** An `unsynced` store with the tables `indexTables`; it is closed with the directory. */
   readonly index: KeyValueStore;
   readonly limits?: Partial<LogLimits>;
   /** Every rule holds, unless a test breaks one. */

@@ -29,6 +29,9 @@ export class SegmentSet {
   version = 0;
   /** Resolves when the exchange that is under way is over. */
   #exchange: Promise<unknown> | undefined;
+  /** Those who wait for a segment to be read for its index. */
+  #indexing = 0;
+  #isReleased = false;
 
   private constructor(place: SegmentPlace, sealed: SealedSegment[], active: ActiveSegment) {
     this.#place = place;
@@ -215,8 +218,21 @@ export class SegmentSet {
       indexes.save(key, active);
   }
 
+  /** True while a segment is read for its index, or waits for its turn. */
+  get isIndexing(): boolean {
+    return this.#indexing > 0;
+  }
+
+  /** The log goes on without this set, which does not hear of cuts or of its deletion: it keeps no index any more. */
+  release(): void {
+    this.#isReleased = true;
+    this.#active.release();
+  }
+
   async #extend(segment: Segment, from: IndexEntry): Promise<void> {
-    const isNews = await extendIndex(this.#place, segment, from);
+    this.#indexing++;
+    const isNews = await extendIndex(this.#place, segment, from).finally(() => this.#indexing--);
+    if (this.#isReleased) return;
     // An index of the bytes that were here before an exchange serves its asker alone.
     if (isNews && segment.kind === 'sealed' && this.#sealed.includes(segment))
       this.#place.indexes.save(this.#place.key, segment);
