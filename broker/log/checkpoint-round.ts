@@ -3,7 +3,7 @@
  * flushing it costs the disk in any case; so a log is flushed for its record's sake only once it has
  * its share of what a recovery may read, and the share is small while many logs are busy.
  */
-import { FewAtOnce } from '../../proto/model/few-at-once.ts';
+import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import { bytesAbove, type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import { sideBySide } from './side-by-side.ts';

@@ -4,7 +4,7 @@
  * not looked at after a crash.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { FewAtOnce } from '../../proto/model/few-at-once.ts';
+import type { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import type { LogPlace } from './log-record.ts';
 import type { LogState } from './log-state.ts';

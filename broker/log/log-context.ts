@@ -1,7 +1,7 @@
 /** What all logs of one data directory share. Built once by the log directory. */
 
-import type { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import type { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import type { FileSystem } from '../../proto/ports/file-system.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogRules } from './core/rules.ts';

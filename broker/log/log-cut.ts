@@ -100,6 +100,7 @@ async function carryOut(life: LogLifecycle, left: LogBounds, changes: LogChanges
   const { state, context } = life;
   const { end } = left;
   state.recoveryPoint = end;
+  state.oldestTimestamp = -1; // It may have been that of a batch that goes.
   if (state.highWatermark > end.offset) state.highWatermark = end.offset;
   state.journalFrom = context.journal.nextSequence;
   state.isTruncating = context.rules.decidesCutFirst;

@@ -4,8 +4,8 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { KeyValueStore } from '../../proto/ports/key-value.ts';
 import type { Logger } from '../../proto/ports/logger.ts';

@@ -101,7 +101,7 @@ export class SegmentSet {
     invariant(full.bytes > 0, 'an empty segment is not sealed');
     const sealed = full.seal();
     this.#sealed.push(sealed);
-    this.#place.indexes.save(this.#place.key, sealed);
+    this.#save(sealed);
     this.#active = emptySegment(this.#place, full.endOffset);
     return full;
   }
@@ -136,7 +136,7 @@ export class SegmentSet {
     const { key, indexes } = this.#place;
     this.#sealed.splice(at, old.length, by);
     void indexes.remove(key, by.baseOffset, by.endOffset);
-    indexes.save(key, by);
+    this.#save(by);
     this.version++;
     this.#exchange = undefined;
     return true;
@@ -209,13 +209,12 @@ export class SegmentSet {
     return index.indexedFrom === 0 ? index.largestTimestamp : undefined;
   }
 
-  /** Before the set is let go. Not on a full disk, where a store that cannot grow would end the node. */
+  /** Before the set is let go. */
   keepIndex(): void {
-    const { indexes, key, space } = this.#place;
+    const { indexes, key } = this.#place;
     const active = this.#active;
-    if (active.bytes === 0 || !space.hasRoom(0)) return;
-    if (indexes.load(key, active)?.indexedFrom !== active.index.indexedFrom)
-      indexes.save(key, active);
+    if (active.bytes === 0) return;
+    if (indexes.load(key, active)?.indexedFrom !== active.index.indexedFrom) this.#save(active);
   }
 
   /** True while a segment is read for its index, or waits for its turn. */
@@ -232,10 +231,14 @@ export class SegmentSet {
   async #extend(segment: Segment, from: IndexEntry): Promise<void> {
     this.#indexing++;
     const isNews = await extendIndex(this.#place, segment, from).finally(() => this.#indexing--);
-    if (this.#isReleased) return;
     // An index of the bytes that were here before an exchange serves its asker alone.
-    if (isNews && segment.kind === 'sealed' && this.#sealed.includes(segment))
-      this.#place.indexes.save(this.#place.key, segment);
+    if (isNews && segment.kind === 'sealed' && this.#sealed.includes(segment)) this.#save(segment);
+  }
+
+  /** Not on a full disk, where a store that cannot grow would end the node. */
+  #save(segment: Segment): void {
+    const { indexes, key, space } = this.#place;
+    if (!this.#isReleased && space.hasRoom(0)) indexes.save(key, segment);
   }
 }
 

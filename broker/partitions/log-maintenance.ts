@@ -112,7 +112,10 @@ export class LogMaintenance {
     if (pace === undefined) return;
     const search: Chore = {
       isDue: (driver) => !isStopped(driver) && this.#options.logs.mayScrub(driver),
-      run: (driver) => this.#scrub(driver, pace).finally(() => pace.take(scrubbedLogBytes)),
+      run: async (driver) => {
+        await this.#scrub(driver, pace);
+        await pace.take(scrubbedLogBytes);
+      },
     };
     this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#each(search));
   }

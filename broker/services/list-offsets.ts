@@ -6,8 +6,8 @@ import {
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { FewAtOnce } from '../../proto/model/few-at-once.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
+import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import { epochAt } from '../log/core/epoch-history.ts';

@@ -1,6 +1,6 @@
 /** An open file of the real machine: one promise per operation, and as a rule one call to the thread pool. */
 import * as fs from 'node:fs';
-import type { FewAtOnce } from '../../model/few-at-once.ts';
+import type { FewAtOnce } from '../few-at-once.ts';
 import { type FileHandle, FileSystemError } from '../file-system.ts';
 import { gather } from './gather.ts';
 import type { InlineWrites } from './inline-writes.ts';

@@ -6,7 +6,7 @@ import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { FewAtOnce } from '../../model/few-at-once.ts';
+import { FewAtOnce } from '../few-at-once.ts';
 import {
   type DirectoryLock,
   type FileHandle,

@@ -2,7 +2,14 @@
 import { expect, test } from 'vitest';
 import { defaultLogConfig } from '../../../broker/log/log-config.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { allOf, hang, nth, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  failWith,
+  hang,
+  nth,
+  onOperation,
+  onPath,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -100,4 +107,25 @@ test('after a crash retention does not wait for the time of a segment that was d
   await append(world, [100], world.clock.wall());
   await world.settle(2 * world.config.retentionMs);
   expect(world.directory.mayExpire(keyOf(0))).toBe(true);
+});
+
+test('nor for that of a log that has begun anew', async () => {
+  const world = await rested(2 ** 50);
+  await world.run(world.log().resetTo(offset(10)));
+  await append(world, [100], world.clock.wall());
+  await crash(world);
+  await world.settle(2 * world.config.retentionMs);
+  expect(world.directory.mayExpire(keyOf(0))).toBe(true);
+});
+
+test('an index that was read on a full disk is not written to it', async () => {
+  const world = await rested();
+  await append(world, [2_000]);
+  await world.settle(restMs);
+  world.disk.capacityBytes = world.disk.usedBytes + 100_000;
+  await crash(world);
+  world.stores.faults.add(onPath(/index$/), failWith('ENOSPC'));
+  expect(await world.run(readSecond(world))).toBe(2);
+  await world.settle(restMs);
+  expect(world.fatal).toBeUndefined();
 });

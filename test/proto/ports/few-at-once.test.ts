@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { FewAtOnce } from '../../../proto/model/few-at-once.ts';
+import { FewAtOnce } from '../../../proto/ports/few-at-once.ts';
 
 describe('a few at once', () => {
   test('begins so many, and the rest in order', async () => {
