@@ -4,7 +4,7 @@
  * attempts, so it is applied once and a retry is answered as the first time (rule 6.13).
  */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../proto/ports/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
@@ -76,7 +76,7 @@ export class AdminCalls {
         } catch (caught) {
           const error = HighwaterError.from(caught);
           // The metadata names this broker, which may not have heard of the topic yet: `at` says when it is gone.
-          const isUnheard = at !== undefined && address !== undefined && isUnknown(error);
+          const isUnheard = at !== undefined && address !== undefined && isUnknownPlace(error);
           if (!error.retriable && !isUnheard) throw error;
           last = told(last, error);
           this.#metadata.suspect();
@@ -133,10 +133,6 @@ function told(before: HighwaterError | undefined, error: HighwaterError): Highwa
   if (said.mayHaveBeenApplied === isUnsure) return said;
   const { code, message, facts } = said;
   return new HighwaterError(code, message, { cause: said, facts, outcome: 'maybe-written' });
-}
-
-function isUnknown({ code }: HighwaterError): boolean {
-  return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
 }
 
 /** True if no broker has said this: the next one was not there, or did not answer in time. */

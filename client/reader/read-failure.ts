@@ -1,5 +1,5 @@
 /** Which failures of a read another attempt may mend, and how the others are told. */
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import type { PartitionReadsOptions } from './partition-reads-options.ts';
@@ -25,7 +25,7 @@ export function mayBeKeptElsewhere(
 export function isBearable(cursor: PartitionCursor, error: HighwaterError, nowMs: number): boolean {
   if (error.retriable || error.code === 'CORRUPT_BATCH' || error.code === 'CLOSED') return true;
   // The metadata names this broker; it may not have heard of the partition yet.
-  if (error.code !== 'UNKNOWN_PARTITION' && error.code !== 'UNKNOWN_TOPIC') return false;
+  if (!isUnknownPlace(error)) return false;
   return nowMs - (cursor.failingSinceMs ?? nowMs) < unknownMsMax;
 }
 

@@ -1,7 +1,7 @@
 /** From words (earliest, latest, a time, the last n) to offsets: the leader of each partition is asked. */
 import type { Position } from '../../proto/generated/highwater/v1/common.ts';
 import type { OffsetAnswer, OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -140,8 +140,7 @@ async function askOnce(target: OffsetTarget, question: Question): Promise<StartP
       if (!parts.metadata.view.topicsById.has(topic.topicId))
         throw new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`, { cause: last });
       // A broker that has not heard of the topic, or does not host the partition yet or any more, is no final answer.
-      const isElsewhere = last.code === 'UNKNOWN_TOPIC' || last.code === 'UNKNOWN_PARTITION';
-      if (!last.retriable && !isElsewhere) throw last;
+      if (!last.retriable && !isUnknownPlace(last)) throw last;
       parts.metadata.suspect();
     }
     await pause(clock, drawBackoff(random, failures, backoff), signal);

@@ -232,3 +232,8 @@ export class HighwaterError extends Error {
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(errorTable, text);
 }
+
+/** What a broker answers of a partition that is gone, and of one that it has not heard of yet: the metadata tells which. */
+export function isUnknownPlace({ code }: HighwaterError): boolean {
+  return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
+}
