@@ -89,7 +89,7 @@ const parity: BenchOutcome['parity'] = {
   acks: 'all',
   in_flight: '64 MiB, written and not acknowledged',
   records: 'random bytes, 1,024 B; keys spread evenly over the partitions',
-  page_cache: memoryIsWarm,
+  page_cache: `${memoryIsWarm}; removed piece by piece, 134 MB ahead of the writes`,
   topics: 'a fresh one for each round, deleted after its check',
   measured:
     'from when the first 64 MiB are acknowledged until the last record is written: saturated, without start and end',
