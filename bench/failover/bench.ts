@@ -61,7 +61,7 @@ async function measure(
   const pause = await repeat(isQuick ? 6 : 20, () => pauseTrial(scene));
   const handOver = await repeat(isQuick ? 10 : 30, () => handOverTrial(scene));
   const failedBefore = writer.failed;
-  const rolling = await repeat(isQuick ? 1 : 3, () => restartAll(scene));
+  const rolling = await repeat(isQuick ? 1 : 20, () => restartAll(scene));
   const rollingFailed = writer.failed - failedBefore;
   await writer.stop();
   const checked = await checkReplicas(context, scene);

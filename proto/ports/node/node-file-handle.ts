@@ -81,10 +81,8 @@ export class NodeFileHandle implements FileHandle {
     done: Callback<number>,
   ): void {
     try {
-      done(
-        null,
-        this.#inline.timed(() => fs.writevSync(descriptor, buffers, position)),
-      );
+      const written = this.#inline.timed(() => fs.writevSync(descriptor, buffers, position));
+      done(null, written);
     } catch (error) {
       done(error as NodeJS.ErrnoException, 0);
     }
