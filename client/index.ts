@@ -57,7 +57,7 @@ export type { Receipt } from './producer/receipt.ts';
 export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/record.ts';
 export type { SentBatch, WrittenRange } from './producer/send-group.ts';
 export type { StoredLevel, StoredLimits, WantedLevel } from './producer/stored-level.ts';
-export type { Partitioner } from './producer/topic-partitions.ts';
+export type { Partitioner } from './producer/written-topic.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { ReaderOptions } from './reader/reader-options.ts';

@@ -20,9 +20,9 @@ export type OwnPlan = Pick<Plan, 'isExclusive' | 'expectedOffset'>;
 const sharedPart = 1 / 8;
 
 /** Whether a record that is sent like this may share a batch: all in it have one level and one deadline. */
-export function isShared(plan: Plan, asked: Asked, deliveryTimeoutMs: number): boolean {
-  const apartMs = Math.abs(asked.deadlineMs - plan.deadlineMs);
-  return plan.acks === asked.acks && apartMs <= deliveryTimeoutMs * sharedPart;
+export function isShared(batch: Asked, asked: Asked, deliveryTimeoutMs: number): boolean {
+  const apartMs = Math.abs(asked.deadlineMs - batch.deadlineMs);
+  return batch.acks === asked.acks && apartMs <= deliveryTimeoutMs * sharedPart;
 }
 
 /** The brokers may refuse its time, and the whole batch with it: it gets one of its own. */
@@ -33,11 +33,9 @@ export function isAhead({ timestamp }: ProducerRecord, wallMs: number): boolean 
 export function planOf(
   { topic, bytesExpected }: PartitionProducer,
   memory: BatchMemory,
-  { acks, deadlineMs }: Asked,
-  { isExclusive, expectedOffset }: OwnPlan,
+  { acks, deadlineMs, isExclusive, expectedOffset }: Asked & OwnPlan,
 ): Plan {
   const expected = Math.max(batchHeaderBytes, bytesExpected);
-  // Field by field: what begins with a spread gets a shape of its own, and every record asks its plan.
   return {
     acks,
     deadlineMs,

@@ -2,11 +2,12 @@
 import { invalidRequest } from '../connection/checked-input.ts';
 import type { BatchMemory } from './batch-memory.ts';
 import { type Asked, isAhead, isShared, type OwnPlan, planOf } from './batch-plan.ts';
+import type { OpenBatch } from './open-batch.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
 import { faultOf, type ProducerRecord, tooLargeError } from './record.ts';
-import type { TopicPartitions } from './topic-partitions.ts';
 import type { TurnShare } from './turn-share.ts';
 import type { Placed } from './waiting-line.ts';
+import type { WrittenTopic } from './written-topic.ts';
 
 export interface OpenBatchesOptions {
   /** A batch at this size takes no more records. */
@@ -26,43 +27,31 @@ export interface Rest {
 
 export class OpenBatches {
   readonly #options: OpenBatchesOptions;
-  readonly #topics: TopicPartitions;
 
-  constructor(options: OpenBatchesOptions, topics: TopicPartitions) {
+  constructor(options: OpenBatchesOptions) {
     this.#options = options;
-    this.#topics = topics;
   }
 
-  /** Puts one record into a batch. Throws RECORD_TOO_LARGE for one that no batch can hold. */
-  append(
-    partition: PartitionProducer,
-    record: ProducerRecord,
-    asked: Asked,
-    wallMs: number,
-  ): Placed {
-    const open = partition.openBatch;
+  /** Puts one record into a batch. Throws if it cannot go anywhere, and RECORD_TOO_LARGE if no batch can hold it. */
+  append(topic: WrittenTopic, record: ProducerRecord, asked: Asked, wallMs: number): Placed {
+    const number = topic.choose(record);
+    const open = topic.open[number];
     const { batchBytesTarget, deliveryTimeoutMs } = this.#options;
     const isExclusive = isAhead(record, wallMs);
     const takes =
       open !== undefined &&
       !isExclusive &&
       open.byteLength < batchBytesTarget &&
-      isShared(open.plan, asked, deliveryTimeoutMs);
-    if (takes && fits(open, record, wallMs)) {
-      partition.recount(open);
-      return { batch: open, index: open.recordCount - 1, count: 1 };
-    }
+      isShared(open, asked, deliveryTimeoutMs);
+    if (takes && open.put(record, wallMs)) return { open, index: open.recordCount - 1 };
+    const partition = topic.partition(number);
     if (open !== undefined) {
-      partition.filled(open);
-      this.#topics.batchClosed(partition);
+      partition.filled(open.batch);
+      topic.batchClosed(number);
     }
-    const batch = this.#begin(partition, asked, { isExclusive, expectedOffset: undefined });
-    if (!fits(batch, record, wallMs)) {
-      partition.queue.dropEmpty(batch);
-      throw tooLargeError(record, batch.plan.bytesMax);
-    }
-    this.#begun(partition, batch);
-    return { batch, index: 0, count: 1 };
+    const { acks, deadlineMs } = asked;
+    const plan = { acks, deadlineMs, isExclusive, expectedOffset: undefined, wallMs };
+    return this.appendTogether(partition, [record], plan);
   }
 
   /**
@@ -71,75 +60,53 @@ export class OpenBatches {
    * is taken for each record is felt.
    */
   extend(
-    partition: PartitionProducer,
-    placed: Placed,
+    topic: WrittenTopic,
+    open: OpenBatch,
     { records, from, wallMs }: Rest,
     share: TurnShare,
   ): number {
-    const { batch } = placed;
-    const { builder } = batch;
-    if (from === records.length || builder === undefined || batch.plan.isExclusive) return 0;
+    if (from === records.length) return 0;
+    const number = open.partition.partition;
+    if (topic.open[number] !== open) return 0;
     const { left } = share;
-    const before = builder.byteLength;
+    const before = open.byteLength;
     const bytesEnd = Math.min(this.#options.batchBytesTarget, before + left.bytes);
     const end = Math.min(records.length, from + left.count);
     let next = from;
     try {
-      for (; next < end && builder.byteLength < bytesEnd; next++) {
+      for (; next < end && open.byteLength < bytesEnd; next++) {
         const record = records[next] as ProducerRecord;
-        if (!this.#topics.certainlyTakes(partition, record)) break;
+        if (!topic.certainlyTakes(number, record)) break;
         if (faultOf(record) !== undefined || isAhead(record, wallMs)) break;
-        const { timestamp, key, value, headers } = record;
-        if (!builder.append(timestamp ?? wallMs, key, value, headers)) break;
+        if (!open.put(record, wallMs)) break;
       }
     } catch {
       // A record that throws when it is read does so again when it is the first, and its sender is told.
     }
-    const count = next - from;
-    if (count === 0) return 0;
-    placed.count += count;
-    partition.recount(batch);
-    share.count(count, builder.byteLength - before);
-    return count;
+    share.count(next - from, open.byteLength - before);
+    return next - from;
   }
 
-  /** Puts records that all go to one partition into a batch of their own, all of them or none. */
+  /** Begins a batch with records that all go to one partition, all of them or none. */
   appendTogether(
     partition: PartitionProducer,
     records: readonly ProducerRecord[],
     plan: Asked & OwnPlan & { readonly wallMs: number },
   ): Placed {
-    const { wallMs } = plan;
-    const batch = this.#begin(partition, plan, plan);
-    for (const record of records) {
-      const isElsewhere =
-        record.topic !== records[0]?.topic || record.partition !== records[0].partition;
-      if (!isElsewhere && fits(batch, record, wallMs)) continue;
-      partition.queue.dropEmpty(batch);
-      throw isElsewhere
-        ? invalidRequest('the records of an atomic batch go to one partition of one topic')
-        : tooLargeError(record, batch.plan.bytesMax);
+    const open = partition.begin(planOf(partition, this.#options.memory, plan));
+    try {
+      for (const record of records) {
+        if (record.topic !== records[0]?.topic || record.partition !== records[0].partition)
+          throw invalidRequest('the records of an atomic batch go to one partition of one topic');
+        if (!open.put(record, plan.wallMs)) throw tooLargeError(record, open.batch.plan.bytesMax);
+      }
+    } catch (caught) {
+      partition.drop(open.batch);
+      throw caught;
     }
-    this.#begun(partition, batch);
-    return { batch, index: 0, count: records.length };
-  }
-
-  #begin(partition: PartitionProducer, asked: Asked, own: OwnPlan): WaitedBatch {
-    return partition.begin(planOf(partition, this.#options.memory, asked, own));
-  }
-
-  #begun(partition: PartitionProducer, batch: WaitedBatch): void {
-    partition.recount(batch);
-    this.#options.begun(batch);
+    partition.recount(open.batch);
+    this.#options.begun(open.batch);
     partition.wake();
+    return { open, index: 0 };
   }
-}
-
-/** Appends a record; false if the batch has no room for it. */
-function fits(
-  { builder }: WaitedBatch,
-  { timestamp, key, value, headers }: ProducerRecord,
-  wallMs: number,
-): boolean {
-  return builder?.append(timestamp ?? wallMs, key, value, headers) ?? false;
 }

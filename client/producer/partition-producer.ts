@@ -15,6 +15,7 @@ import type { BatchWaiters } from './batch-waiters.ts';
 import { type BatchFailed, PartitionQueue } from './core/partition-queue.ts';
 import type { QueuedBatch } from './core/queued-batch.ts';
 import type { LeaderSender } from './leader-sender.ts';
+import { OpenBatch } from './open-batch.ts';
 import { type BatchReceipt, positionAfter } from './receipt.ts';
 
 /** What a partition needs of its producer. */
@@ -51,8 +52,6 @@ const expectedDecay = 0.75;
 const sideBySideMax = 32;
 
 export class PartitionProducer {
-  /** The last batch that was begun for whatever comes. */
-  #shared: WaitedBatch | undefined;
   /** As the metadata shows it at present. */
   topic: TopicView;
   readonly partition: PartitionNumber;
@@ -66,10 +65,18 @@ export class PartitionProducer {
   /** Bytes of memory to begin the next batch with. */
   bytesExpected = bytesExpectedMin;
   readonly #host: PartitionHost;
+  /** Of all partitions of the topic. This one's place has the batch that takes whatever comes, as long as it does. */
+  readonly #open: (OpenBatch | undefined)[];
   #timer: Timer | undefined;
 
-  constructor(host: PartitionHost, topic: TopicView, partition: PartitionNumber) {
+  constructor(
+    host: PartitionHost,
+    topic: TopicView,
+    partition: PartitionNumber,
+    open: (OpenBatch | undefined)[],
+  ) {
     this.#host = host;
+    this.#open = open;
     this.topic = topic;
     this.partition = partition;
     this.queue = new PartitionQueue(host.isIdempotent);
@@ -84,16 +91,18 @@ export class PartitionProducer {
     return bytes;
   }
 
-  /** The batch that takes records, if there is one. */
-  get openBatch(): WaitedBatch | undefined {
-    return this.#shared?.state === 'open' ? this.#shared : undefined;
+  /** Begins a batch behind all others. */
+  begin(plan: WaitedBatch['plan']): OpenBatch {
+    const open = new OpenBatch(this, plan);
+    this.#open[this.partition] = plan.isExclusive ? undefined : open;
+    return open;
   }
 
-  /** Begins a batch behind all others. */
-  begin(plan: WaitedBatch['plan']): WaitedBatch {
-    const batch = this.queue.begin(plan);
-    this.#shared = plan.isExclusive ? undefined : batch;
-    return batch;
+  /** The batch was begun in vain: its first records do not fit. */
+  drop(batch: WaitedBatch): void {
+    this.queue.drop(batch);
+    this.#forgetClosed();
+    this.#giveBack(batch);
   }
 
   /** There is something to send, or may be. */
@@ -119,6 +128,7 @@ export class PartitionProducer {
 
   /** A batch is on its way, its bytes made. */
   sealed(batch: WaitedBatch): void {
+    this.#forgetClosed();
     this.recount(batch);
     if (batch.hasLeftMemory) this.#freeMemory(batch);
     this.#host.batchLeft(this);
@@ -182,9 +192,11 @@ export class PartitionProducer {
 
   /** Tells the waiters of failed batches. */
   tell(failed: readonly BatchFailed<BatchWaiters>[]): void {
+    // Before anybody is told: the room that one of them leaves is given to records that wait.
+    if (failed.length > 0) this.#forgetClosed();
     for (const { batch, error } of failed) {
       this.#giveBack(batch);
-      batch.plan.waiters.failed(error);
+      batch.plan.waiters.failed(error, batch.recordCount);
       this.#host.batchOver(batch);
     }
     const isIdentityWanted =
@@ -216,8 +228,11 @@ export class PartitionProducer {
     if (memory !== undefined) this.#host.memoryFree(memory);
   }
 
+  #forgetClosed(): void {
+    if (this.#open[this.partition]?.batch.state !== 'open') this.#open[this.partition] = undefined;
+  }
+
   #giveBack(batch: WaitedBatch): void {
-    if (batch === this.#shared) this.#shared = undefined;
     this.#host.bytesChanged(-batch.bytesCounted);
     batch.bytesCounted = 0;
   }

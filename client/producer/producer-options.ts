@@ -4,7 +4,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { type CompressionName, compressionNames } from '../../proto/wire/compression-id.ts';
 import { checkedChoice, checkedOptions, checkNames } from '../connection/checked-input.ts';
 import { checkSession, type Session } from '../session/session.ts';
-import type { Partitioner } from './topic-partitions.ts';
+import type { Partitioner } from './written-topic.ts';
 
 export interface ProducerOptions {
   /** Level of a send that names none; `all` by default. */

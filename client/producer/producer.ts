@@ -36,11 +36,11 @@ import {
 import type { RecordBuffer } from './record-buffer.ts';
 import { SendGroup, type SentBatch } from './send-group.ts';
 import type { StoredLimits, WantedLevel } from './stored-level.ts';
-import type { TopicPartitions } from './topic-partitions.ts';
 import { askForTopic } from './topic-question.ts';
 import { UnresolvedBatches } from './unresolved-batches.ts';
 import type { SentRecords, UnknownPlace, WaitingLine } from './waiting-line.ts';
 import { createWriting } from './writing.ts';
+import type { WrittenTopics } from './written-topics.ts';
 
 export class Producer implements AsyncDisposable {
   readonly #parts: ClientParts;
@@ -48,7 +48,7 @@ export class Producer implements AsyncDisposable {
   readonly #buffer: RecordBuffer;
   readonly #line: WaitingLine;
   readonly #leaders: Leaders;
-  readonly #topics: TopicPartitions;
+  readonly #topics: WrittenTopics;
   readonly #identities: ProducerIdentities;
   readonly #unresolved = new UnresolvedBatches();
   readonly #stopWatching: () => void;
@@ -104,9 +104,9 @@ export class Producer implements AsyncDisposable {
           {
             acks,
             faultOf: () => (signal?.aborted === true ? cancelledBefore(signal) : undefined),
-            placed: ({ batch, index }) => {
-              begun = batch;
-              batch.plan.waiters.one(index, waiting);
+            placed: ({ open, index }) => {
+              begun = open.batch;
+              open.awaitOne(index, waiting);
             },
             failed: waiting.reject,
           },
@@ -114,8 +114,8 @@ export class Producer implements AsyncDisposable {
           placing,
         );
       } else {
-        begun = placing.batch;
-        placing.batch.plan.waiters.one(placing.index, waiting);
+        begun = placing.open.batch;
+        placing.open.awaitOne(placing.index, waiting);
       }
     } catch (caught) {
       waiting.reject(HighwaterError.from(caught));
@@ -243,9 +243,9 @@ export class Producer implements AsyncDisposable {
       ...sent,
       faultOf: (record) =>
         signal?.aborted === true ? cancelledBefore(signal) : (group.lateness ?? faultOf(record)),
-      placed: ({ batch, index, count }) => {
-        group.begun ??= batch;
-        batch.plan.waiters.group(index, group, count);
+      placed: ({ open, index }) => {
+        group.begun ??= open.batch;
+        open.awaitGroup(index, group);
       },
       failed: (error, count) => group.failed(error, count),
     });
@@ -256,14 +256,14 @@ export class Producer implements AsyncDisposable {
     this.#check(record, undefined);
     const placing = this.#buffer.place(record, acks);
     if (typeof placing !== 'string') {
-      placing.batch.plan.waiters.group(placing.index, group);
+      placing.open.awaitGroup(placing.index, group);
       return undefined;
     }
     this.#buffer.wait(
       {
         acks,
         faultOf: () => undefined,
-        placed: ({ batch, index }) => batch.plan.waiters.group(index, group),
+        placed: ({ open, index }) => open.awaitGroup(index, group),
         failed: (error) => group.failed(error, 1),
       },
       record,

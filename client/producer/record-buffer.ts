@@ -12,9 +12,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { Asked, OwnPlan } from './batch-plan.ts';
 import { OpenBatches, type OpenBatchesOptions } from './open-batches.ts';
-import type { PartitionProducer } from './partition-producer.ts';
 import { bytesOf, copyOf, type ProducerRecord } from './record.ts';
-import type { TopicPartitions } from './topic-partitions.ts';
 import { TurnShare } from './turn-share.ts';
 import {
   type Placed,
@@ -24,6 +22,8 @@ import {
   type Waiting,
   type WaitingLine,
 } from './waiting-line.ts';
+import type { WrittenTopic } from './written-topic.ts';
+import type { WrittenTopics } from './written-topics.ts';
 
 /** `unknown-place`: ask the metadata first. `full`: wait for room. */
 export type Placing = Placed | 'unknown-place' | 'full';
@@ -38,7 +38,7 @@ export interface RecordBufferOptions extends OpenBatchesOptions {
 
 export class RecordBuffer {
   readonly #options: RecordBufferOptions;
-  readonly #topics: TopicPartitions;
+  readonly #topics: WrittenTopics;
   readonly #batches: OpenBatches;
   readonly #line: WaitingLine;
   #bytesHeld = 0;
@@ -46,11 +46,11 @@ export class RecordBuffer {
   #onRoom: (() => void)[] = [];
   #overloaded: HighwaterError | undefined;
 
-  constructor(options: RecordBufferOptions, topics: TopicPartitions) {
+  constructor(options: RecordBufferOptions, topics: WrittenTopics) {
     this.#options = options;
     this.#line = options.line;
     this.#topics = topics;
-    this.#batches = new OpenBatches(options, topics);
+    this.#batches = new OpenBatches(options);
     this.#turn = new TurnShare(options.clock, () => this.drain());
   }
 
@@ -71,10 +71,10 @@ export class RecordBuffer {
   place(record: ProducerRecord, acks: Acks): Placing {
     if (!this.#isOpen) return 'full';
     if (this.#line.awaits(record)) return 'unknown-place';
-    const partition = this.#topics.of(record);
-    if (partition === undefined) return 'unknown-place';
+    const topic = this.#topics.of(record);
+    if (topic === undefined) return 'unknown-place';
     const deadlineMs = this.#deadlineMs();
-    return this.#batches.append(partition, record, { acks, deadlineMs }, this.#wallMs());
+    return this.#batches.append(topic, record, { acks, deadlineMs }, this.#wallMs());
   }
 
   /** Puts records into batches, one after the other, behind what waits; over several turns if they are many. */
@@ -167,16 +167,16 @@ export class RecordBuffer {
       const fault = sent.faultOf(first);
       if (fault !== undefined) throw fault;
       this.#turn.count(1, bytesOf(first));
-      const partition = this.#partitionOf(waiting, first);
+      const topic = this.#topicOf(waiting, first);
       const { records, acks, wallMs } = sent;
-      if (partition === undefined) {
+      if (topic === undefined) {
         // It has waited already: it holds no more memory than before.
         const one = { ...sent, records: [first], deadlineMs };
         return this.#awaitPlace(first, { sent: one, next: 0, bytes });
       }
-      const placed = this.#batches.append(partition, first, { acks, deadlineMs }, wallMs);
+      const placed = this.#batches.append(topic, first, { acks, deadlineMs }, wallMs);
       const rest = { records, from: waiting.next, wallMs };
-      waiting.next += this.#batches.extend(partition, placed, rest, this.#turn);
+      waiting.next += this.#batches.extend(topic, placed.open, rest, this.#turn);
       sent.placed(placed);
     } catch (caught) {
       sent.failed(HighwaterError.from(caught), 1);
@@ -194,18 +194,19 @@ export class RecordBuffer {
     try {
       const fault = sent.faultOf(first);
       if (fault !== undefined) throw fault;
-      const partition = this.#partitionOf(waiting, first);
-      if (partition === undefined) return this.#awaitPlace(first, { sent, next: 0, bytes: 0 });
+      const topic = this.#topicOf(waiting, first);
+      if (topic === undefined) return this.#awaitPlace(first, { sent, next: 0, bytes: 0 });
       const plan = { acks, wallMs, ...own };
+      const partition = topic.partition(topic.choose(first));
       const placed = this.#batches.appendTogether(partition, records, plan);
-      this.#turn.count(placed.count, placed.batch.byteLength);
+      this.#turn.count(records.length, placed.open.byteLength);
       sent.placed(placed);
     } catch (caught) {
       sent.failed(HighwaterError.from(caught), records.length);
     }
   }
 
-  #partitionOf({ isAsked }: Waiting, record: ProducerRecord): PartitionProducer | undefined {
+  #topicOf({ isAsked }: Waiting, record: ProducerRecord): WrittenTopic | undefined {
     return this.#line.awaits(record) ? undefined : this.#topics.of(record, isAsked);
   }
 

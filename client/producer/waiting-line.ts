@@ -8,14 +8,13 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { Queue } from '../../proto/model/queue.ts';
-import type { WaitedBatch } from './partition-producer.ts';
+import type { OpenBatch } from './open-batch.ts';
 import type { ProducerRecord } from './record.ts';
 
 /** How records were put into a batch: one behind the other, from an index on. */
 export interface Placed {
-  readonly batch: WaitedBatch;
+  readonly open: OpenBatch;
   readonly index: number;
-  count: number;
 }
 
 /** How records were sent, and who is told what becomes of them. */

@@ -18,15 +18,15 @@ import {
 } from './producer-options.ts';
 import { RecordBuffer } from './record-buffer.ts';
 import { awaitStoredLevel } from './stored-level.ts';
-import { TopicPartitions } from './topic-partitions.ts';
 import type { UnresolvedBatches } from './unresolved-batches.ts';
 import { type UnknownPlace, WaitingLine } from './waiting-line.ts';
+import { WrittenTopics } from './written-topics.ts';
 
 /** From records to answers. */
 export interface Writing {
   readonly buffer: RecordBuffer;
   readonly line: WaitingLine;
-  readonly topics: TopicPartitions;
+  readonly topics: WrittenTopics;
   readonly leaders: Leaders;
   readonly identities: ProducerIdentities;
 }
@@ -61,7 +61,7 @@ export function createWriting(
     session: options.session ?? parts.session,
     isIdempotent: settings.idempotent,
     storedLevel: (place, wanted, limits) => awaitStoredLevel(parts, place, wanted, limits),
-    batchLeft: (partition) => topics.batchClosed(partition),
+    batchLeft: (partition) => topics.batchLeft(partition),
     memoryFree: (freed) => memory.takeBack(freed),
     bytesChanged: (difference) => buffer.bytesChanged(difference),
     begunSince: (batch) => hooks.unresolved.addedSince(batch),
@@ -74,9 +74,8 @@ export function createWriting(
       machine.clock.soon(() => void tellRetry({ topic: topic.name, partition, error })),
     identityWanted: (partition) => identities.provide(partition),
   };
-  const topics = new TopicPartitions({
+  const topics = new WrittenTopics(metadata, {
     host,
-    metadata,
     random: machine.random,
     partitioner: options.partitioner,
     onAdded: (partition) => {

@@ -10,6 +10,7 @@
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import type { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/wire/compression/codec.ts';
 import { type Divisible, halve } from './halving.ts';
 import { ProducerSequence } from './producer-sequence.ts';
@@ -74,17 +75,17 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return this.#batches;
   }
 
-  /** Begins a batch behind all others. */
-  begin(plan: BatchPlan<Waiters>): QueuedBatch<Waiters> {
+  /** Begins a batch behind all others. The builder takes records for as long as the batch is `open`. */
+  begin(plan: BatchPlan<Waiters>, builder: BatchBuilder): QueuedBatch<Waiters> {
     const before = this.#batches.at(-1);
     if (before?.state === 'open') before.state = 'ready';
-    const batch = new QueuedBatch(plan);
+    const batch = new QueuedBatch(plan, builder);
     this.#batches.push(batch);
     return batch;
   }
 
-  /** A batch begun in vain: its first record did not fit. */
-  dropEmpty(batch: QueuedBatch<Waiters>): void {
+  /** A batch that was begun in vain, just now. */
+  drop(batch: QueuedBatch<Waiters>): void {
     this.#remove(batch);
   }
 

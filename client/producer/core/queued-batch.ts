@@ -11,7 +11,7 @@ import type { Acks } from '../../../proto/model/acks.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
+import type { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
 import { layout } from '../../../proto/wire/batch-layout.ts';
 import type { CompressionCodec } from '../../../proto/wire/compression/codec.ts';
 import { crc32c } from '../../../proto/wire/crc32c.ts';
@@ -50,7 +50,6 @@ const loosePart = 1 / 4;
 const unsequenced: BatchSequence = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 
 export class QueuedBatch<Waiters> {
-  // What every record asks for comes first, and so lies together.
   readonly plan: BatchPlan<Waiters>;
   state: BatchState = 'open';
   #builder: BatchBuilder | undefined;
@@ -73,7 +72,7 @@ export class QueuedBatch<Waiters> {
   #recordCount = 0;
   #bytesHeld = 0;
 
-  constructor(plan: BatchPlan<Waiters>, builder = new BatchBuilder(plan)) {
+  constructor(plan: BatchPlan<Waiters>, builder: BatchBuilder) {
     this.plan = plan;
     this.#builder = builder;
   }
@@ -105,11 +104,6 @@ export class QueuedBatch<Waiters> {
   /** Why it is not written yet, if an attempt was refused. */
   get refusal(): HighwaterError | undefined {
     return this.state === 'over' ? undefined : this.failure;
-  }
-
-  /** The builder, while records may be added. */
-  get builder(): BatchBuilder | undefined {
-    return this.state === 'open' ? this.#builder : undefined;
   }
 
   /** Goes on with the records of another builder. The transport may still hold the bytes of an earlier attempt. */

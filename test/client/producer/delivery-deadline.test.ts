@@ -74,6 +74,22 @@ it('a record that waits for room behind a batch has its outcome in time', async 
   await cluster.run(Promise.all(others));
 });
 
+it('a record that finds room when late batches go is not put into one of them', async () => {
+  cluster = new FakeCluster();
+  const topic = cluster.createTopic('orders');
+  cluster.elect(topic, 0, undefined);
+  const hw = await cluster.connect();
+  const producer = hw.producer({ bufferBytesMax: 30_000, deliveryTimeoutMs: 8_000 });
+  // Two levels make two batches, which are late together; the second is open.
+  const late = [producer.send(record, { acks: 'leader' }), producer.send(record)].map(rejection);
+  await cluster.time.advance(900);
+  const waiting = producer.send({ topic: 'orders', value: 'in time' });
+  await cluster.run(Promise.all(late));
+  cluster.elect(topic, 0, nodeId(1));
+  await cluster.run(waiting, 2_000);
+  expect(topic.partitions[0]?.values()).toEqual(['in time']);
+});
+
 it('a record that finds no room behind several batches has its outcome in time', async () => {
   const producer = await stuck(2_000);
   const batch = [record, record, record, record];

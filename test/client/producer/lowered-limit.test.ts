@@ -68,3 +68,18 @@ it('an atomic batch is refused whole', async () => {
   expect(await cluster.run(failed ?? Promise.resolve())).toMatchObject(refusal);
   expect(topic.partitions[0]?.values()).toEqual([]);
 });
+
+it('a writer whose records lie between those of others is told of each of its own, once', async () => {
+  const producer = hw.producer();
+  const writer = producer.writer();
+  const sends: Promise<bigint>[] = [];
+  await lowerBehind(() => {
+    for (const index of numbers) {
+      const record = { topic: 'orders', value: value(index) };
+      if (index % 5 === 2) sends.push(producer.send(record).then(({ offset }) => offset));
+      else void writer.write(record);
+    }
+  });
+  expect(await cluster.run(writer.flush())).toEqual({ written: 16, degraded: 0 });
+  expect(await cluster.run(Promise.all(sends))).toEqual([2n, 7n, 12n, 17n]);
+});

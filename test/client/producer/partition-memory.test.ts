@@ -42,8 +42,9 @@ function writeWith(
     },
     orders,
     partitionNumber(0),
+    [],
   );
-  const batch = partition.queue.begin({
+  const open = partition.begin({
     acks: 'all',
     waiters: new BatchWaiters(),
     bytesMax: 1000,
@@ -53,7 +54,8 @@ function writeWith(
     isExclusive: false,
     expectedOffset: undefined,
   });
-  batch.builder?.append(0, null, 'value');
+  const { batch } = open;
+  open.append(0, null, 'value');
   const send = (): void => {
     partition.queue.send(batch);
     partition.sealed(batch);

@@ -4,6 +4,7 @@ import type { PartitionQueue } from '../../../../client/producer/core/partition-
 import type { QueuedBatch } from '../../../../client/producer/core/queued-batch.ts';
 import type { Acks } from '../../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { BatchBuilder } from '../../../../proto/wire/batch-builder.ts';
 import { readBatchHeader } from '../../../../proto/wire/batch-header.ts';
 import { openBatch } from '../../../../proto/wire/open-batch.ts';
 import { RecordCursor } from '../../../../proto/wire/record-cursor.ts';
@@ -11,6 +12,11 @@ import { RecordCursor } from '../../../../proto/wire/record-cursor.ts';
 /** What became of one record, as its sender was told. */
 export type Told = 'written' | 'not-written' | 'maybe-written';
 export type TestBatch = QueuedBatch<number[]>;
+
+interface Begun {
+  readonly batch: TestBatch;
+  readonly builder: BatchBuilder;
+}
 
 interface Request {
   readonly batch: TestBatch;
@@ -80,6 +86,7 @@ export class QueueWorld {
   answers: { readonly request: Request; readonly error: HighwaterError | undefined }[] = [];
   nowMs = 0;
   #nextValue = 0;
+  #last: Begun | undefined;
 
   constructor(
     queue: PartitionQueue<number[]>,
@@ -93,24 +100,31 @@ export class QueueWorld {
   }
 
   append(count: number, acks: Acks = 'all', closes = true): void {
-    const batch =
-      this.queue.batches().find(({ state, plan }) => state === 'open' && !plan.isExclusive) ??
-      this.queue.begin({
-        acks,
-        waiters: [],
-        bytesMax: 10_000,
-        bytesExpected: 200,
-        memory: undefined,
-        // Some have waited for room, behind others whose time began later.
-        deadlineMs: this.nowMs + this.deadlineMs / (this.#nextValue % 4 === 3 ? 2 : 1),
-        isExclusive: closes,
-        expectedOffset: undefined,
-      });
+    const last = this.#last;
+    const isShared = last?.batch.state === 'open' && !last.batch.plan.isExclusive;
+    this.#last = isShared ? last : this.#begin(acks, closes);
+    const { batch, builder } = this.#last;
     for (let index = 0; index < count; index++) {
       const value = this.#nextValue++;
-      batch.builder?.append(this.nowMs, undefined, String(value));
+      builder.append(this.nowMs, undefined, String(value));
       batch.plan.waiters.push(value);
     }
+  }
+
+  #begin(acks: Acks, isExclusive: boolean): Begun {
+    const plan = {
+      acks,
+      waiters: [],
+      bytesMax: 10_000,
+      bytesExpected: 200,
+      memory: undefined,
+      // Some have waited for room, behind others whose time began later.
+      deadlineMs: this.nowMs + this.deadlineMs / (this.#nextValue % 4 === 3 ? 2 : 1),
+      isExclusive,
+      expectedOffset: undefined,
+    };
+    const builder = new BatchBuilder(plan);
+    return { batch: this.queue.begin(plan, builder), builder };
   }
 
   pump(): void {

@@ -1,0 +1,111 @@
+/** One topic as a producer writes it: which of its partitions a record goes to, and the batch that is open there. */
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
+import type { Random } from '../../proto/ports/random.ts';
+import type { TopicView } from '../metadata/cluster-view.ts';
+import { partitionOfKey, StickyPartition } from './core/partitioner.ts';
+import type { OpenBatch } from './open-batch.ts';
+import { type PartitionHost, PartitionProducer } from './partition-producer.ts';
+import type { ProducerRecord } from './record.ts';
+
+/** Chooses a partition from 0 to `count` - 1; for those who need another rule than murmur2. */
+export type Partitioner = (record: ProducerRecord, count: number) => number;
+
+export interface WrittenTopicOptions {
+  readonly host: PartitionHost;
+  readonly random: Random;
+  readonly partitioner: Partitioner | undefined;
+  readonly onAdded: (partition: PartitionProducer) => void;
+}
+
+export class WrittenTopic {
+  /** By partition, and kept by each: the batch that takes whatever comes. A record finds it in one step. */
+  readonly open: (OpenBatch | undefined)[] = [];
+  readonly #options: WrittenTopicOptions;
+  readonly #partitions: (PartitionProducer | undefined)[] = [];
+  readonly #sticky = new StickyPartition();
+  readonly #draw: () => number;
+  #view: TopicView;
+
+  constructor(options: WrittenTopicOptions, view: TopicView) {
+    this.#options = options;
+    this.#view = view;
+    this.#draw = () => options.random.below(2 ** 31);
+  }
+
+  get view(): TopicView {
+    return this.#view;
+  }
+
+  /** The metadata has changed: the topic may have grown, or have other settings. */
+  refresh(view: TopicView): void {
+    this.#view = view;
+    for (const partition of this.#partitions) if (partition !== undefined) partition.topic = view;
+  }
+
+  /** The number of a record's partition; asked once for each. Throws if the record cannot go anywhere. */
+  choose(record: ProducerRecord): number {
+    const count = this.#view.partitions.length;
+    const { key } = record;
+    const { partitioner } = this.#options;
+    let chosen = record.partition;
+    if (chosen === undefined && partitioner !== undefined)
+      chosen = chosenBy(partitioner, record, count);
+    if (chosen === undefined) {
+      return key === undefined || key === null
+        ? this.#sticky.pick(count, this.#draw)
+        : partitionOfKey(key, count);
+    }
+    if (Number.isInteger(chosen) && chosen >= 0 && chosen < count) return chosen;
+    throw new HighwaterError(
+      'UNKNOWN_PARTITION',
+      `${record.topic} has partitions 0 to ${count - 1}, not ${chosen}`,
+      { facts: { partition: chosen } },
+    );
+  }
+
+  /** One that was chosen. */
+  partition(number: number): PartitionProducer {
+    return this.#partitions[number] ?? this.#add(number);
+  }
+
+  /**
+   * Whether a record goes to that partition, as long as no batch is closed. It hashes no key and asks no
+   * function of the user's, which is asked once for each record: it may say no of one that does go there.
+   */
+  certainlyTakes(number: number, record: ProducerRecord): boolean {
+    const { name, partitions } = this.#view;
+    if (record.topic !== name) return false;
+    if (record.partition !== undefined) return record.partition === number;
+    if (this.#options.partitioner !== undefined) return false;
+    if (partitions.length === 1) return true;
+    return (record.key === undefined || record.key === null) && this.#sticky.is(number);
+  }
+
+  /** A batch of the partition was closed: records without a key may go elsewhere. */
+  batchClosed(number: number): void {
+    this.#sticky.moveOn(number, {
+      count: this.#view.partitions.length,
+      drawn: this.#draw,
+      owed: (other) => this.#partitions[other]?.bytesOwed ?? 0,
+    });
+  }
+
+  #add(number: number): PartitionProducer {
+    const { host, onAdded } = this.#options;
+    const partition = new PartitionProducer(host, this.#view, partitionNumber(number), this.open);
+    this.#partitions[number] = partition;
+    onAdded(partition);
+    return partition;
+  }
+}
+
+/** What the user's function throws is told to the sender: nothing was written. */
+function chosenBy(partitioner: Partitioner, record: ProducerRecord, count: number): number {
+  try {
+    return partitioner(record, count);
+  } catch (cause) {
+    const why = cause instanceof Error ? cause.message : String(cause);
+    throw new HighwaterError('INVALID_REQUEST', `the partitioner threw: ${why}`, { cause });
+  }
+}
