@@ -31,6 +31,7 @@ export class ReplicaSurroundings implements ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicaNode['streams'];
   readonly conversation: Omit<ControllerConversation, 'activeChanged'>;
+  readonly troubled = new Set<PartitionDriver>();
   readonly #options: ReplicaSurroundingsOptions;
   readonly #news: ReplicaNews;
   readonly #ticking = new Set<PartitionDriver>();

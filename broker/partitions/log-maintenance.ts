@@ -11,6 +11,7 @@ import { IoPace } from '../log/io-pace.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { ReplicaNode } from '../replication/replica-node.ts';
 
 export interface LogMaintenanceOptions {
   readonly logs: LogDirectory;
@@ -20,6 +21,7 @@ export interface LogMaintenanceOptions {
     drivers(): Iterable<PartitionDriver>;
     find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined;
   };
+  readonly troubled: ReplicaNode['troubled'];
   /** Bad bytes were found and copied aside. */
   onDamage(driver: PartitionDriver, damage: FoundDamage): void;
   /** The log of a replica that had failed would take something again. */
@@ -48,7 +50,7 @@ const scrubPauseMs = 60_000;
 const scrubbedLogBytes = 512 * 1024;
 /** How soon a full disk is told, and room made there. */
 const diskCheckMs = 1_000;
-/** How often replicas that it has stopped are looked for, and files in which readers met bad bytes. */
+/** How often replicas that it has stopped are looked at, and files in which readers met bad bytes. */
 const roomCheckMs = 5_000;
 /** What has to fit for a replica to take part again. */
 const roomBytes = 1024 * 1024;
@@ -107,7 +109,7 @@ export class LogMaintenance {
     this.#every(compactionCheckMs, () => this.#each(this.#compaction));
     this.#every(diskCheckMs, () => this.#tellRoom());
     this.#every(roomCheckMs, () => this.#lookForRoom());
-    this.#every(roomCheckMs, () => this.#each(this.#badFiles));
+    this.#every(roomCheckMs, () => this.#each(this.#badFiles, this.#troubled()));
     const pace = this.#scrubPace;
     if (pace === undefined) return;
     const search: Chore = {
@@ -171,9 +173,24 @@ export class LogMaintenance {
     }
   }
 
+  /** Those that still are, and still are hosted; the others are forgotten. */
+  #troubled(): PartitionDriver[] {
+    const { troubled } = this.#options;
+    for (const driver of troubled) {
+      const isTroubled = isStoppedByLog(driver) || driver.log.badFiles.hasNew;
+      if (!isTroubled || !this.#isHosted(driver)) troubled.delete(driver);
+    }
+    return [...troubled];
+  }
+
+  /** Another may have taken its place, and the log with it. */
+  #isHosted(driver: PartitionDriver): boolean {
+    return this.#options.hosted.find(driver.topicId, driver.partition) === driver;
+  }
+
   /** Only a full disk passes, and damage that was looked at: a log that failed otherwise refuses from then on. */
   #lookForRoom(): void {
-    for (const driver of this.#options.hosted.drivers()) {
+    for (const driver of this.#troubled()) {
       if (!isStoppedByLog(driver)) continue;
       if (driver.log.badFiles.hasNew && mayOthersHaveIt(driver)) continue;
       if (driver.log.refusalOf(roomBytes) === undefined) this.#options.onRoom(driver);
@@ -205,9 +222,7 @@ export class LogMaintenance {
 
   /** A full disk has stopped the replica. Its log is whole, and nobody else could make room there. */
   #waitsForRoom(driver: PartitionDriver): boolean {
-    if (!isStoppedByLog(driver)) return false;
-    // Another may have taken its place, and the log with it.
-    if (this.#options.hosted.find(driver.topicId, driver.partition) !== driver) return false;
+    if (!isStoppedByLog(driver) || !this.#isHosted(driver)) return false;
     const refusal = driver.log.refusalOf(0);
     return refusal === undefined || refusal === 'DISK_FULL';
   }

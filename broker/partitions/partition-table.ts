@@ -59,6 +59,7 @@ export class PartitionTable {
       clock: options.node.clock,
       logger: options.logger,
       hosted: this,
+      troubled: options.node.troubled,
       onDamage: (driver, damage) => this.#enqueue(() => this.#damaged(driver, damage)),
       onRoom: (driver) => this.#enqueue(() => this.#reopen(driver)),
     });

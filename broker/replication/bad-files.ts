@@ -8,6 +8,11 @@ import { FileSystemError } from '../../proto/ports/file-system.ts';
 export class BadFiles {
   readonly #met = new Set<string>();
   readonly #untold: string[] = [];
+  readonly #onNew: () => void;
+
+  constructor(onNew: () => void) {
+    this.#onNew = onNew;
+  }
 
   get hasNew(): boolean {
     return this.#untold.length > 0;
@@ -34,6 +39,7 @@ export class BadFiles {
     if (error.code === 'DAMAGED_LOG' && !this.#met.has(path)) {
       this.#met.add(path);
       this.#untold.push(path);
+      this.#onNew();
     }
     return error;
   }

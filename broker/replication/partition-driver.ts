@@ -69,6 +69,10 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     this.step({ kind: 'log-failed' });
   }
 
+  troubled(): void {
+    this.#node.troubled.add(this);
+  }
+
   get watermark(): Offset {
     return this.state.watermark;
   }
@@ -181,11 +185,12 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     this.#afterStep();
   }
 
-  /** What the state asks for that no effect says: a stream while there is none, and ticks. */
+  /** What the state asks for that no effect says: a stream while there is none, ticks, and help for its log. */
   #afterStep(): void {
     const { role } = this.state;
     if (role.kind === 'follower' && role.phase === 'closed')
       this.#node.streams.want(this, role.leader);
+    if (role.kind === 'stopped' && role.why === 'log-failed') this.troubled();
     if (!this.isTicked && needsTicks(this.state)) this.#node.wantTicks(this);
   }
 

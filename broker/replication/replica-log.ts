@@ -28,13 +28,15 @@ export interface ReadRange {
 export interface ReplicaLogListener {
   stored(end: Offset, cuts: number): void;
   failed(failure: LogFailure): void;
+  /** A reader has met a bad file. */
+  troubled(): void;
 }
 
 /** Unstored bytes above which the sender is asked to wait. */
 const backlogBytes = 16 * 1024 * 1024;
 
 export class ReplicaLog implements LogListener {
-  readonly badFiles = new BadFiles();
+  readonly badFiles = new BadFiles(() => this.#listener?.troubled());
   /** Of a log that was opened with bad bytes in it: what lies behind may be lost. */
   readonly goodEnd: number;
   readonly #log: PartitionLog;

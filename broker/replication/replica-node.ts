@@ -11,6 +11,8 @@ export interface ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicationStreams;
   readonly conversation: Omit<ControllerConversation, 'activeChanged' | 'close'>;
+  /** Replicas enter themselves when their log has failed, or readers have met bad bytes: nobody looks at all for it. */
+  readonly troubled: Set<PartitionDriver>;
   record(replica: PartitionDriver, event: PartitionEvent): void;
   /**
    * The lease is judged by the clock before each input: what was queued while the process stood still meets

@@ -50,7 +50,7 @@ async function maintained(
     moves: { bytesPerSecond: 0, isAdded: () => false },
   });
   const node: ReplicaNode = {
-    ...{ clock, streams },
+    ...{ clock, streams, troubled: new Set() },
     conversation: { propose() {}, answerPromise() {}, resign() {}, handOverReady() {} },
     ...{ record() {}, wantTicks() {}, judgeLease() {}, logFailed() {} },
     fail(error) {
@@ -68,6 +68,7 @@ async function maintained(
   const maintenance = new LogMaintenance({
     ...{ logs, clock, logger: recordingLogger(lines) },
     hosted: { drivers: () => drivers, find: (_topicId, partition) => drivers[partition] },
+    troubled: node.troubled,
     onDamage: (_driver, damage) => void damages.push(damage),
     onRoom() {},
   });

@@ -1,5 +1,6 @@
 import type { LogLimits } from '../../../broker/log/log-config.ts';
 import { PartitionTable } from '../../../broker/partitions/partition-table.ts';
+import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
@@ -36,6 +37,7 @@ export async function tableOfNode2(limits: Partial<LogLimits> = {}) {
       close() {},
     },
     record: (_: unknown, { event }: { readonly event: string }) => told.push(event),
+    troubled: new Set<PartitionDriver>(),
     wantTicks() {},
     judgeLease: () => lease.judge(),
     logFailed: (_: unknown, { code }: { readonly code: string }) => told.push(code),

@@ -31,7 +31,7 @@ export async function loneReplica(
     moves: { bytesPerSecond: 0, isAdded: () => false },
   });
   const node: ReplicaNode = {
-    ...{ clock, streams, record() {}, wantTicks() {}, judgeLease() {} },
+    ...{ clock, streams, troubled: new Set(), record() {}, wantTicks() {}, judgeLease() {} },
     conversation: {
       ...{ answerPromise() {}, resign() {}, handOverReady() {} },
       propose: (_replica, proposal) => void proposals.push(proposal),

@@ -37,7 +37,7 @@ test('who waits for a replica that is behind goes on once it is deleted', async 
   world.disk.latency = () => 5;
   await world.start();
   const log = new ReplicaLog(await world.create());
-  log.listen({ stored() {}, failed() {} });
+  log.listen({ stored() {}, failed() {}, troubled() {} });
   const payload = 1024 * 1024;
   for (let at = 0; at < 24; at++) log.append([batch({ baseOffset: at, payload })]);
   await world.settle(4);
