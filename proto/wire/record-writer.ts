@@ -41,7 +41,7 @@ const varintBytesMax = 5;
 /** The head of a record: length, attributes, timestamp delta, offset delta. */
 const recordHeadBytesMax = varintBytesMax + 1 + 10 + varintBytesMax;
 
-export class RecordWriter {
+export abstract class RecordWriter {
   /** The piece that is written to. */
   protected bytes: Buffer;
   /** Memory of all pieces. */
@@ -64,17 +64,17 @@ export class RecordWriter {
   }
 
   /** Bytes so far, in all pieces. */
-  get length(): number {
+  protected get length(): number {
     return this.fullBytes + this.at;
   }
 
   /** Drops the last record, whole or not, by going back to the length before it. */
-  cutTo(length: number): void {
+  protected cutTo(length: number): void {
     this.at = length - this.fullBytes;
   }
 
   /** All that was written, in one piece. */
-  joined(): Buffer {
+  protected joined(): Buffer {
     const { length, source } = this;
     if (this.full === undefined) return this.bytes.subarray(0, length);
     const last = { memory: this.bytes, length: this.at, before: this.full };
@@ -93,7 +93,7 @@ export class RecordWriter {
   }
 
   /** Starts a record. `bodyBytesExpected` says how much space to leave for its length. */
-  begin(timestampDelta: number, offsetDelta: number, bodyBytesExpected: number): void {
+  protected begin(timestampDelta: number, offsetDelta: number, bodyBytesExpected: number): void {
     this.recordAt = this.at;
     this.reserve(recordHeadBytesMax + bodyBytesExpected);
     this.lengthBytes = sizeOfVarint(bodyBytesExpected);
@@ -105,7 +105,7 @@ export class RecordWriter {
   }
 
   /** A key or value: its length and its bytes, or null. */
-  field(source: RecordBytes): void {
+  protected field(source: RecordBytes): void {
     if (source === null || source === undefined) {
       this.reserve(1);
       this.bytes[this.at++] = 1; // The zigzag form of -1.
@@ -116,7 +116,7 @@ export class RecordWriter {
     }
   }
 
-  headers(headers: RecordHeaders | undefined): void {
+  protected headers(headers: RecordHeaders | undefined): void {
     this.reserve(varintBytesMax);
     if (headers === undefined) {
       this.bytes[this.at++] = 0;
@@ -133,7 +133,7 @@ export class RecordWriter {
   }
 
   /** Writes the length of the record into the space left for it. */
-  finish(): void {
+  protected finish(): void {
     const length = this.at - this.recordAt - this.lengthBytes;
     const size = sizeOfVarint(length);
     if (size !== this.lengthBytes) {

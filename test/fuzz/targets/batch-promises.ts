@@ -53,10 +53,26 @@ function recordBytes(bytes: Buffer, header: BatchHeader): Buffer {
   return records;
 }
 
+/** Writes records with the deltas that they have, which a builder would choose itself. */
+class RecordCopier extends RecordWriter {
+  get written(): Buffer {
+    return this.joined();
+  }
+
+  copy(cursor: RecordCursor): void {
+    const { baseTimestamp, baseOffset } = cursor.header;
+    this.begin(cursor.timestamp - baseTimestamp, cursor.offset - baseOffset, 64);
+    this.field(cursor.key());
+    this.field(cursor.value());
+    this.headers(cursor.headers());
+    this.finish();
+  }
+}
+
 /** Reads all records and writes them again: accepted bytes are the only spelling of what they say. */
 function readAll(cursor: RecordCursor, records: Buffer): unknown[] {
   const { header } = cursor;
-  const writer = new RecordWriter(Buffer.alloc(256), 0);
+  const writer = new RecordCopier(Buffer.alloc(256), 0);
   const read: unknown[] = [];
   let isFaithful = (header.attributes & 0x08) === 0;
   while (cursor.next()) {
@@ -66,15 +82,11 @@ function readAll(cursor: RecordCursor, records: Buffer): unknown[] {
     read.push([cursor.offset, cursor.timestamp, key, value, headers]);
     // A header key that is not UTF-8 is read with replacement characters.
     if (headers.some((each) => each.key.includes('\ufffd'))) isFaithful = false;
-    writer.begin(cursor.timestamp - header.baseTimestamp, cursor.offset - header.baseOffset, 64);
-    writer.field(key);
-    writer.field(value);
-    writer.headers(headers.map((each) => [each.key, each.value] as const));
-    writer.finish();
+    writer.copy(cursor);
   }
   assert.equal(read.length, header.recordCount, 'all records are read');
   if (isFaithful) {
-    const written = writer.joined();
+    const written = writer.written;
     assert.ok(written.equals(records), 'accepted bytes come out the same when written again');
   }
   return read;
