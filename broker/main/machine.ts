@@ -78,8 +78,10 @@ export function createNodeMachine(
 ): NodeMachine {
   const { logger, flush } = pinoLogger(logLevel(settings));
   const node = logger.with({ node: Number(settings.get('node-id')) });
+  const threads = environment['UV_THREADPOOL_SIZE'];
   const files = nodeFileSystem({
-    threadPoolSize: Number(environment['UV_THREADPOOL_SIZE']),
+    // What is no number gives libuv one thread.
+    threadPoolSize: threads === undefined ? undefined : Number.parseInt(threads, 10) || 1,
     inlineBytesMax: Number(settings.get('inline-write-bytes')),
   });
   const stores = lmdbKeyValueOpener({ clock });

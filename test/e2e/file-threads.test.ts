@@ -35,6 +35,7 @@ test.runIf(process.platform === 'linux')(
 test.each([
   { threads: '8', flushes: 4 },
   { threads: undefined, flushes: 2 },
+  { threads: 'many', flushes: 1 },
 ])('of $threads threads flushes hold $flushes', async ({ threads, flushes }) => {
   const { root, dispose } = await scratch();
   const { fileSystem } = createNodeMachine(loneNodeSettings(root), { UV_THREADPOOL_SIZE: threads });

@@ -21,8 +21,8 @@ import { nodeClock } from './node-clock.ts';
 import { NodeFileHandle } from './node-file-handle.ts';
 
 export interface NodeFileSystemOptions {
-  /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started; NaN where it was not. */
-  readonly threadPoolSize?: number;
+  /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
+  readonly threadPoolSize?: number | undefined;
   /** Largest write that the event loop may make itself (`inline-writes.ts`); by default it makes none. */
   readonly inlineBytesMax?: number;
 }
@@ -41,9 +41,8 @@ const threadPoolSizeDefault = 4;
  * pool for as long as the disk takes, so half of them stay free for reads, writes and DNS (rule B5.9).
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
-  const { threadPoolSize = Number.NaN, inlineBytesMax = 0 } = options;
-  const threads = Number.isNaN(threadPoolSize) ? threadPoolSizeDefault : threadPoolSize;
-  const gate = new FewAtOnce(Math.max(1, Math.floor(threads / 2)));
+  const { threadPoolSize = threadPoolSizeDefault, inlineBytesMax = 0 } = options;
+  const gate = new FewAtOnce(Math.max(1, Math.floor(threadPoolSize / 2)));
   return new NodeFileSystem(gate, new InlineWrites(nodeClock, inlineBytesMax));
 }
 
