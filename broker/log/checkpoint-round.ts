@@ -66,7 +66,7 @@ function flushIfQuiet(life: LogLifecycle): Promise<void> {
   return life.operation(async () => {
     if (!life.isMarked || !isQuiet(life) || context.fatal() !== undefined) return;
     await writer.reached(state.logEndOffset, 'tried');
-    await writer.flushWith((upTo) => writer.files.flush(upTo));
+    await writer.flushInPlace();
   });
 }
 

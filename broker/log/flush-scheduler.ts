@@ -23,12 +23,11 @@ export interface FlushTarget extends JournalUser {
   writeFirst(): void;
   /** It had nothing for a round that it had asked for: what waits is looked at again. */
   skipped(): void;
-  /** Runs the flush; on success what was written before is stored. */
-  flushWith(flush: (upTo: Offset) => Promise<void>): Promise<void>;
+  /** Flushes its own files; on success what was written before is stored. */
+  flushInPlace(): Promise<void>;
   /** The same in two calls, for a flush that serves many logs; `undefined` if it failed. */
   flushBegins(): void;
   flushEnded(upTo: Offset | undefined): void;
-  readonly files: { flush(upTo: Offset): Promise<void> };
 }
 
 /** What the scheduler rests on. */
@@ -160,9 +159,8 @@ const flushesAtOnceMax = 4;
 
 function flushEach(targets: readonly FlushTarget[]): Promise<void> {
   return sideBySide(targets, flushesAtOnceMax, async (target) => {
-    const { files } = target;
     // While others were flushed the target may have begun work that wants to be alone.
     if (target.flushShare() === undefined) return;
-    await target.flushWith((upTo) => files.flush(upTo));
+    await target.flushInPlace();
   });
 }

@@ -48,7 +48,7 @@ export async function checkpointLog(
   // Not where the flush will find it: after a crash producers are replayed from the snapshot on, and a
   // batch below the recovery point is found only by reading its segment from the beginning.
   const reached = life.writtenPlace(segments);
-  const flush = (): Promise<void> => writer.flushWith((upTo) => writer.files.flush(upTo));
+  const flush = (): Promise<void> => writer.flushInPlace();
   if (context.rules.flushesBelowPoint) await (turns === undefined ? flush() : turns.run(flush));
   state.recoveryPoint = reached;
   noteFiles(state, segments);

@@ -5,7 +5,7 @@ import type { FileSystem } from '../../proto/ports/file-system.ts';
 export class LogFolders {
   readonly #fs: FileSystem;
   readonly #path: string;
-  /** The flush that began behind the last folder. At first there is none: an earlier process may have made one. */
+  /** The flush that began behind the last folder. At first there is none: an earlier process, or the redo, may have made one. */
   #flushed: Promise<void> | undefined;
 
   constructor(fs: FileSystem, path: string) {

@@ -45,7 +45,7 @@ export interface LogDirectoryOptions {
   readonly logger: Logger;
   /** A `synced` store with the tables `logTables`. */
   readonly meta: KeyValueStore;
-  /** An `unsynced` store with the tables `indexTables`; it is closed with the directory. */
+  /** An `unsynced` store with the tables `indexTables`; it is closed with the directory, or when that fails to open. */
   readonly index: KeyValueStore;
   readonly limits?: Partial<LogLimits>;
   /** Every rule holds, unless a test breaks one. */
@@ -68,12 +68,19 @@ export interface StorageStart {
 /** Builds, redoes, recovers; afterwards every log can be used. */
 export function startStorage(options: LogDirectoryOptions): Promise<StorageStart> {
   return start(options).catch(async (caught: unknown) => {
-    const { directory } = options;
-    const { cleanStop, path } = directory;
-    // No log has taken anything since: whoever stopped in order before this start still did.
-    if (cleanStop !== undefined) await directory.markCleanStop(cleanStop).catch(() => undefined);
+    await leaveAsFound(options).catch(() => undefined);
+    const { path } = options.directory;
     throw caught instanceof FileSystemError && caught.isFull ? noRoomToStart(path, caught) : caught;
   });
+}
+
+/**
+ * No log has taken anything: whoever stopped in order before this start still did. Behind that mark the indexes are
+ * believed, and what this start changed of them is durable only once their store is closed.
+ */
+async function leaveAsFound({ directory, index }: LogDirectoryOptions): Promise<void> {
+  await index.close();
+  if (directory.cleanStop !== undefined) await directory.markCleanStop(directory.cleanStop);
 }
 
 async function start(options: LogDirectoryOptions): Promise<StorageStart> {

@@ -145,13 +145,13 @@ export class LogWriter {
     this.#schedulePump();
   }
 
-  /** Runs one flush of what is written now; on success that is stored. */
-  async flushWith(flush: (upTo: Offset) => Promise<void>): Promise<void> {
+  /** Flushes the files for what is written now; on success that is stored. */
+  async flushInPlace(): Promise<void> {
     const upTo = this.#written;
     let reached: Offset | undefined;
     this.flushBegins();
     try {
-      await flush(upTo);
+      await this.files.flush(upTo);
       reached = upTo;
     } finally {
       this.flushEnded(reached);
@@ -176,7 +176,7 @@ export class LogWriter {
     await this.#exclusive.released();
     await this.reached(this.#stored);
     await this.#exclusive.released();
-    await this.flushWith((upTo) => this.files.flush(upTo));
+    await this.flushInPlace();
   }
 
   #requestFlush(): void {
@@ -243,11 +243,11 @@ export class LogWriter {
         await writing;
         this.#pending.written();
         const { baseOffset: segmentBase, endOffset } = active;
-        const isStored = endOffset <= this.#stored || this.#host.config().flush === 'os';
-        if (isStored) this.#context.unstored.add(-group.bytes);
+        const isCacheEnough = this.#host.config().flush === 'os';
+        if (isCacheEnough || endOffset <= this.#stored) this.#context.unstored.add(-group.bytes);
         else this.#unstored.push({ segmentBase, position, endOffset, group });
         this.files.wrote(group.bytes);
-        this.#afterWrite(endOffset, group.bytes);
+        this.#afterWrite(endOffset, group.bytes, isCacheEnough);
         if (this.#isForJournal()) break; // It was written behind the journal, which takes the rest.
       }
       if (this.#pending.isEmpty) this.#mustWrite = false;
@@ -268,10 +268,10 @@ export class LogWriter {
     return segments.active;
   }
 
-  #afterWrite(end: Offset, bytes: number): void {
+  #afterWrite(end: Offset, bytes: number, isCacheEnough: boolean): void {
     this.#written = end;
     this.#host.onWritten(end);
-    if (this.#host.config().flush === 'os') {
+    if (isCacheEnough) {
       this.files.cached(end);
       this.#advanceStored(end);
       this.#context.flushBehind.written(this, bytes);

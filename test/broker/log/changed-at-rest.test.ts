@@ -17,7 +17,6 @@ test('a log whose watermark moves while it is put to rest is still checkpointed'
   await world.run(resting);
   log.setHighWatermark(offset(2));
   await world.settle(60_000);
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(world.log().highWatermark).toBe(2);
 });

@@ -154,8 +154,7 @@ test('a log that is let go while it is being opened for a reader is not opened t
   await world.settle(1_000);
   expect((await world.run(Promise.resolve(read))).endOffset).toBe(1);
   expect(world.log().storedEnd).toBe(2);
-  world.kill();
-  await world.start();
+  await world.crash();
   const last = world.log().read({ from: offset(1), maxBytes: 10, upTo: offset(2) });
   expect((await world.run(Promise.resolve(last))).endOffset).toBe(2);
 });
@@ -193,8 +192,7 @@ test('logs that are deleted together are gone with all their files, and the next
     await world.run(log.flush());
   }
   await world.run(world.directory.delete([keyOf(0), keyOf(2)]));
-  world.kill();
-  await world.start();
+  await world.crash();
   expect([...world.directory.keys()]).toEqual([keyOf(1)]);
   expect(world.log(1).logEndOffset).toBe(1);
   const logs = await world.run(world.disk.mount(world.clock).list('/data/logs'));
@@ -238,8 +236,7 @@ test.each<[string, (log: PartitionLog) => unknown]>([
     await world.run(world.disk.mount(world.clock).remove(last));
     const using = Promise.resolve(use(world.log()));
     await expect(world.run(using)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
-    world.kill();
-    await world.start();
+    await world.crash();
     expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 2 }]);
     await world.run(world.log().resetTo(offset(10)));
   },

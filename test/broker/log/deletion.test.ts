@@ -29,8 +29,7 @@ test('a segment that is sealed while all of it is deleted stays: recovery begins
   await world.run(deleting);
   await world.settle(20);
   expect(log.storedEnd).toBe(2);
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 2 }]);
   expect(world.log().damage).toBeUndefined();
 });
@@ -44,8 +43,7 @@ test('nothing stays on the disk of a log whose records were all deleted', async 
   expect([log.bytes, await world.files()]).toEqual([0, []]);
   log.append([batch({ baseOffset: 3 })]);
   await world.settle();
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 4 }]);
   expect(world.log().logStartOffset).toBe(3);
 });
@@ -73,8 +71,7 @@ test('records expire although nothing was written since the crash that left them
   const world = await smallSegments();
   world.config = { ...world.config, retentionMs: 60_000 };
   await world.appendSingly(world.log(), 3, 200);
-  world.kill();
-  await world.start();
+  await world.crash();
   const log = world.log();
   log.setHighWatermark(offset(3));
   await world.settle(5_000);
@@ -141,7 +138,6 @@ test('a start finishes the deletion of logs whose folders a crash has left', asy
   await world.create();
   world.log().append([batch({ baseOffset: 0 })]);
   await world.settle();
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(world.log().logEndOffset).toBe(1);
 });

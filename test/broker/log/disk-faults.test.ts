@@ -61,8 +61,7 @@ describe('a disk that fails', () => {
     expect(log.storedEnd).toBe(7);
     expect(fault.hitCount).toBeGreaterThan(5);
     fault.remove();
-    world.kill();
-    await world.start();
+    await world.crash();
     expect((await contentOf(world)).subarray(-second.length).equals(second)).toBe(true);
   });
 

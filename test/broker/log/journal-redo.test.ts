@@ -165,8 +165,7 @@ test.each(['journal', 'journal/0000.journal'])(
     await world.start();
     expect(world.directory.damaged()).toEqual(keys);
     for (const { key } of logs) await world.run(world.log(key.partition).clearDamage());
-    world.kill();
-    await world.start();
+    await world.crash();
     expect(world.directory.damaged()).toEqual([]);
   },
 );

@@ -1,6 +1,7 @@
 /** What is kept about a segment beside it, its index and its age, is never believed for other bytes. */
 import { expect, test } from 'vitest';
 import { defaultLogConfig } from '../../../broker/log/log-config.ts';
+import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import {
   allOf,
@@ -38,11 +39,6 @@ async function rested(timestamp = 1): Promise<LogWorld> {
   return world;
 }
 
-async function crash(world: LogWorld): Promise<void> {
-  world.kill();
-  await world.start();
-}
-
 async function readSecond(world: LogWorld): Promise<number> {
   return (await world.log().read({ from: offset(1), upTo: offset(2), maxBytes: 1 })).endOffset;
 }
@@ -65,11 +61,28 @@ test('a power loss right behind a clean stop does not bring back the index of wh
   expect(await world.run(readSecond(world))).toBe(2);
 });
 
+test('a power loss behind a start that failed does not bring back the index of what was missing', async () => {
+  const world = await rested();
+  // Without any folder a start is refused at once.
+  await world.appendSingly(await world.create(1), 1, 10);
+  await world.stop();
+  await world.disk.mount(world.clock).removeTree(`/data/logs/${logName(keyOf(0))}`);
+  // The second look at the folders is the last step of a start.
+  const atLast = allOf(onOperation('list'), onPath(/logs$/), nth(2));
+  world.disk.faults.add(atLast, failWith('EMFILE'));
+  await expect(world.start()).rejects.toThrow('EMFILE');
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  await append(world, after);
+  await world.settle(restMs);
+  expect(await world.run(readSecond(world))).toBe(2);
+});
+
 test('a slow reader of a deleted log leaves no index to the log that is made in its place', async () => {
   const world = await rested();
   await append(world, [2_000]);
   await world.settle(restMs);
-  await crash(world);
+  await world.crash();
   // The first read is of the head of the last segment.
   const slow = world.disk.faults.add(allOf(onOperation('read'), nth(2)), hang);
   const reading = readSecond(world).catch(() => undefined);
@@ -85,7 +98,7 @@ test('a slow reader of a deleted log leaves no index to the log that is made in 
 
 test('an index that takes longer to read than a log to come to rest is not read again', async () => {
   const world = await rested();
-  await crash(world);
+  await world.crash();
   const slow = world.disk.faults.add(allOf(onOperation('read'), nth(2)), hang);
   const reading = readSecond(world);
   await world.settle(restMs);
@@ -103,7 +116,7 @@ test('after a crash retention does not wait for the time of a segment that was d
   world.log().setHighWatermark(offset(3));
   await world.settle(restMs);
   await world.run(world.log().deleteRecords(offset(2)));
-  await crash(world);
+  await world.crash();
   await append(world, [100], world.clock.wall());
   await world.settle(2 * world.config.retentionMs);
   expect(world.directory.mayExpire(keyOf(0))).toBe(true);
@@ -113,7 +126,7 @@ test('nor for that of a log that has begun anew', async () => {
   const world = await rested(2 ** 50);
   await world.run(world.log().resetTo(offset(10)));
   await append(world, [100], world.clock.wall());
-  await crash(world);
+  await world.crash();
   await world.settle(2 * world.config.retentionMs);
   expect(world.directory.mayExpire(keyOf(0))).toBe(true);
 });
@@ -123,7 +136,7 @@ test('an index that was read on a full disk is not written to it', async () => {
   await append(world, [2_000]);
   await world.settle(restMs);
   world.disk.capacityBytes = world.disk.usedBytes + 100_000;
-  await crash(world);
+  await world.crash();
   world.stores.faults.add(onPath(/index$/), failWith('ENOSPC'));
   expect(await world.run(readSecond(world))).toBe(2);
   await world.settle(restMs);

@@ -154,8 +154,7 @@ describe('a log directory', () => {
     const world = new LogWorld();
     await world.start();
     await world.run(world.directory.renewStorageStamp(Buffer.from('stamp 7')));
-    world.kill();
-    await world.start();
+    await world.crash();
     expect(world.directory.storageStamp?.toString()).toBe('stamp 7');
   });
 

@@ -165,6 +165,12 @@ export class LogWorld {
     this.stores.killProcess();
   }
 
+  /** SIGKILL, and the next start. */
+  crash(): Promise<LogDirectory> {
+    this.kill();
+    return this.start();
+  }
+
   /** Power loss: only what was synced is certain. */
   powerLoss(random: SeededRandom, mode: CrashMode = 'random'): void {
     this.#isDead = true;

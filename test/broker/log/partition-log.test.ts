@@ -137,8 +137,7 @@ describe('a partition log', () => {
       batch({ baseOffset: 2, count: 2, ...sent, baseSequence: 2 }),
     ]);
     await world.settle();
-    world.kill();
-    await world.start();
+    await world.crash();
     const retry = { ...sent, baseSequence: 2, lastOffsetDelta: 1, baseOffset: 0, maxTimestamp: 1 };
     expect(world.log().checkSequence(retry)).toMatchObject({
       kind: 'duplicate',
@@ -155,8 +154,7 @@ describe('a partition log', () => {
     log.append([batch({ baseOffset: 1, timestamp: today })]);
     expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
     await world.settle();
-    world.kill();
-    await world.start();
+    await world.crash();
     expect(world.log().checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
   });
 });

@@ -27,8 +27,7 @@ async function unreadable(file = '02.log'): Promise<LogWorld> {
   world.log().setHighWatermark(offset(10));
   await world.run(world.log().flush());
   // Indexes are lost with it: whoever looks for a place has to read the segment.
-  world.kill();
-  await world.start();
+  await world.crash();
   loseByte(world, file, 900);
   return world;
 }
@@ -67,8 +66,7 @@ test('a start after a crash leaves it to the search for damage, and keeps what l
   const world = await unreadable('08.log');
   world.log().append([batch({ baseOffset: 10, payload: 100 })]);
   await world.settle();
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(world.log().logEndOffset).toBe(11);
   const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
   expect(found?.damage).toMatchObject({ at: 9 });
@@ -83,8 +81,7 @@ test('a start that has to read it for its producers begins again with what lies 
   await world.settle();
   world.log().append([batch({ baseOffset: 11 })]);
   await world.run(flushed);
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(world.log()).toMatchObject({ logEndOffset: 9, damage: { at: 9 } });
 });
 
@@ -94,8 +91,7 @@ test('a time is not looked for behind it, also where much was written since', as
   await world.start();
   await world.appendSingly(await world.create(), 2, 600);
   await world.run(world.log().flush());
-  world.kill();
-  await world.start();
+  await world.crash();
   loseByte(world, '00.log', 900);
   for (const [at, timestamp] of [100, 500, 500].entries()) {
     world.log().append([batch({ baseOffset: 2 + at, payload: 70_000, timestamp })]);

@@ -38,11 +38,6 @@ async function rested(
   return world;
 }
 
-async function crash(world: LogWorld): Promise<void> {
-  world.kill();
-  await world.start();
-}
-
 /** Resolves to the end of the batch that was read. */
 async function readAt(world: LogWorld, at: number, partition = 0): Promise<number> {
   const read = await world
@@ -78,7 +73,7 @@ describe('after a crash', () => {
     const world = await rested();
     await append(world, [100, 100]);
     const reads = countReads(world);
-    await crash(world);
+    await world.crash();
     await append(world, [100]);
     await world.settle(restMs);
     expect(await world.run(readAt(world, held + 1))).toBe(held + 2);
@@ -87,7 +82,7 @@ describe('after a crash', () => {
 
   test('earlier records are found by offset and time, and their segment is read for that once', async () => {
     const world = await rested();
-    await crash(world);
+    await world.crash();
     await append(world, [100]);
     expect(await world.run(world.log().findTimestamp(1_020))).toMatchObject({ baseOffset: 20 });
     await world.settle(restMs);
@@ -99,7 +94,7 @@ describe('after a crash', () => {
   test('the segments of very many logs are read for their indexes a few at a time', async () => {
     const count = 5 * indexScansAtOnce;
     const world = await rested([100, 100], count);
-    await crash(world);
+    await world.crash();
     const partitions = Array.from({ length: count }, (_, partition) => partition);
     for (const partition of partitions) await append(world, [100], partition);
     const reads = countReads(world, 100);
@@ -114,7 +109,7 @@ test.each(['rest', 'crash'])(
   'after a %s a segment rolls by the time of its first batch',
   async (after) => {
     const world = await rested([100, 100]);
-    if (after === 'crash') await crash(world);
+    if (after === 'crash') await world.crash();
     world.log().configure({ ...defaultLogConfig, segmentMs: 2 });
     await append(world, [100]);
     expect(await world.run(world.files())).toHaveLength(2);

@@ -40,8 +40,7 @@ test('a log that begins anew knows no producer of the one before', async () => {
   await world.run(log.resetTo(offset(100)));
   // Its old batch may never have been in the log that begins: a copy of it is no duplicate.
   expect(verdictOf(log, 0)).toBe('append');
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(verdictOf(world.log(), 0)).toBe('append');
 });
 
@@ -98,8 +97,7 @@ test('a segment that a cut left wholly below the start stays until a snapshot kn
   log.append([batch({ baseOffset: 1, payload: 250 })]);
   await world.settle();
   expect(await world.files()).toHaveLength(2);
-  world.kill();
-  await world.start();
+  await world.crash();
   expect(verdictOf(world.log(), 0)).toBe('duplicate');
 });
 
@@ -150,8 +148,7 @@ test('a cut removes no file that the log still counts among its segments', async
     await world.settle();
     if (at === 1) await world.run(log.flush());
   }
-  world.kill();
-  await world.start();
+  await world.crash();
   const again = world.log();
   again.append([batch({ baseOffset: 3, payload: 250 })]);
   await world.settle();
@@ -174,8 +171,7 @@ test('damage is told by the start after one that died while it cut the bad bytes
     flipBit(world.disk, `/data/logs/${log.key.topicId}-0/00000000000000000000.log`, 8 * 300);
     world.disk.latency = () => 1;
     await world.startAndDie(events);
-    world.kill();
-    await world.start();
+    await world.crash();
     expect(world.log().damage).toMatchObject({ at: 0 });
   }
 });

@@ -33,8 +33,7 @@ it('what was never committed is not taken for committed by the next start', asyn
   follow(2);
   await world.settle(500);
   expect(driver.state.log.start).toBe(10);
-  world.kill();
-  await world.start();
+  await world.crash();
   const again = world.log();
   expect([again.highWatermark, again.logEndOffset]).toEqual([1, 3]);
 });

@@ -90,8 +90,7 @@ test('a pass does not put its file in the place of equal segments that came afte
 test('a pass whose plan meets a deletion touches nothing above the watermark all the same', async () => {
   const world = await ofOneKey(25);
   // Without the stored indexes the plan reads the segments.
-  world.kill();
-  await world.start();
+  await world.crash();
   const log = world.log();
   const bases = (await world.files()).map((name) => offset(Number.parseInt(name, 10)));
   const [, second = offset(0), , watermark = offset(0)] = bases;

@@ -215,8 +215,7 @@ describe('idempotence', () => {
     await compact();
     const left = (await readAll()).filter((batch) => batch.producerId === 7);
     expect(left.map((batch) => batch.baseOffset)).toEqual([4, 5, 6, 7, 8]);
-    world.kill();
-    await world.start();
+    await world.crash();
     log = world.log();
     for (let at = 4; at < 9; at++) {
       const verdict = log.checkSequence({
