@@ -25,6 +25,9 @@ export interface Rest {
   readonly wallMs: number;
 }
 
+/** What a batch is begun with, and the time of those of its first records that name none. */
+type FirstPlan = Asked & OwnPlan & { readonly wallMs: number };
+
 export class OpenBatches {
   readonly #options: OpenBatchesOptions;
 
@@ -51,7 +54,7 @@ export class OpenBatches {
     }
     const { acks, deadlineMs } = asked;
     const plan = { acks, deadlineMs, isExclusive, expectedOffset: undefined, wallMs };
-    return this.appendTogether(partition, [record], plan);
+    return this.#begin(partition, [record], plan);
   }
 
   /**
@@ -87,26 +90,30 @@ export class OpenBatches {
     return next - from;
   }
 
-  /** Begins a batch with records that all go to one partition, all of them or none. */
-  appendTogether(
+  /** Puts records that all go to one partition into a batch of their own, all of them or none. */
+  appendTogether(topic: WrittenTopic, records: readonly ProducerRecord[], plan: FirstPlan): Placed {
+    const [first, ...others] = records as [ProducerRecord, ...ProducerRecord[]];
+    const partition = topic.partition(topic.choose(first));
+    if (others.some((other) => other.topic !== first.topic || other.partition !== first.partition))
+      throw invalidRequest('the records of an atomic batch go to one partition of one topic');
+    return this.#begin(partition, records, plan);
+  }
+
+  #begin(
     partition: PartitionProducer,
     records: readonly ProducerRecord[],
-    plan: Asked & OwnPlan & { readonly wallMs: number },
+    plan: FirstPlan,
   ): Placed {
     const open = partition.begin(planOf(partition, this.#options.memory, plan));
     try {
-      for (const record of records) {
-        if (record.topic !== records[0]?.topic || record.partition !== records[0].partition)
-          throw invalidRequest('the records of an atomic batch go to one partition of one topic');
+      for (const record of records)
         if (!open.put(record, plan.wallMs)) throw tooLargeError(record, open.batch.plan.bytesMax);
-      }
     } catch (caught) {
       partition.drop(open.batch);
       throw caught;
     }
-    partition.recount(open.batch);
     this.#options.begun(open.batch);
-    partition.wake();
+    partition.begun(open);
     return { open, index: 0 };
   }
 }

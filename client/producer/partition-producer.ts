@@ -1,6 +1,9 @@
 /**
  * One partition as a producer writes it: its queue, who leads it, and who is told what became of a
  * batch. Decisions are the queue's; this file counts the memory and keeps the pause between attempts.
+ *
+ * Invariant: where records look for a batch of this partition, they find one that is `open`, or none. So whatever
+ * makes the queue close a batch is followed by `#forgetClosed`, before anybody is told of it.
  */
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -65,7 +68,7 @@ export class PartitionProducer {
   /** Bytes of memory to begin the next batch with. */
   bytesExpected = bytesExpectedMin;
   readonly #host: PartitionHost;
-  /** Of all partitions of the topic. This one's place has the batch that takes whatever comes, as long as it does. */
+  /** Of all partitions of the topic: the batch that takes whatever comes. */
   readonly #open: (OpenBatch | undefined)[];
   #timer: Timer | undefined;
 
@@ -91,17 +94,24 @@ export class PartitionProducer {
     return bytes;
   }
 
-  /** Begins a batch behind all others. */
+  /** Begins a batch behind all others. No other records come into it before it is `begun`. */
   begin(plan: WaitedBatch['plan']): OpenBatch {
     const open = new OpenBatch(this, plan);
-    this.#open[this.partition] = plan.isExclusive ? undefined : open;
+    this.#forgetClosed();
     return open;
+  }
+
+  /** The batch has its first records. */
+  begun(open: OpenBatch): void {
+    const { batch } = open;
+    if (batch.state === 'open' && !batch.plan.isExclusive) this.#open[this.partition] = open;
+    this.recount(batch);
+    this.wake();
   }
 
   /** The batch was begun in vain: its first records do not fit. */
   drop(batch: WaitedBatch): void {
     this.queue.drop(batch);
-    this.#forgetClosed();
     this.#giveBack(batch);
   }
 

@@ -42,6 +42,7 @@ export class RecordBuffer {
   readonly #batches: OpenBatches;
   readonly #line: WaitingLine;
   #bytesHeld = 0;
+  #isPlacing = false;
   readonly #turn: TurnShare;
   #onRoom: (() => void)[] = [];
   #overloaded: HighwaterError | undefined;
@@ -113,9 +114,13 @@ export class RecordBuffer {
 
   /** As much of what waits is placed as there is room for, and as a turn may place. */
   drain(): void {
-    for (let first = this.#line.first; first !== undefined; first = this.#line.first) {
-      if (!this.#placeOn(first)) return;
-      this.#line.shift();
+    // A partitioner has sent something: that has its turn behind the record which it was asked about.
+    if (this.#isPlacing) return;
+    this.#isPlacing = true;
+    try {
+      while (this.#line.first !== undefined && this.#placeOn(this.#line.first)) this.#line.shift();
+    } finally {
+      this.#isPlacing = false;
     }
     if (!this.hasRoom) return;
     this.#overloaded = undefined;
@@ -197,8 +202,7 @@ export class RecordBuffer {
       const topic = this.#topicOf(waiting, first);
       if (topic === undefined) return this.#awaitPlace(first, { sent, next: 0, bytes: 0 });
       const plan = { acks, wallMs, ...own };
-      const partition = topic.partition(topic.choose(first));
-      const placed = this.#batches.appendTogether(partition, records, plan);
+      const placed = this.#batches.appendTogether(topic, records, plan);
       this.#turn.count(records.length, placed.open.byteLength);
       sent.placed(placed);
     } catch (caught) {

@@ -14,6 +14,7 @@ async function open(options: ProducerOptions = {}): Promise<Producer> {
 }
 
 const record = { topic: 'orders', value: 'v' };
+const written = () => cluster.topics.get('orders')?.partitions[0]?.values();
 const refusal = { code: 'INVALID_REQUEST', outcome: 'not-written' };
 
 it('what a partitioner throws is told to the sender, and nothing is written', async () => {
@@ -22,6 +23,38 @@ it('what a partitioner throws is told to the sender, and nothing is written', as
   };
   const error = await refusalOf(open({ partitioner }), (producer) => producer.send(record));
   expect(error).toMatchObject({ ...refusal, message: 'the partitioner threw: oops' });
+});
+
+it('what a partitioner sends comes behind the records that it is asked about', async () => {
+  const sent: Promise<unknown>[] = [];
+  const producer: Producer = await open({
+    partitioner: ({ value }) => {
+      if (value === 'a') sent.push(producer.sendBatch([{ ...record, value: 'aside' }]));
+      return 0;
+    },
+  });
+  await cluster.run(producer.send(record));
+  await cluster.run(producer.sendBatch(['a', 'b'].map((value) => ({ ...record, value }))));
+  await cluster.run(Promise.all(sent));
+  expect(written()).toEqual(['v', 'a', 'b', 'aside']);
+});
+
+it('what is sent while a record is read takes neither its place nor its receipt', async () => {
+  const producer = await open();
+  await cluster.run(producer.send(record));
+  let reads = 0;
+  const sending = {
+    topic: 'orders',
+    get value() {
+      // The first read is its check.
+      if (++reads === 2) void producer.send({ ...record, value: 'aside' });
+      return 'own';
+    },
+  };
+  const { offset } = await cluster.run(producer.send(sending));
+  await cluster.run(producer.flush());
+  expect(written()).toEqual(['v', 'own', 'aside']);
+  expect(offset).toBe(1n);
 });
 
 it.each([
