@@ -67,8 +67,9 @@ export interface StorageStart {
 
 /** Builds, redoes, recovers; afterwards every log can be used. */
 export function startStorage(options: LogDirectoryOptions): Promise<StorageStart> {
-  return start(options).catch(async (caught: unknown) => {
-    await leaveAsFound(options).catch(() => undefined);
+  const fatal = new FatalLatch(options);
+  return start(options, fatal).catch(async (caught: unknown) => {
+    await leaveAsFound(options, fatal).catch(() => undefined);
     const { path } = options.directory;
     throw caught instanceof FileSystemError && caught.isFull ? noRoomToStart(path, caught) : caught;
   });
@@ -76,20 +77,25 @@ export function startStorage(options: LogDirectoryOptions): Promise<StorageStart
 
 /**
  * No log has taken anything: whoever stopped in order before this start still did. Behind that mark the indexes are
- * believed, and what this start changed of them is durable only once their store is closed.
+ * believed, and what this start changed of them is durable only once their store is closed, and has not failed.
  */
-async function leaveAsFound({ directory, index }: LogDirectoryOptions): Promise<void> {
+async function leaveAsFound(
+  { directory, index }: LogDirectoryOptions,
+  fatal: FatalLatch,
+): Promise<void> {
   await index.close();
-  if (directory.cleanStop !== undefined) await directory.markCleanStop(directory.cleanStop);
+  const { cleanStop } = directory;
+  if (cleanStop !== undefined && fatal.error === undefined)
+    await directory.markCleanStop(cleanStop);
 }
 
-async function start(options: LogDirectoryOptions): Promise<StorageStart> {
+async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<StorageStart> {
   const { fs, path, cleanStop } = options.directory;
   await fs.makeDirectory(`${path}/logs`);
   await fs.makeDirectory(`${path}/journal`);
   await fs.syncDirectory(path);
 
-  const parts = prepare(options);
+  const parts = prepare(options, fatal);
   const missing = await logsWithoutFolder(options.directory, parts.store);
   const redo =
     cleanStop === undefined ? await redoFrom(options, parts) : nothingRedone(floorOf(parts.store));
@@ -203,10 +209,9 @@ class FatalLatch {
   }
 }
 
-function prepare(options: LogDirectoryOptions): StartParts {
+function prepare(options: LogDirectoryOptions, fatal: FatalLatch): StartParts {
   const limits = { ...defaultLogLimits, ...options.limits };
   const rules = options.rules ?? everyRule;
-  const fatal = new FatalLatch(options);
   const watch = new IoWatch({
     clock: options.clock,
     stalledMs: limits.stalledMs,

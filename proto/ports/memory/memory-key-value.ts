@@ -181,10 +181,9 @@ class MemoryKeyValueStore implements KeyValueStore {
   async close(): Promise<void> {
     if (this.#state === 'closed') return;
     await this.#last;
-    if (this.#state !== 'dead') {
-      flushAll(this.#stored); // A clean close syncs, whatever the durability.
-      this.#state = 'closed';
-    }
+    // A clean close syncs, whatever the durability.
+    if (this.#state === 'open') flushAll(this.#stored);
+    if (this.#state !== 'dead') this.#state = 'closed';
   }
 
   async #flush(

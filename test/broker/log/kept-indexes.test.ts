@@ -61,22 +61,27 @@ test('a power loss right behind a clean stop does not bring back the index of wh
   expect(await world.run(readSecond(world))).toBe(2);
 });
 
-test('a power loss behind a start that failed does not bring back the index of what was missing', async () => {
-  const world = await rested();
-  // Without any folder a start is refused at once.
-  await world.appendSingly(await world.create(1), 1, 10);
-  await world.stop();
-  await world.disk.mount(world.clock).removeTree(`/data/logs/${logName(keyOf(0))}`);
-  // The second look at the folders is the last step of a start.
-  const atLast = allOf(onOperation('list'), onPath(/logs$/), nth(2));
-  world.disk.faults.add(atLast, failWith('EMFILE'));
-  await expect(world.start()).rejects.toThrow('EMFILE');
-  world.powerLoss(new SeededRandom(1), 'drop');
-  await world.start();
-  await append(world, after);
-  await world.settle(restMs);
-  expect(await world.run(readSecond(world))).toBe(2);
-});
+test.each(['works', 'fails'])(
+  'a start that fails leaves no index of what was missing, where their store %s',
+  async (store) => {
+    const world = await rested();
+    // Without any folder a start is refused at once.
+    await world.appendSingly(await world.create(1), 1, 10);
+    await world.stop();
+    await world.disk.mount(world.clock).removeTree(`/data/logs/${logName(keyOf(0))}`);
+    // The second look at the folders is the last step of a start.
+    const atLast = allOf(onOperation('list'), onPath(/logs$/), nth(2));
+    world.disk.faults.add(atLast, failWith('EMFILE'));
+    if (store === 'fails')
+      world.stores.faults.add(allOf(onPath(/index$/), nth(1)), failWith('EIO'));
+    await expect(world.start()).rejects.toThrow();
+    world.powerLoss(new SeededRandom(1), 'drop');
+    await world.start();
+    await append(world, after);
+    await world.settle(restMs);
+    expect(await world.run(readSecond(world))).toBe(2);
+  },
+);
 
 test('a slow reader of a deleted log leaves no index to the log that is made in its place', async () => {
   const world = await rested();
