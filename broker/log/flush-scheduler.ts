@@ -66,7 +66,7 @@ export class FlushScheduler {
 
   async #run(): Promise<void> {
     try {
-      while (this.#waiting.size > 0) await this.#options.watch.watch(this.#round());
+      while (this.#waiting.size > 0) await this.#round();
     } catch (caught) {
       this.#hasFailed = true;
       this.#options.onFatal(caught);
@@ -117,7 +117,9 @@ export class FlushScheduler {
     for (const target of targets) target.flushBegins();
     let isStored: boolean;
     try {
-      isStored = await this.#options.journal.write(entries, targets);
+      const { journal, watch } = this.#options;
+      // Flushes in place are watched one by one: thousands of them may take long on a disk that works.
+      isStored = await watch.watch(journal.write(entries, targets));
     } catch (caught) {
       for (const target of targets) target.flushEnded(undefined);
       throw caught;

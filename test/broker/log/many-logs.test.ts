@@ -104,3 +104,26 @@ test('a close that fails in one log says so when the flushes of the others have 
   await world.settle(restMs);
   expect(names.hitCount).toBe(hitCount);
 });
+
+test('a round of flushes that takes longer than a disk may hang does not end the node, while each is answered', async () => {
+  const world = new LogWorld();
+  world.limits = { stalledMs: 1_000, journalFileBytes: 0, checkpointMs: 60_000 };
+  await world.start();
+  await world.run(world.directory.create(keys));
+  await world.appendToEach(keys, 0);
+  world.disk.faults.add(onOperation('sync'), slowBy(200));
+  await world.appendToEach(keys, 1);
+  await world.settle(2_500);
+  expect(storedEnds(world)).toEqual(new Set([1, 2]));
+  await world.settle(restMs);
+  expect(world.fatal).toBeUndefined();
+  expect(storedEnds(world)).toEqual(new Set([2]));
+});
+
+test('a flush of the journal that hangs ends the node', async () => {
+  const world = await written(1);
+  world.disk.faults.add(allOf(onOperation('sync'), onPath(/journal$/)), hang);
+  await world.appendToEach(keys, 1);
+  await world.settle(2 * restMs);
+  expect(world.fatal).toMatchObject({ code: 'STORAGE_ERROR' });
+});
