@@ -69,7 +69,6 @@ export class LogLifecycle {
     this.config = start.config;
     this.#onBusy = onBusy;
     this.tail = new LogTail(context.tails);
-    this.tail.written(start.state.logEndOffset);
     this.writer = new LogWriter(context, new WriterHost(this), start.state.logEndOffset);
   }
 

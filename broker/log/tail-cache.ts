@@ -1,7 +1,7 @@
 /**
  * The most recent batches of all logs, as the very buffers that were appended: followers and
- * consumers at the tail never touch the disk. One budget for the directory; the oldest batch of all
- * goes first, except that a batch stays until it has been written, since it can be read nowhere else.
+ * consumers at the tail never touch the disk. One budget for the directory; the batch that was written
+ * first goes first. One that is not written yet stays, since it can be read nowhere else.
  */
 import { Queue } from '../../proto/model/queue.ts';
 import type { LogBatch } from './log-batch.ts';
@@ -9,17 +9,12 @@ import type { LogBatch } from './log-batch.ts';
 /** Fewer places that stand for nothing are not worth a look at all of them. */
 const emptyMin = 1024;
 
-/**
- * Batches that wait to be written are passed over: one quiet log must not keep what all others have written
- * since. At most so many at a time, since all may be waiting.
- */
-const passedMax = 64;
-
 /** The budget. One per data directory. */
 export class TailCache {
   readonly #bytesMax: number;
-  #bytes = 0;
-  /** For each entry, oldest first, the tail it is in. */
+  #writtenBytes = 0;
+  #unwrittenBytes = 0;
+  /** For each written batch, oldest first, the tail it is in. */
   readonly #order = new Queue<LogTail>();
   /** How many of these places stand for nothing: their batches went with a cut or with their log. */
   #empty = 0;
@@ -29,13 +24,7 @@ export class TailCache {
   }
 
   get bytes(): number {
-    return this.#bytes;
-  }
-
-  added(tail: LogTail, bytes: number): void {
-    this.#order.push(tail);
-    this.#bytes += bytes;
-    this.shrink();
+    return this.#writtenBytes + this.#unwrittenBytes;
   }
 
   /** Places that are kept in the order of the batches, those that stand for nothing among them. */
@@ -43,36 +32,43 @@ export class TailCache {
     return this.#order.length;
   }
 
-  removed(bytes: number): void {
-    this.#bytes -= bytes;
+  added(bytes: number): void {
+    this.#unwrittenBytes += bytes;
+    this.shrink();
   }
 
-  /** Batches of a log are gone at once, out of the order. */
-  emptied(count: number): void {
-    this.#empty += count;
-    if (this.#empty > emptyMin && this.#empty * 2 > this.places) this.#tidy();
+  written(tail: LogTail, bytes: number): void {
+    this.#unwrittenBytes -= bytes;
+    this.#writtenBytes += bytes;
+    this.#order.push(tail);
   }
 
-  /** Lets the oldest go while the budget is exceeded. Called again when something was written. */
+  /** A batch is gone, out of the order. */
+  removed(bytes: number, isWritten: boolean): void {
+    if (isWritten) {
+      this.#writtenBytes -= bytes;
+      this.#empty++;
+    } else this.#unwrittenBytes -= bytes;
+  }
+
+  /** Lets the oldest go while the budget is exceeded. */
   shrink(): void {
-    for (let passed = 0; this.#bytes > this.#bytesMax && passed < passedMax; ) {
-      const oldest = this.#order.shift();
-      if (oldest === undefined) return;
-      const outcome = oldest.dropOldest();
-      if (outcome === 'none') this.#empty--;
-      if (outcome !== 'pinned') continue;
-      // Its turn comes again.
-      this.#order.push(oldest);
-      passed++;
+    // What waits behind the journal has a bound of its own, and must not push out all that others write.
+    const bytesMax = Math.max(this.#bytesMax - this.#unwrittenBytes, this.#bytesMax / 2);
+    while (this.#writtenBytes > bytesMax) {
+      const dropped = this.#order.shift()?.dropOldest();
+      if (dropped === undefined) this.#empty--;
+      else this.#writtenBytes -= dropped.bytes.length;
     }
   }
 
-  /** Keeps as many places of each tail as it has batches: the last ones, since batches go from the first. */
-  #tidy(): void {
+  /** Once most places stand for nothing, keeps the last ones of each tail: its batches go from the first. */
+  tidy(): void {
+    if (this.#empty <= emptyMin || this.#empty * 2 <= this.places) return;
     const left = new Map<LogTail, number>();
     const kept: LogTail[] = [];
     for (let tail = this.#order.pop(); tail !== undefined; tail = this.#order.pop()) {
-      const count = left.get(tail) ?? tail.count;
+      const count = left.get(tail) ?? tail.writtenCount;
       left.set(tail, count - 1);
       if (count > 0) kept.push(tail);
     }
@@ -85,32 +81,35 @@ export class TailCache {
 export class LogTail {
   readonly #cache: TailCache;
   readonly #entries = new Queue<LogBatch>();
-  /** Below it batches are in the file. */
-  #writtenTo = 0;
+  #writtenCount = 0;
 
   constructor(cache: TailCache) {
     this.#cache = cache;
   }
 
-  /** How many batches are here. */
-  get count(): number {
-    return this.#entries.length;
+  /** So many batches, from the oldest on, are in the file too. */
+  get writtenCount(): number {
+    return this.#writtenCount;
   }
 
   push(batch: LogBatch): void {
     this.#entries.push(batch);
-    this.#cache.added(this, batch.bytes.length);
+    this.#cache.added(batch.bytes.length);
   }
 
   written(to: number): void {
-    this.#writtenTo = to;
-    this.#cache.shrink();
+    for (;;) {
+      const next = this.#entries.at(this.#writtenCount);
+      if (next === undefined || next.endOffset > to) return this.#cache.shrink();
+      this.#writtenCount++;
+      this.#cache.written(this, next.bytes.length);
+    }
   }
 
   /** True if the batch that holds the offset is here. */
   holds(offset: number): boolean {
     const first = this.#entries.at(0);
-    const last = this.#entries.at(this.count - 1);
+    const last = this.#entries.at(this.#entries.length - 1);
     return first !== undefined && last !== undefined
       ? offset >= first.baseOffset && offset < last.endOffset
       : false;
@@ -141,32 +140,27 @@ export class LogTail {
 
   /** Forgets everything at or above an offset. */
   cutTo(end: number): void {
-    const before = this.count;
-    let last = this.#entries.at(before - 1);
-    while (last !== undefined && last.endOffset > end) {
+    for (let at = this.#entries.length - 1; at >= 0; at--) {
+      const last = this.#entries.at(at);
+      if (last === undefined || last.endOffset <= end) break;
       this.#entries.pop();
-      this.#cache.removed(last.bytes.length);
-      last = this.#entries.at(this.count - 1);
+      this.#cache.removed(last.bytes.length, at < this.#writtenCount);
     }
-    if (this.#writtenTo > end) this.#writtenTo = end;
-    this.#cache.emptied(before - this.count);
+    this.#writtenCount = Math.min(this.#writtenCount, this.#entries.length);
+    this.#cache.tidy();
   }
 
   /** Forgets everything. */
   clear(): void {
-    const { count } = this;
-    for (const { bytes } of this.#entries) this.#cache.removed(bytes.length);
+    this.cutTo(0);
     this.#entries.clear();
-    this.#cache.emptied(count);
   }
 
-  dropOldest(): 'dropped' | 'pinned' | 'none' {
-    const entry = this.#entries.at(0);
-    if (entry === undefined) return 'none';
-    if (entry.endOffset > this.#writtenTo) return 'pinned';
-    this.#cache.removed(entry.bytes.length);
-    this.#entries.shift();
-    return 'dropped';
+  /** Undefined if none is written. */
+  dropOldest(): LogBatch | undefined {
+    if (this.#writtenCount === 0) return undefined;
+    this.#writtenCount--;
+    return this.#entries.shift();
   }
 
   #indexOf(from: number): number {

@@ -20,7 +20,7 @@ describe('the tail cache', () => {
       else passing.cutTo(0);
     }
     expect(cache.places).toBeLessThan(3_000);
-    expect(cache.bytes).toBe(lasting.count * bytes.length);
+    expect(cache.bytes).toBe(lasting.writtenCount * bytes.length);
     expect(lasting.holds(0) && lasting.holds(99)).toBe(true);
   });
 
@@ -38,14 +38,21 @@ describe('the tail cache', () => {
     expect([first.holds(9), first.holds(10), second.holds(0)]).toEqual([false, true, true]);
   });
 
-  test('keeps to its budget while quiet logs have batches that are not written yet', () => {
-    const cache = new TailCache(3_000);
-    const quiet = Array.from({ length: 200 }, () => new LogTail(cache));
-    for (const tail of quiet) tail.push({ bytes, baseOffset: 0, endOffset: 1, maxTimestamp: 0 });
-    const busy = new LogTail(cache);
-    for (let at = 0; at < 1_000; at++) push(busy, at);
-    expect(cache.bytes).toBe(3_000);
-    expect(quiet.every((tail) => tail.holds(0))).toBe(true);
-    expect([busy.holds(899), busy.holds(900)]).toEqual([false, true]);
-  });
+  test.each([
+    { unwritten: 100, kept: 200 },
+    { unwritten: 1_000, kept: 150 },
+  ])(
+    'keeps $unwritten batches that are not written yet, and $kept of the last that are',
+    ({ unwritten, kept }) => {
+      const cache = new TailCache(3_000);
+      const quiet = Array.from({ length: unwritten }, () => new LogTail(cache));
+      for (const tail of quiet) tail.push({ bytes, baseOffset: 0, endOffset: 1, maxTimestamp: 0 });
+      const busy = new LogTail(cache);
+      for (let at = 0; at < 1_000; at++) push(busy, at);
+      expect(quiet.every((tail) => tail.holds(0))).toBe(true);
+      expect([busy.holds(999 - kept), busy.holds(1_000 - kept)]).toEqual([false, true]);
+      for (const tail of quiet) tail.written(1);
+      expect(cache.bytes).toBe(3_000);
+    },
+  );
 });
