@@ -42,6 +42,8 @@ export interface LogLimits {
   readonly readBuffersBytesMax: number;
   /** Files kept open without being used; beyond it the least recently used is closed. */
   readonly idleHandlesMax: number;
+  /** Beyond so many busy logs, each with an open file, those that are quiet rest at once. */
+  readonly awakeLogsMax: number;
   /** Producers remembered per log; beyond it the one whose last batch is oldest is forgotten. */
   readonly producersPerLogMax: number;
   /** Bytes of one write; what is left goes into the next, while more is accepted and acknowledged. */
@@ -77,6 +79,7 @@ export const defaultLogLimits: LogLimits = {
   tailCacheBytes: 64 * MiB,
   readBuffersBytesMax: 8 * MiB,
   idleHandlesMax: 256,
+  awakeLogsMax: 2_048,
   producersPerLogMax: 100_000,
   writeBytesMax: 2 * MiB,
   journalFileBytes: 64 * MiB,

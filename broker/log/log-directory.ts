@@ -1,7 +1,6 @@
 /**
  * All logs of one data directory. Opening it recovers the logs that were being written when the last
- * process ended; the others are not touched until somebody uses them. One timer runs while some log
- * is busy, and none while all are idle.
+ * process ended; the others are not touched until somebody uses them.
  *
  * A log is removed by `delete` alone, which carries out a committed delete record. A folder that neither
  * a log nor a deletion knows is a stray: it is reported at each start, and never touched (rule B3.17).
@@ -9,9 +8,8 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type BrokerEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import type { Timer } from '../../proto/ports/clock.ts';
 import { BackgroundWork } from './background-work.ts';
-import { checkpointAll, closeAll } from './checkpoint-round.ts';
+import { BusyLogs, closeAll } from './busy-logs.ts';
 import {
   type CompactionReport,
   type CompactionRequest,
@@ -49,10 +47,8 @@ export class LogDirectory {
   readonly #logs = new Map<string, OpenLog>();
   /** Logs that are being removed or set aside: their records may still be there. */
   readonly #leaving = new Set<string>();
-  /** Logs that are not idle, and so are looked at by the next checkpoint. */
-  readonly #busy = new Set<LogLifecycle>();
+  readonly #busy: BusyLogs;
   readonly #background = new BackgroundWork();
-  #timer: Timer | undefined;
   #isClosed = false;
 
   private constructor(
@@ -62,6 +58,7 @@ export class LogDirectory {
   ) {
     this.#options = options;
     this.#context = context;
+    this.#busy = new BusyLogs(context);
     this.recovered = found.recovered;
     this.strays = found.strays;
   }
@@ -210,7 +207,7 @@ export class LogDirectory {
 
   /** Brings all records up to their files; what is quiet becomes idle. */
   checkpoint(): Promise<void> {
-    return checkpointAll(this.#busy);
+    return this.#busy.checkpoint();
   }
 
   /**
@@ -220,7 +217,7 @@ export class LogDirectory {
   async close(stop: { readonly brokerEpoch: BrokerEpoch | undefined }): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#busy.stop();
     const { store, handles, journal, flushBehind } = this.#context;
     flushBehind.stop();
     await this.#background.close();
@@ -261,7 +258,7 @@ export class LogDirectory {
     const config = this.#options.configOf(key);
     const identity = { key, folder: this.#folderOf(key) };
     const life = new LogLifecycle(this.#context, identity, { state, config }, (busy) =>
-      this.#isBusy(busy),
+      this.#busy.add(busy),
     );
     const open = { life, log: new PartitionLog(this.#context, life) };
     this.#logs.set(logName(key), open);
@@ -282,19 +279,5 @@ export class LogDirectory {
   async #left(keys: readonly LogKey[]): Promise<void> {
     await this.#context.handles.forgetFolders(new Set(keys.map((key) => this.#folderOf(key))));
     for (const key of keys) this.#leaving.delete(logName(key));
-  }
-
-  #isBusy(life: LogLifecycle): void {
-    this.#busy.add(life);
-    if (this.#timer !== undefined || this.#isClosed) return;
-    this.#timer = this.#context.clock.after(this.#context.limits.checkpointMs, () => {
-      void this.checkpoint()
-        .catch((caught: unknown) => this.#context.onFatal(caught))
-        .finally(() => {
-          this.#timer = undefined;
-          const [next] = this.#busy;
-          if (next !== undefined) this.#isBusy(next);
-        });
-    });
   }
 }

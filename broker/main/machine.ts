@@ -57,7 +57,7 @@ export interface Machine {
   readText(path: string): string;
   /** Every rule holds, unless a simulation breaks one. */
   readonly rules?: NodeRules;
-  /** Bounds of the logs that a simulation makes so small that they are reached. */
+  /** Bounds of the logs that depend on the machine, or that a simulation makes so small that they are reached. */
   readonly logLimits?: Partial<LogLimits>;
   /** Writes out what was logged. */
   flushLog(): void;
@@ -100,6 +100,7 @@ export function createNodeMachine(
     renewCertificates: () => certificates?.renew(),
     createHttpServer: () => createHttpServer(node),
     bootId: bootId(),
+    logLimits: limitsByOpenFiles(),
     absolutePath: (path) => resolve(path),
     readText: (path) => readFileSync(path, 'utf8'),
     flushLog: flush,
@@ -169,4 +170,11 @@ function bootId(): string {
     // Elsewhere a power loss cannot be told from a crash: every unclean stop counts as one.
     return '';
   }
+}
+
+/** Quiet logs may keep half of the files open that the process may have; where that is not told, the default holds. */
+function limitsByOpenFiles(): Partial<LogLimits> {
+  const path = '/proc/self/limits';
+  const told = existsSync(path) ? /^Max open files +(\d+)/m.exec(readFileSync(path, 'utf8')) : null;
+  return told === null ? {} : { awakeLogsMax: Math.floor(Number(told[1]) / 2) };
 }
