@@ -2,7 +2,9 @@
  * The check of a batch that was read from disk (rule B5.4): its form and checksum, and what the
  * checksum does not cover, which is that it continues the log by offset and by epoch.
  */
+import { offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, crcMatches } from '../../proto/wire/batch-header.ts';
+import { type EpochHistory, epochAt } from './core/epoch-history.ts';
 
 /** What the batch must continue. */
 export interface BatchContext {
@@ -28,4 +30,14 @@ export function checkBatch(
   }
   if (context.checkCrc && !crcMatches(bytes, header)) return 'the checksum differs';
   return undefined;
+}
+
+/**
+ * Why the batch is not of the epoch that the history has at its place; undefined if it is, or none is known.
+ * Judged by its last offset: a log, and its history with it, may begin inside a batch.
+ */
+export function checkEpoch(header: BatchHeader, history: EpochHistory): string | undefined {
+  const known = epochAt(history, offset(header.lastOffset));
+  const agrees = known === undefined || known === header.leaderEpoch;
+  return agrees ? undefined : 'the epoch is not that of the record';
 }

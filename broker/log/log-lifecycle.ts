@@ -180,7 +180,7 @@ export class LogLifecycle {
     // Made for these segments: when the log was idle in between, it has others.
     if (this.#reader?.segments !== segments) {
       this.#reader?.forgetPlaces();
-      this.#reader = new LogReader(this.context, segments);
+      this.#reader = new LogReader(this.context, segments, this);
     }
     // What is not written is in the tail; a reader that came for it has been served from there.
     const { written } = this.writer;

@@ -8,6 +8,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { batchHeaderBytes } from '../../proto/wire/batch-layout.ts';
+import type { EpochHistory } from './core/epoch-history.ts';
 import type { LogRules } from './core/rules.ts';
 import { indexIntervalBytes } from './core/sparse-index.ts';
 import type { HandleLease, HandlePool } from './handle-pool.ts';
@@ -54,10 +55,18 @@ export interface ReaderContext {
   readonly rules: LogRules;
 }
 
+/** What a reader looks at of its log. */
+interface ReadLog {
+  readonly state: { readonly epochs: EpochHistory };
+  readonly isCutting: boolean;
+  readonly cuts: number;
+}
+
 /** One per opened log. */
 export class LogReader {
   readonly #context: ReaderContext;
   readonly segments: SegmentSet;
+  readonly #log: ReadLog;
   readonly #ahead: ReadAhead;
   /** Where earlier reads ended, by offset; oldest first. */
   readonly #places = new Map<number, LogPlace>();
@@ -66,9 +75,10 @@ export class LogReader {
   /** Rises when the places become void: a read that began before leaves none. */
   #generation = 0;
 
-  constructor(context: ReaderContext, segments: SegmentSet) {
+  constructor(context: ReaderContext, segments: SegmentSet, log: ReadLog) {
     this.#context = context;
     this.segments = segments;
+    this.#log = log;
     this.#ahead = new ReadAhead(context.buffers);
   }
 
@@ -101,6 +111,7 @@ export class LogReader {
 
   async #readSegment(segment: Segment, request: ReadRequest): Promise<LogRead> {
     const generation = this.#generation;
+    const { cuts } = this.#log;
     const isSequential = this.#places.has(request.from);
     const start = await this.#startIn(segment, request.from);
     // Batches below the wanted one, back to the index entry, are read and skipped.
@@ -128,7 +139,8 @@ export class LogReader {
             },
           ));
         ahead = undefined;
-        const taken = takeBatches(piece.bytes, count, { start, request, segment, rules, onEnd });
+        const search = { start, request, segment, rules, epochs: this.#epochsSince(cuts), onEnd };
+        const taken = takeBatches(piece.bytes, count, search);
         if (taken.kind === 'batches') return { ...taken.read, giveBack: () => piece.giveBack() };
         piece.giveBack();
         if (taken.kind === 'none') return noBatches(request.from);
@@ -142,6 +154,12 @@ export class LogReader {
     } finally {
       lease.release();
     }
+  }
+
+  /** None for a read that a cut has met: its bytes may be those from before, and the history is not. */
+  #epochsSince(cuts: number): EpochHistory {
+    const log = this.#log;
+    return log.isCutting || log.cuts !== cuts ? [] : log.state.epochs;
   }
 
   /** Before a place that the disk cannot read a shorter piece, while what is needed may lie before it. */

@@ -2,7 +2,8 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, crcMatches, readBatchHeader } from '../../proto/wire/batch-header.ts';
-import { checkBatch } from './batch-check.ts';
+import { checkBatch, checkEpoch } from './batch-check.ts';
+import type { EpochHistory } from './core/epoch-history.ts';
 import type { LogRules } from './core/rules.ts';
 import type { LogRead, ReadRequest } from './log-reader.ts';
 import type { LogPlace } from './log-record.ts';
@@ -14,6 +15,8 @@ export interface BatchSearch {
   readonly request: ReadRequest;
   readonly segment: Segment;
   readonly rules: LogRules;
+  /** What the epochs are compared with, which no checksum covers. */
+  readonly epochs: EpochHistory;
   /** Called before the bytes are checked, with the place behind the last wanted batch. */
   readonly onEnd: (place: LogPlace) => void;
 }
@@ -79,12 +82,12 @@ export function takeBatches(piece: Buffer, end: number, search: BatchSearch): Ta
   return { kind: 'batches', read, place };
 }
 
-/** Compares checksums. The first damage is told, also where it leads to more behind it. */
+/** Compares checksums and epochs. The first damage is told, also where it leads to more behind it. */
 function checkBytes(piece: Buffer, wanted: readonly BatchHeader[], search: BatchSearch): void {
-  const { segment, start, rules } = search;
+  const { segment, start, rules, epochs } = search;
   for (const header of rules.checksReads ? wanted : []) {
-    if (crcMatches(piece, header)) continue;
-    throw damaged(segment, start.position + header.at, 'the checksum differs');
+    const reason = crcMatches(piece, header) ? checkEpoch(header, epochs) : 'the checksum differs';
+    if (reason !== undefined) throw damaged(segment, start.position + header.at, reason);
   }
 }
 

@@ -7,7 +7,7 @@
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { FileSystemError } from '../../../proto/ports/file-system.ts';
-import { epochAt } from '../core/epoch-history.ts';
+import { checkEpoch } from '../batch-check.ts';
 import { IoPace } from '../io-pace.ts';
 import { copyAside } from '../log-files.ts';
 import { logName } from '../log-key.ts';
@@ -115,19 +115,17 @@ async function checkFile(
   pace: IoPace,
 ): Promise<BadBytes | undefined> {
   const { handles } = life.context;
-  let wrong: { readonly at: number; readonly position: number } | undefined;
+  const { path, endOffset } = file;
+  let wrong: BadBytes | undefined;
   const options = { handles, pace, wantsRecords: false };
   const end = await walkSegment(file, options, ({ header, position }) => {
-    const known = epochAt(life.state.epochs, header.baseOffset);
-    const isKept = header.baseOffset >= life.state.logStartOffset;
-    if (!isKept || known === undefined || known === header.leaderEpoch) return 'go-on';
-    wrong = { at: header.baseOffset, position };
+    const isKept = header.lastOffset >= life.state.logStartOffset;
+    const reason = isKept ? checkEpoch(header, life.state.epochs) : undefined;
+    if (reason === undefined) return 'go-on';
+    wrong = { at: header.baseOffset, position, path, reason };
     return 'stop';
   });
-  const { path, endOffset } = file;
-  if (wrong !== undefined) {
-    return { ...wrong, at: offset(wrong.at), path, reason: 'the epoch is not that of the record' };
-  }
+  if (wrong !== undefined) return wrong;
   if (end.kind === 'stopped') return undefined;
   if (end.kind === 'whole' && end.nextOffset === endOffset) return undefined;
   const at = offset(end.nextOffset ?? file.baseOffset);
