@@ -3,8 +3,8 @@
  * credit lasts. What one turn made readable leaves in few messages, each below the size that the
  * reader takes. Partitions with nothing to read cost nothing until they move.
  *
- * Invariant: for one stream no more than `diskBytesMax` and one read is on its way from the disk or waits
- * to be sent, however many partitions the reader has to catch up on.
+ * Invariant: for one stream no more than `diskReadsMax` reads, for `diskBytesMax` and one read together, are on
+ * their way from the disk or wait to be sent, however many partitions the reader has to catch up on.
  */
 import type {
   FetchResponse,
@@ -21,6 +21,7 @@ import type { RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Traffic } from '../metrics/traffic.ts';
+import { bookedFor, diskBytesMax, memoryOf } from './disk-reads.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 import { openReader, PartitionReader, partBytesMax } from './partition-reader.ts';
@@ -47,8 +48,6 @@ interface Followed {
   diskBytes: number;
 }
 
-/** Enough reads at once to keep a disk busy. */
-const diskBytesMax = 4 * limits.rpcMessageBytesTarget;
 /** Partitions that are not read, in one message. */
 const noticesMax = limits.rpcMessageBytesTarget / partBytesMax;
 
@@ -162,6 +161,11 @@ export class FetchStream {
     }
   }
 
+  #book(followed: Followed, bytes: number): void {
+    followed.diskBytes = bookedFor(bytes);
+    this.#diskBytes += followed.diskBytes;
+  }
+
   #takeTurn(followed: Followed): void {
     this.#ready.delete(followed);
     this.#fetched.delete(followed);
@@ -225,15 +229,16 @@ export class FetchStream {
           }
           this.#await(followed);
           break;
+        case 'proving':
+          this.#awaitDisk(followed, step.done);
+          break;
         case 'reading':
-          followed.diskBytes = step.bytesMax;
-          this.#diskBytes += step.bytesMax;
+          this.#book(followed, step.bytesWanted);
           this.#awaitDisk(followed, step.done);
           break;
         case 'too-large':
           // It begins the next message.
-          followed.diskBytes = step.bytes;
-          this.#diskBytes += step.bytes;
+          this.#book(followed, step.bytes);
           this.#fetched.add(followed);
           return diskBytes;
         case 'failed':
@@ -267,11 +272,4 @@ export class FetchStream {
     this.#unsent.release();
     this.#stream.end();
   }
-}
-
-/** A small batch keeps all that was read with it. */
-function memoryOf(buffers: readonly Buffer[]): number {
-  let bytes = 0;
-  for (const memory of new Set(buffers.map(({ buffer }) => buffer))) bytes += memory.byteLength;
-  return bytes;
 }

@@ -32,13 +32,10 @@ export type ReadStep =
     }
   /** Nothing yet; `isBehind`: the replica has not reached what the reader has seen. */
   | { readonly kind: 'wait'; readonly isBehind: boolean }
-  /** The bytes come from the disk, or a proof from the controllers: ask again once it resolves. */
-  | {
-      readonly kind: 'reading';
-      readonly done: Promise<void>;
-      /** Memory for what comes from the disk, at most; held until the reader is asked again. */
-      readonly bytesMax: number;
-    }
+  /** A proof comes from the controllers: ask again once it resolves. */
+  | { readonly kind: 'proving'; readonly done: Promise<void> }
+  /** The same for bytes from the disk, which are held until then. A longer batch passes `bytesWanted`. */
+  | { readonly kind: 'reading'; readonly done: Promise<void>; readonly bytesWanted: number }
   /** The next batch has more bytes than there is room for; it is kept for the next step. */
   | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'failed'; readonly part: PartitionBatches };
@@ -99,7 +96,7 @@ export class PartitionReader {
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
     if (this.#level === 'linearizable' && !this.#isProved)
-      return { kind: 'reading', done: this.#prove(), bytesMax: 0 };
+      return { kind: 'proving', done: this.#prove() };
     const position: Position | undefined =
       this.#epoch === undefined ? undefined : { offset: this.#next, epoch: this.#epoch };
     const verdict = decideRead(this.replica.state, {
@@ -187,7 +184,7 @@ export class PartitionReader {
       (fetched !== undefined && 'read' in fetched ? fetched.read : undefined) ??
       this.replica.log.lend(verdict.from, { bytesMax: wanted, below });
     if (read instanceof Promise)
-      return { kind: 'reading', done: this.#awaitDisk(read), bytesMax: wanted };
+      return { kind: 'reading', done: this.#awaitDisk(read), bytesWanted: wanted };
     if (read.bytes === 0) {
       if (below >= verdict.upTo) return { kind: 'wait', isBehind: false };
       // The bound lies inside a batch, which may be empty and long: that one is the last.

@@ -1,79 +1,12 @@
 /** What one reader makes a node hold is bounded, however many partitions it has to catch up on. */
 import { expect, it } from 'vitest';
-import { openAuthorizer } from '../../../broker/access/authorizer.ts';
-import { Traffic } from '../../../broker/metrics/traffic.ts';
-import { failureOf } from '../../../broker/services/failure.ts';
-import { registerFetch } from '../../../broker/services/fetch-service.ts';
-import type { HostedPartitions } from '../../../broker/services/hosted.ts';
 import { FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
-import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
+import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import type { RpcChannel } from '../../../proto/ports/rpc.ts';
-import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
-import { noPeers } from '../../support/no-peers.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
-
-const count = 12;
-const nameOf = (at: number): TopicId =>
-  topicId(`00000000-0000-4000-8000-0000000000${String(at).padStart(2, '0')}`);
-const read = { partition: partitionNumber(0), offset: offset(0), maxBytes: 0, tag: 0, topic: '' };
-const reads = Array.from({ length: count }, (_, at) => ({ ...read, topicId: nameOf(at) }));
-
-/** A leader whose one record is readable, and nowhere but on its disk. */
-async function coldLeader() {
-  const leader = await leaderOfOne({}, noPeers, { tailCacheBytes: 0 });
-  await leader.commit();
-  expect(leader.driver.watermark).toBe(1);
-  return leader;
-}
-
-type OneLeader = Awaited<ReturnType<typeof leaderOfOne>>;
-
-/** A node that leads all these partitions. */
-async function nodeOf(leaders: readonly OneLeader[], batchBytesMax: number = 2 ** 20) {
-  const bed = new MemoryBed();
-  const partitions: HostedPartitions = {
-    find: ({ topicId: id }) => {
-      const replica = leaders[Number(id.slice(-2))]?.driver;
-      const facts = { address: 'one-of-many-brokers.a-region.example:9092' };
-      if (replica === undefined)
-        return { kind: 'failed', failure: failureOf('LEADER_NOT_AVAILABLE', { facts }) };
-      return { kind: 'hosted', topic: { topicId: id, name: id, batchBytesMax }, replica };
-    },
-    leaderFacts: () => ({}),
-  };
-  const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
-  registerFetch(bed.server, { ...services, partitions, proof: undefined as never });
-  const settle = async (): Promise<void> => {
-    await bed.time.advance(10);
-    for (const { world } of leaders) await world.settle();
-  };
-  return { channel: await bed.start(), settle };
-}
-
-/** The same where the disks do not answer until they are told to. */
-async function coldNode() {
-  const leaders = await Promise.all(Array.from({ length: count }, coldLeader));
-  const stuck = leaders.map(({ world }) => world.disk.faults.add(onOperation('read'), hang));
-  const { channel, settle } = await nodeOf(leaders);
-  return {
-    channel,
-    /** How many reads have begun by now. */
-    begun: async () => {
-      await settle();
-      return stuck.reduce((sum, { hitCount }) => sum + hitCount, 0);
-    },
-    answer: async () => {
-      for (const one of stuck) one.remove();
-      for (let round = 0; round < count; round++) await settle();
-    },
-  };
-}
-
-const filled = ({ partitions }: FetchResponse): TopicId[] =>
-  partitions.filter(({ batchBytes }) => batchBytes > 0).map((part) => part.topicId);
+import { coldLeader, coldNode, count, filled, nameOf, nodeOf, read, reads } from './fetch-node.ts';
 
 /** A stream that has asked for all of them, and the partitions of which something has come. */
 function readAll(channel: RpcChannel) {

@@ -1,0 +1,21 @@
+/**
+ * What reads from the disk cost one reader. A read brings a whole batch however little was wanted, and how long
+ * that is shows only afterwards: so reads are bounded in number as well as in bytes.
+ */
+import { limits } from '../../proto/model/limits.ts';
+
+/** Enough at once to keep a disk busy. */
+export const diskBytesMax = 4 * limits.rpcMessageBytesTarget;
+export const diskReadsMax = 8;
+
+/** What a read counts as until it is known. */
+export function bookedFor(bytesWanted: number): number {
+  return Math.max(bytesWanted, diskBytesMax / diskReadsMax);
+}
+
+/** A small batch keeps all that was read with it. */
+export function memoryOf(buffers: readonly Buffer[]): number {
+  let bytes = 0;
+  for (const memory of new Set(buffers.map(({ buffer }) => buffer))) bytes += memory.byteLength;
+  return bytes;
+}

@@ -1,0 +1,169 @@
+/**
+ * What one unary fetch collects for its answer, in rounds in which each partition has a turn.
+ *
+ * Invariant: no more than `diskReadsMax` reads are on their way from the disk, and none between rounds.
+ */
+import type {
+  FetchRequest,
+  FetchResponse,
+  PartitionBatches,
+} from '../../proto/generated/highwater/v1/fetch.ts';
+import { limits } from '../../proto/model/limits.ts';
+import { diskReadsMax } from './disk-reads.ts';
+import { PartitionReader, partBytesMax } from './partition-reader.ts';
+
+const bytesMaxDefault = 1024 * 1024;
+
+/** For each partition of the request its reader, or why there is none. */
+type Opened = readonly (PartitionReader | PartitionBatches)[];
+
+export class Gathered {
+  bytes = 0;
+  readonly readers: readonly PartitionReader[];
+  readonly #opened: Opened;
+  readonly #bytesMin: number;
+  /** The last batch may pass it, as the first one may, but no batch after the first `#messageBytesMax`. */
+  readonly #bytesMax: number;
+  readonly #messageBytesMax: number;
+  /** Bytes that are being read from the disk: with those that are here, no more than were asked for. */
+  #asked = 0;
+  #hasFailure: boolean;
+  /** More was there than the answer takes. */
+  #isFull = false;
+  readonly #reading: { readonly reader: PartitionReader; readonly done: Promise<void> }[] = [];
+  readonly #proofs: Promise<void>[] = [];
+  readonly #parts = new Map<PartitionReader, { part: PartitionBatches; buffers: Buffer[] }>();
+  /** Who had nothing more to read at its last turn, and whether its replica is behind. */
+  readonly #waiting = new Map<PartitionReader, { readonly isBehind: boolean }>();
+
+  constructor({ minBytes, maxBytes }: FetchRequest, opened: Opened) {
+    this.#opened = opened;
+    this.readers = opened.filter((one) => one instanceof PartitionReader);
+    this.#hasFailure = this.readers.length < opened.length;
+    this.#messageBytesMax = limits.clientMessageBytesMax - opened.length * partBytesMax;
+    this.#bytesMin = Math.max(1, minBytes);
+    this.#bytesMax = Math.min(
+      maxBytes === 0 ? bytesMaxDefault : maxBytes,
+      Math.max(1, this.#messageBytesMax),
+    );
+  }
+
+  /** The answer waits for nothing more. */
+  get isEnough(): boolean {
+    return (
+      this.bytes >= this.#bytesMin ||
+      this.#isFull ||
+      this.#hasFailure ||
+      this.readers.every((reader) => reader.isDone)
+    );
+  }
+
+  /** Takes what the partitions have now, until it is enough. */
+  async gather(signal: AbortSignal): Promise<void> {
+    this.#waiting.clear();
+    for (let left = this.readers; left.length > 0; ) {
+      await this.#round(left, signal);
+      // Who waits for a proof of leadership has had no turn yet.
+      if (this.#proofs.length > 0) await Promise.all(this.#proofs.splice(0));
+      else if (this.isEnough) return;
+      left = left.filter((reader) => !reader.isDone && !this.#waiting.has(reader));
+    }
+  }
+
+  /** Waits for the disk: beside a partition that always has something new, one there would never have its turn. */
+  async #round(readers: readonly PartitionReader[], signal: AbortSignal): Promise<void> {
+    for (const reader of readers) {
+      signal.throwIfAborted();
+      for (let hasMore = true; hasMore; ) hasMore = this.#take(reader);
+      if (this.#reading.length >= diskReadsMax) await this.#takeFromDisk();
+    }
+    await this.#takeFromDisk();
+  }
+
+  /** One read each, so that the room is left for those who have had none. */
+  async #takeFromDisk(): Promise<void> {
+    while (this.#reading.length > 0) {
+      const reading = this.#reading.splice(0);
+      await Promise.all(reading.map(({ done }) => done));
+      this.#asked = 0;
+      for (const { reader } of reading) this.#take(reader);
+    }
+  }
+
+  /** One step of the reader; true if it brought batches. */
+  #take(reader: PartitionReader): boolean {
+    if (reader.isDone) return false;
+    const room = this.#roomFor(reader);
+    if (room <= 0) {
+      this.#isFull ||= this.#asked === 0;
+      return false;
+    }
+    const step = reader.step({
+      bytesMax: Math.min(room, limits.rpcMessageBytesTarget),
+      room: this.bytes === 0 ? Number.POSITIVE_INFINITY : this.#messageBytesMax - this.bytes,
+    });
+    switch (step.kind) {
+      case 'batches':
+        this.#add(reader, step.part, step.read.buffers);
+        break;
+      case 'failed':
+        this.#hasFailure = true;
+        this.#add(reader, step.part, []);
+        break;
+      case 'too-large':
+        this.#isFull = true;
+        break;
+      case 'wait':
+        this.#waiting.set(reader, step);
+        break;
+      case 'proving':
+        this.#proofs.push(step.done);
+        break;
+      case 'reading':
+        this.#reading.push({ reader, done: step.done });
+        this.#asked += step.bytesWanted;
+    }
+    return step.kind === 'batches';
+  }
+
+  #add(reader: PartitionReader, part: PartitionBatches, more: readonly Buffer[]): void {
+    const before = this.#parts.get(reader);
+    const buffers = before?.buffers ?? [];
+    buffers.push(...more);
+    this.bytes += part.batchBytes;
+    const batchBytes = part.batchBytes + (before?.part.batchBytes ?? 0);
+    this.#parts.set(reader, { part: { ...part, batchBytes }, buffers });
+  }
+
+  /** A read brings one batch at least, however large: where it might not fit nothing is read in vain. */
+  #roomFor({ topic }: PartitionReader): number {
+    const taken = this.bytes + this.#asked;
+    const isTooLarge = taken > 0 && taken + topic.batchBytesMax > this.#messageBytesMax;
+    return isTooLarge ? 0 : this.#bytesMax - taken;
+  }
+
+  /** In the order of the request: who named topics by name knows the parts by their place alone. */
+  response(): FetchResponse {
+    const partitions: PartitionBatches[] = [];
+    const batches: Buffer[] = [];
+    for (const reader of this.#opened) {
+      if (!(reader instanceof PartitionReader)) {
+        partitions.push(reader);
+        continue;
+      }
+      const taken = this.#parts.get(reader);
+      const waiting = this.#waiting.get(reader);
+      if (taken !== undefined) {
+        partitions.push(taken.part);
+        batches.push(...taken.buffers);
+      } else if (waiting?.isBehind === true) {
+        const late = reader.failed('NOT_CAUGHT_UP');
+        if (late.kind === 'failed') partitions.push(late.part);
+      } else {
+        // Without a turn, since the answer was full, it is not known to be at the end.
+        partitions.push(reader.emptyPart(waiting !== undefined || reader.isDone));
+      }
+    }
+    return { partitions, batches };
+  }
+}

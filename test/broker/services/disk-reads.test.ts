@@ -1,0 +1,61 @@
+/** A read brings a whole batch: who wants little of many partitions has few reads at a time all the same. */
+import { expect, it } from 'vitest';
+import { diskReadsMax } from '../../../broker/services/disk-reads.ts';
+import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
+import type { TopicId } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { hang, onOperation, slowBy } from '../../../proto/ports/memory/disk-faults.ts';
+import { leaderOfOne } from '../replication/one-leader.ts';
+import { coldLeader, coldNode, count, filled, nameOf, nodeOf, read, reads } from './fetch-node.ts';
+
+const asked = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
+const inTime = { deadlineMs: 90_000 };
+
+it('a stream with little credit reads a few partitions at a time, and all of them in the end', async () => {
+  const { channel, begun, answer } = await coldNode();
+  const received: TopicId[] = [];
+  const onMessage = (response: FetchResponse): void => void received.push(...filled(response));
+  const stream = channel.stream(fetchService.fetchStream, { onMessage, onClose() {} });
+  stream.send({ creditBytes: 4_000, level: 'leader', maxMessageBytes: 0, start: reads, stop: [] });
+  expect(await begun()).toBe(diskReadsMax);
+  await answer();
+  expect(new Set(received).size).toBe(count);
+});
+
+it('so does a fetch of one byte of each, and its one answer has them all', async () => {
+  const { channel, begun, answer } = await coldNode();
+  const partitions = reads.map((one) => ({ ...one, maxBytes: 1 }));
+  const response = channel.unary(fetchService.fetch, { ...asked, partitions }, inTime);
+  expect(await begun()).toBe(diskReadsMax);
+  await answer();
+  expect(filled(await response)).toHaveLength(count);
+});
+
+it('a fetch that names a large batch many times stops reading once its answer is full', async () => {
+  const leader = await coldLeader();
+  await leader.produce(1, 500_000);
+  await leader.commit();
+  const disk = leader.world.disk.faults.add(onOperation('read'), slowBy(0));
+  const { channel, settle } = await nodeOf([leader]);
+  const large = { ...read, topicId: nameOf(0), offset: offset(1), maxBytes: 1 };
+  const partitions = Array.from({ length: 300 }, () => large);
+  const response = channel.unary(fetchService.fetch, { ...asked, partitions }, inTime);
+  await settle();
+  expect(filled(await response)).toHaveLength(3);
+  // The disk is asked twice for each: the first time shows how long the batch is.
+  expect(disk.hitCount).toBeLessThanOrEqual(2 * diskReadsMax);
+});
+
+it('a fetch that waits does not miss what came for one partition while the disk was read for another', async () => {
+  const [busy, cold] = await Promise.all([leaderOfOne(), coldLeader()]);
+  const disk = cold.world.disk.faults.add(onOperation('read'), hang);
+  const { channel, settle } = await nodeOf([busy, cold]);
+  const both = { ...asked, maxWaitMs: 60_000, minBytes: 100, partitions: reads.slice(0, 2) };
+  const received: TopicId[] = [];
+  void channel.unary(fetchService.fetch, both, inTime).then((one) => received.push(...filled(one)));
+  await settle();
+  await busy.commit();
+  disk.remove();
+  for (let round = 0; round < 3; round++) await settle();
+  expect(received).toEqual([nameOf(0), nameOf(1)]);
+});
