@@ -79,7 +79,7 @@ export function onStreamAnswered(
   }
 }
 
-/** Takes batches that follow on the log's end; a gap closes the stream (rule B2.9). */
+/** Takes batches that follow on the log's end; anything else closes the stream (rule B2.9). */
 export function onReplicated(state: PartitionState, input: Replicated, effects: Effect[]): void {
   const { role, log } = state;
   if (role.kind !== 'follower' || role.phase !== 'started') return;
@@ -87,7 +87,7 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
   // Applying a higher epoch is the promise, whatever became of the role.
   if (state.rules.promiseStops && state.metadata?.leaderEpoch !== role.epoch) return;
   if (input.endOffset > input.baseOffset) {
-    if (input.baseOffset !== log.end) {
+    if (!continuesLog(state, input)) {
       role.phase = 'closed';
       effects.push({ kind: 'close-stream', stream: role.stream });
       return;
@@ -101,6 +101,12 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
     report(state, role, effects);
   }
   raiseWatermark(state, input.watermark, effects);
+}
+
+/** No gap, and no epoch below that of the last record: the checksums cover neither. */
+function continuesLog({ log }: PartitionState, { baseOffset, epochs }: Replicated): boolean {
+  const last = log.history.findLast((entry) => entry.startOffset < log.end);
+  return baseOffset === log.end && (epochs[0]?.epoch ?? Infinity) >= (last?.epoch ?? -1);
 }
 
 /** The link to the leader is gone. What was taken stays, and is compared again at the next opening. */

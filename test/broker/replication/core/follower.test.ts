@@ -152,6 +152,19 @@ describe('copying', () => {
     expect(state.log.end).toBe(1);
   });
 
+  test('an epoch below that of the last record closes the stream: the log could not take it', () => {
+    const state = follower(1);
+    started(state, 1);
+    const stream = state.streams;
+    const effects = take(state, {
+      ...{ kind: 'replicated', stream, leaderEpoch: leaderEpoch(3), watermark: offset(0) },
+      ...{ baseOffset: offset(1), endOffset: offset(2) },
+      epochs: [{ epoch: leaderEpoch(0), startOffset: offset(1) }],
+    });
+    expect(effects).toEqual([{ kind: 'close-stream', stream }]);
+    expect(state.log.end).toBe(1);
+  });
+
   test('a flush that began before a cut says nothing', () => {
     const state = follower(5);
     diverged(state, 1, 3);
