@@ -116,6 +116,11 @@ export class FeedSlot {
     return this.hasMore && this.#fetched === undefined && !this.replica.log.isInMemory(this.next);
   }
 
+  /** What comes next was read from the files, and is in memory for this slot alone. */
+  get hasFetched(): boolean {
+    return this.#fetched !== undefined;
+  }
+
   /** What comes next is sent at a bounded rate. */
   get isPaced(): boolean {
     return this.next < this.#pacedBelow;

@@ -182,7 +182,8 @@ export class FollowerFeed implements SlotFeed {
     while (!frame.isFull) {
       const slot = this.#turns.next();
       if (slot === undefined) return;
-      if (slot.isPaced && !pace.isFree) {
+      // A read begins in its turn and is paid for when it leaves: held, it would stay while others read.
+      if (slot.isPaced && !slot.hasFetched && !pace.isFree) {
         this.#hold(slot);
         continue;
       }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import { batch } from '../log/batches.ts';
-import { batchBytes, fed, readMs } from './fed-follower.ts';
+import { batchBytes, fed, rate, readMs } from './fed-follower.ts';
 
 const partitions = 200;
 const lengths = Array.from({ length: partitions }, () => 2);
@@ -27,4 +27,22 @@ it('a partition that is fed from memory does not wait for those that need the di
   const { bytesUntil } = fed(time, isAdded, lengths, (partition) => partition < partitions - 1);
   await time.advance(readMs / 2);
   expect(bytesUntil(Infinity)).toBe(2 * oneBatch);
+});
+
+it('little is held in memory for a follower on the move, which is still sent to at the rate', async () => {
+  const time = new VirtualTime();
+  const { bytesUntil, disk } = fed(
+    time,
+    () => true,
+    lengths,
+    () => true,
+  );
+  for (let tenths = 1; tenths <= 50; tenths++) {
+    await time.advance(100);
+    expect(disk.reads - bytesUntil(Infinity) / oneBatch).toBeLessThanOrEqual(32);
+    // The reads that were under way when the rate was reached leave too.
+    expect(bytesUntil(Infinity)).toBeLessThanOrEqual((rate * (tenths + 1)) / 10 + 17 * oneBatch);
+  }
+  await time.advance(37_000);
+  expect(bytesUntil(Infinity)).toBe(2 * partitions * oneBatch);
 });
