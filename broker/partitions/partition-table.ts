@@ -137,11 +137,11 @@ export class PartitionTable {
         if (before?.replicas.includes(nodeId) === true) gone.push({ topicId, partition: number });
       } else if (driver === undefined) {
         added.push({ topicId, partition: number });
-      } else if (this.#mustLeave(driver, topic, partition)) {
-        this.#takeOut(driver);
-        added.push({ topicId, partition: number });
       } else {
-        this.#tell(driver, topic, partition);
+        const mustLeave = this.#mustLeave(driver, topic, partition);
+        if (mustLeave) this.#takeOut(driver);
+        if (mustLeave) added.push({ topicId, partition: number });
+        this.#tell(driver, topic, partition); // Also one that leaves: it resigns if it was elected.
       }
     }
     this.#drop(gone);

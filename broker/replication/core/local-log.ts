@@ -10,6 +10,7 @@ import type { Effect } from './effects.ts';
 import { openStream, report } from './follower.ts';
 import type { LogStartMoved, LogStored, LogTruncated, VerifiedEpochPersisted } from './inputs.ts';
 import { advance } from './leader.ts';
+import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import { leaveRole } from './roles.ts';
 import type { PartitionState } from './state.ts';
@@ -78,4 +79,21 @@ export function onLogFailed(state: PartitionState, effects: Effect[]): void {
   leaveRole(state, effects);
   state.role = { kind: 'stopped', why: 'log-failed' };
   if (epoch !== undefined) effects.push({ kind: 'resign', leaderEpoch: epoch });
+}
+
+/**
+ * A replica whose log has failed takes no role, and still hears what is committed: a promise that it gave
+ * before may have it elected, and nobody else leads until it resigns.
+ */
+export function onMetadataAfterFailure(
+  state: PartitionState,
+  metadata: PartitionMetadata,
+  effects: Effect[],
+): void {
+  if (metadata.partitionEpoch < (state.metadata?.partitionEpoch ?? 0)) return;
+  state.metadata = metadata;
+  const { leader, leaderEpoch } = metadata;
+  if (leader !== state.self || leaderEpoch <= state.forfeitedEpoch) return;
+  state.forfeitedEpoch = leaderEpoch;
+  effects.push({ kind: 'resign', leaderEpoch });
 }

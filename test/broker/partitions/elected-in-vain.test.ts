@@ -1,0 +1,66 @@
+/** A replica that can lead no more when its promise has it elected: nobody else leads until it resigns. */
+import { expect, it } from 'vitest';
+import { record } from '../../../proto/metadata/records.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  after,
+  clusterOf,
+  nodes,
+  state,
+  theTopic,
+  topicWith,
+} from '../../proto/metadata/metadata-builders.ts';
+import { batch } from '../log/batches.ts';
+import { tableOfNode2 } from './table-of-node2.ts';
+
+const inEpoch2 = (change: number, over: Parameters<typeof state>[1]) => ({
+  topicId: theTopic,
+  state: state([1, 2, 3], {
+    leaderEpoch: leaderEpoch(2),
+    partitionEpoch: partitionEpoch(change),
+    ...over,
+  }),
+});
+const created = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3])));
+const opened = after(
+  created,
+  record('roundOpened', inEpoch2(2, { leader: undefined, roundPurpose: 'leader-lost' })),
+);
+const elected = after(
+  opened,
+  record('partitionElected', inEpoch2(3, { leader: nodeId(2), isr: nodes(2, 3) })),
+);
+
+/** It has promised, and the last batch of the former leader is not written yet. */
+async function promised() {
+  const node = await tableOfNode2({ reserveBytes: 0 });
+  await node.world.run(node.table.start(created));
+  const [driver] = node.table.drivers();
+  if (driver === undefined) throw new Error('the replica is hosted');
+  driver.log.append([batch({ baseOffset: 0, epoch: 1 })]);
+  node.table.apply(opened);
+  expect(driver.state.role.kind).toBe('promised');
+  return { ...node, driver };
+}
+
+it('resigns if its disk became full', async () => {
+  const { world, table, driver, resigned } = await promised();
+  world.disk.faults.add(allOf(onOperation('write'), onPath(/\.log$/)), failWith('ENOSPC'));
+  await world.settle();
+  expect(driver.state.role.kind).toBe('stopped');
+  table.apply(elected);
+  expect(resigned).toEqual([2]);
+  table.stop();
+});
+
+it('resigns if bad bytes were found in its log', async () => {
+  const { world, table, driver, resigned } = await promised();
+  await world.run(driver.log.markDamage(offset(0)));
+  table.apply(elected);
+  await world.run(table.settled());
+  expect([...table.drivers()]).toEqual([]);
+  expect(resigned).toEqual([2]);
+  table.stop();
+});
