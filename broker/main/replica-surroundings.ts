@@ -72,7 +72,7 @@ export class ReplicaSurroundings implements ReplicaNode {
       'log-failed',
       isFull
         ? 'The disk is full: the replica takes no part until there is room.'
-        : 'The log of a replica failed; it takes no further part.',
+        : 'The log of a replica failed; it takes no part. Unless it comes back by itself, a restart of this node repairs it.',
       isFull ? facts : { ...facts, error: cause },
     );
   }
