@@ -4,7 +4,6 @@
  * Progress that was made before a cut says nothing after it, so none is told while a cut is under way.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { invariant } from '../../proto/model/invariant.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { BatchHeader } from '../../proto/wire/batch-header.ts';
@@ -217,7 +216,10 @@ export class ReplicaLog implements LogListener {
       // The start may lie inside a batch; then nothing of that batch is wanted. Or a deletion that was under
       // way has passed the cut; then nothing is left.
       if ((end < to && isWhole) || end > to) return this.#log.resetTo(to);
-      invariant(end === to, `a cut falls between batches: asked for ${to}, got ${end}`);
+      if (end === to) return;
+      // The leader named a place inside a batch. The log is shorter than the core believes: both begin anew.
+      const cause = new HighwaterError('DAMAGED_LOG', `The cut at ${to} fell to offset ${end}.`);
+      this.#fail('DAMAGED_LOG', cause);
     });
   }
 
