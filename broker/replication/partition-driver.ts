@@ -66,7 +66,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
 
   failed(failure: LogFailure): void {
     this.#node.logFailed(this, failure);
-    this.step({ kind: 'log-failed' });
+    this.step({ kind: 'log-failed', isDiskFull: failure.code === 'DISK_FULL' });
   }
 
   troubled(): void {

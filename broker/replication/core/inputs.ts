@@ -113,8 +113,10 @@ export interface LogStartMoved {
 }
 
 /** A write or flush failed, or bytes were found damaged: this replica takes no further part. */
-interface LogFailed {
+export interface LogFailed {
   readonly kind: 'log-failed';
+  /** Room is all that it lacks. */
+  readonly isDiskFull?: boolean;
 }
 
 /** A `persist-verified-epoch` effect is durable. */

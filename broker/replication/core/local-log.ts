@@ -8,7 +8,13 @@
 import { trimEpochs } from '../../log/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import { openStream, report } from './follower.ts';
-import type { LogStartMoved, LogStored, LogTruncated, VerifiedEpochPersisted } from './inputs.ts';
+import type {
+  LogFailed,
+  LogStartMoved,
+  LogStored,
+  LogTruncated,
+  VerifiedEpochPersisted,
+} from './inputs.ts';
 import { advance } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
@@ -74,10 +80,10 @@ export function onLogStartMoved(
 }
 
 /** The log can no longer be trusted. What was pushed or waits may be written elsewhere. */
-export function onLogFailed(state: PartitionState, effects: Effect[]): void {
+export function onLogFailed(state: PartitionState, input: LogFailed, effects: Effect[]): void {
   const epoch = state.role.kind === 'leader' ? state.role.epoch : undefined;
   leaveRole(state, effects);
-  state.role = { kind: 'stopped', why: 'log-failed' };
+  state.role = { kind: 'stopped', why: 'log-failed', isDiskFull: input.isDiskFull === true };
   if (epoch !== undefined) effects.push({ kind: 'resign', leaderEpoch: epoch });
 }
 

@@ -107,7 +107,7 @@ export function step(state: PartitionState, input: Input, effects: Effect[]): vo
     case 'log-start':
       return onLogStartMoved(state, input, effects);
     case 'log-failed':
-      return onLogFailed(state, effects);
+      return onLogFailed(state, input, effects);
     case 'verified-epoch-persisted':
       return onVerifiedEpochPersisted(state, input, effects);
     case 'follower-opened':

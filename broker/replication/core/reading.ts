@@ -36,7 +36,7 @@ export type ReadVerdict =
   | { readonly kind: 'wait'; readonly isBehind: boolean }
   | {
       readonly kind: 'refused';
-      readonly code: 'OFFSET_OUT_OF_RANGE' | 'DAMAGED_LOG' | 'SHUTTING_DOWN';
+      readonly code: 'OFFSET_OUT_OF_RANGE' | 'DAMAGED_LOG' | 'DISK_FULL' | 'SHUTTING_DOWN';
     }
   | { readonly kind: 'position-lost'; readonly divergedAt: Offset };
 
@@ -44,6 +44,7 @@ export type ReadVerdict =
 export function decideRead(state: PartitionState, request: ReadRequest): ReadVerdict {
   const { log, watermark, role } = state;
   if (role.kind === 'stopped') {
+    if (role.why === 'log-failed' && role.isDiskFull) return { kind: 'refused', code: 'DISK_FULL' };
     return { kind: 'refused', code: role.why === 'stop' ? 'SHUTTING_DOWN' : 'DAMAGED_LOG' };
   }
   const lost =

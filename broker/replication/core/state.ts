@@ -67,7 +67,8 @@ export type Role =
   | Promised
   | Leader
   | Follower
-  | { readonly kind: 'stopped'; readonly why: 'stop' | 'log-failed' | 'halted' };
+  | { readonly kind: 'stopped'; readonly why: 'stop' | 'halted' }
+  | { readonly kind: 'stopped'; readonly why: 'log-failed'; readonly isDiskFull: boolean };
 
 /** No leader in this epoch, or none that this replica may be. */
 interface Promised {

@@ -3,8 +3,10 @@
  * Until then it is in nobody's way.
  */
 import { expect, it } from 'vitest';
+import { decideRead } from '../../../broker/replication/core/reading.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
 import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
 import {
@@ -43,8 +45,11 @@ it('opens again when there is room, and does not lead on in its epoch', async ()
     () => {},
   );
   await world.settle(5_000);
-  expect(leader.state.role).toEqual({ kind: 'stopped', why: 'log-failed' });
+  expect(leader.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
   expect(told).toContain('DISK_FULL');
+  // A reader is not told of damage where there is none.
+  const read = { offset: offset(0), position: undefined, token: undefined };
+  expect(decideRead(leader.state, read)).toEqual({ kind: 'refused', code: 'DISK_FULL' });
 
   expect([...table.drivers()]).toEqual([leader]);
 

@@ -23,7 +23,7 @@ it('takes no part until the place was found, and is then filled again', async ()
   world.disk.faults.add(isBad, failWith('EIO'));
 
   await world.run(follower.log.truncate(offset(3), false));
-  expect(follower.state.role).toEqual({ kind: 'stopped', why: 'log-failed' });
+  expect(follower.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
   expect(told).toContain('DAMAGED_LOG');
   await world.settle(10_000);
   await world.run(table.settled());

@@ -84,7 +84,7 @@ it('one that has no room to keep what is cut takes no part until there is, and i
   world.disk.faults.add(noRoom, failWith('ENOSPC'));
   driver.step({ kind: 'metadata', metadata: metadata(unclean) });
   await world.settle(1_000);
-  expect(driver.state.role).toEqual({ kind: 'stopped', why: 'log-failed' });
+  expect(driver.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
   expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 3 }]);
   expect(log.logEndOffset).toBe(3);
   // Whoever looks for room opens it again then.
