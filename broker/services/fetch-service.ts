@@ -17,7 +17,7 @@ import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 import { registerListOffsets } from './list-offsets.ts';
 import { openReader } from './partition-reader.ts';
-import { UnsentReads } from './unsent-reads.ts';
+import { UnsentReads, type UnsentShare } from './unsent-reads.ts';
 
 const waitMsMax = 60_000;
 
@@ -32,10 +32,14 @@ export interface FetchServiceOptions {
 /** Registers `Fetch`, `FetchStream` and `ListOffsets`. */
 export function registerFetch(registry: RpcRegistry, options: FetchServiceOptions): void {
   const { authorizer } = options;
-  registry.unary(fetchService.fetch, (request, context) =>
-    fetchOnce(options, authorizer.principalOf(context), request, context.signal),
-  );
   const unsent = new UnsentReads(limits.readUnsentBytesMax);
+  registry.unary(fetchService.fetch, (request, context) => {
+    const principal = authorizer.principalOf(context);
+    const share = unsent.share();
+    return fetchOnce({ ...options, principal, share }, request, context.signal).finally(() =>
+      share.release(),
+    );
+  });
   registry.stream(fetchService.fetchStream, (stream, context) => {
     const principal = authorizer.principalOf(context);
     return new FetchStream(stream, { ...options, principal, unsent }).handlers;
@@ -45,8 +49,7 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
 
 /** Reads what is there; waits for more until the minimum or the time is reached, or the caller has gone. */
 async function fetchOnce(
-  options: FetchServiceOptions,
-  principal: Principal,
+  options: FetchServiceOptions & { readonly principal: Principal; readonly share: UnsentShare },
   request: FetchRequest,
   signal: AbortSignal,
 ): Promise<FetchResponse> {
@@ -54,9 +57,9 @@ async function fetchOnce(
   const opened = request.partitions.map((read) =>
     openReader(options.partitions, read, { level, proof: options.proof }),
   );
-  const gathered = new Gathered(request, opened);
+  const gathered = new Gathered(request, opened, options.share);
   for (const { topic } of gathered.readers)
-    options.authorizer.authorize(principal, 'consume', { kind: 'topic', name: topic.name });
+    options.authorizer.authorize(options.principal, 'consume', { kind: 'topic', name: topic.name });
   const replicas = gathered.readers.map((reader) => reader.replica);
   const deadlineMs = options.clock.now() + Math.min(request.maxWaitMs, waitMsMax);
   for (;;) {

@@ -34,7 +34,7 @@ export interface FetchStreamOptions {
   readonly clock: Clock;
   readonly traffic: Traffic;
   readonly proof: LeadershipProof;
-  /** Of all streams. */
+  /** Of all readers. */
   readonly unsent: UnsentReads;
 }
 
@@ -65,7 +65,7 @@ export class FetchStream {
   #messageBytesMax: number = limits.clientMessageBytesMax;
   #hasRoom = true;
   readonly #unsent: UnsentShare;
-  /** All streams together have read too much; this one goes on once something of its own has left. */
+  /** All readers together have read too much; this one goes on once something of its own has left. */
   #isHeldBack = false;
   /** The reader sends no more: neither credit nor partitions. */
   #hasEnded = false;

@@ -2,6 +2,7 @@
  * What one unary fetch collects for its answer, in rounds in which each partition has a turn.
  *
  * Invariant: no more than `diskReadsMax` reads are on their way from the disk, and none between rounds.
+ * These and what they have brought count among the unsent reads of the node.
  */
 import type {
   FetchRequest,
@@ -9,18 +10,27 @@ import type {
   PartitionBatches,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { diskReadsMax } from './disk-reads.ts';
+import type { LogRead } from '../log/log-reader.ts';
+import { bookedFor, diskReadsMax, memoryOf } from './disk-reads.ts';
 import { PartitionReader, partBytesMax } from './partition-reader.ts';
+import type { UnsentShare } from './unsent-reads.ts';
 
 const bytesMaxDefault = 1024 * 1024;
 
 /** For each partition of the request its reader, or why there is none. */
 type Opened = readonly (PartitionReader | PartitionBatches)[];
 
+interface DiskRead {
+  readonly reader: PartitionReader;
+  readonly done: Promise<void>;
+  readonly booked: number;
+}
+
 export class Gathered {
   bytes = 0;
   readonly readers: readonly PartitionReader[];
   readonly #opened: Opened;
+  readonly #unsent: UnsentShare;
   readonly #bytesMin: number;
   /** The last batch may pass it, as the first one may, but no batch after the first `#messageBytesMax`. */
   readonly #bytesMax: number;
@@ -30,14 +40,15 @@ export class Gathered {
   #hasFailure: boolean;
   /** More was there than the answer takes. */
   #isFull = false;
-  readonly #reading: { readonly reader: PartitionReader; readonly done: Promise<void> }[] = [];
+  readonly #reading: DiskRead[] = [];
   readonly #proofs: Promise<void>[] = [];
   readonly #parts = new Map<PartitionReader, { part: PartitionBatches; buffers: Buffer[] }>();
   /** Who had nothing more to read at its last turn, and whether its replica is behind. */
   readonly #waiting = new Map<PartitionReader, { readonly isBehind: boolean }>();
 
-  constructor({ minBytes, maxBytes }: FetchRequest, opened: Opened) {
+  constructor({ minBytes, maxBytes }: FetchRequest, opened: Opened, unsent: UnsentShare) {
     this.#opened = opened;
+    this.#unsent = unsent;
     this.readers = opened.filter((one) => one instanceof PartitionReader);
     this.#hasFailure = this.readers.length < opened.length;
     this.#messageBytesMax = limits.clientMessageBytesMax - opened.length * partBytesMax;
@@ -54,6 +65,7 @@ export class Gathered {
       this.bytes >= this.#bytesMin ||
       this.#isFull ||
       this.#hasFailure ||
+      !this.#unsent.mayRead() ||
       this.readers.every((reader) => reader.isDone)
     );
   }
@@ -74,7 +86,7 @@ export class Gathered {
   async #round(readers: readonly PartitionReader[], signal: AbortSignal): Promise<void> {
     for (const reader of readers) {
       signal.throwIfAborted();
-      for (let hasMore = true; hasMore; ) hasMore = this.#take(reader);
+      for (let hasMore = true; hasMore && this.#unsent.mayRead(); ) hasMore = this.#take(reader);
       if (this.#reading.length >= diskReadsMax) await this.#takeFromDisk();
     }
     await this.#takeFromDisk();
@@ -86,7 +98,10 @@ export class Gathered {
       const reading = this.#reading.splice(0);
       await Promise.all(reading.map(({ done }) => done));
       this.#asked = 0;
-      for (const { reader } of reading) this.#take(reader);
+      for (const { reader, booked } of reading) {
+        this.#unsent.letGo(booked);
+        this.#take(reader);
+      }
     }
   }
 
@@ -104,7 +119,7 @@ export class Gathered {
     });
     switch (step.kind) {
       case 'batches':
-        this.#add(reader, step.part, step.read.buffers);
+        this.#add(reader, step.part, step.isFromDisk ? this.#keep(step.read) : step.read.buffers);
         break;
       case 'failed':
         this.#hasFailure = true;
@@ -120,10 +135,29 @@ export class Gathered {
         this.#proofs.push(step.done);
         break;
       case 'reading':
-        this.#reading.push({ reader, done: step.done });
-        this.#asked += step.bytesWanted;
+        this.#book(reader, step.done, step.bytesWanted);
     }
     return step.kind === 'batches';
+  }
+
+  #book(reader: PartitionReader, done: Promise<void>, bytesWanted: number): void {
+    const booked = bookedFor(bytesWanted);
+    this.#unsent.hold(booked);
+    this.#asked += bytesWanted;
+    this.#reading.push({ reader, done, booked });
+  }
+
+  /** A few bytes are copied: each of thousands of partitions would keep the whole piece that it was read into. */
+  #keep(read: LogRead): readonly Buffer[] {
+    const memory = memoryOf(read.buffers);
+    if (memory <= 2 * read.bytes) {
+      this.#unsent.hold(memory);
+      return read.buffers;
+    }
+    const copy = Buffer.concat(read.buffers);
+    read.giveBack();
+    this.#unsent.hold(copy.length);
+    return [copy];
   }
 
   #add(reader: PartitionReader, part: PartitionBatches, more: readonly Buffer[]): void {

@@ -1,8 +1,9 @@
 /**
- * What was read from the disks for streams and has not left yet, over all streams of a node.
+ * What was read from the disks for readers and has not left yet, over all streams and unary fetches of a node.
  *
  * Reaction at the bound: a stream reads on only once all of its own has left. So each still goes on by a message
- * at a time, and none waits for another that does not read.
+ * at a time, and none waits for another that does not read. A unary fetch that holds something is answered
+ * with that, and does not wait for its minimum.
  *
  * Reads at the tail are not counted: their memory is the log's own, however many readers it is sent to.
  */
@@ -37,12 +38,12 @@ export class UnsentReads {
   }
 }
 
-/** What one stream has of it. */
+/** What one stream or fetch has of it. */
 export interface UnsentShare {
-  /** False: ask again once something of this stream has left. */
+  /** False: ask again once something of its own has left. */
   mayRead(): boolean;
   hold(bytes: number): void;
   letGo(bytes: number): void;
-  /** The stream is over; idempotent. */
+  /** The stream or fetch is over; idempotent. */
   release(): void;
 }

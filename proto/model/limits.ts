@@ -44,7 +44,7 @@ export const limits = {
   rpcReceiveBytesMax: 128 * MiB,
   /** Bytes of answers that callers have not read, all calls together; beyond it who has left most of them is ended. */
   rpcAnswerBytesMax: 128 * MiB,
-  /** Bytes read from the disks that streams have not sent, all together; beyond it each reads a message at a time. */
+  /** Bytes read from the disks and not sent; beyond it a stream reads a message at a time, and a fetch waits no more. */
   readUnsentBytesMax: 64 * MiB,
   /** Payload of one frame between nodes: a batch of the largest size and its neighbours. */
   linkFrameBytesMax: 16 * MiB,

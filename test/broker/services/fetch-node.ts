@@ -50,8 +50,8 @@ export async function nodeOf(leaders: readonly OneLeader[], batchBytesMax: numbe
   };
   const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
   registerFetch(bed.server, { ...services, partitions, proof: undefined as never });
-  const settle = async (): Promise<void> => {
-    await bed.time.advance(10);
+  const settle = async (ms = 10): Promise<void> => {
+    await bed.time.advance(ms);
     for (const { world } of leaders) await world.settle();
   };
   return { channel: await bed.start(), settle };

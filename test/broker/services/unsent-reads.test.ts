@@ -11,6 +11,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
+import { coldLeader, filled, read as fromStart, nameOf, nodeOf } from './fetch-node.ts';
 
 const batchCount = 12;
 const batchBytes = 400_000;
@@ -70,4 +71,44 @@ it('streams that nobody reads hold little more than the bound together, and go o
   await settle();
   expect(ends).toEqual(ends.map(() => batchCount));
   await bed.close();
+});
+
+it('fetches that wait for their minimum hold no more than the bound: the others are answered at once', async () => {
+  const leader = await coldLeader();
+  await leader.produce(1, 2 ** 20 - 100);
+  await leader.commit();
+  const { channel, settle } = await nodeOf([leader]);
+  const partitions = [{ ...fromStart, topicId: nameOf(0), offset: offset(1) }];
+  const asked = { maxWaitMs: 60_000, minBytes: 3e6, maxBytes: 3e6, level: 'leader' } as const;
+  /** How many of so many fetches wait. */
+  const waitingOf = async (calls: number): Promise<number> => {
+    let waiting = calls;
+    for (let at = 0; at < calls; at++) {
+      void channel
+        .unary(fetchService.fetch, { ...asked, partitions }, { deadlineMs: 90_000 })
+        .then((response) => (waiting -= filled(response).length));
+    }
+    for (let round = 0; round < 3; round++) await settle();
+    return waiting;
+  };
+  const fitting = limits.readUnsentBytesMax / 2 ** 20;
+  expect(await waitingOf(fitting + 16)).toBeLessThanOrEqual(fitting);
+  // Those that waited are answered, and leave their room to others.
+  await settle(asked.maxWaitMs);
+  expect(await waitingOf(4)).toBe(4);
+});
+
+it('small batches from the disk count as what they are, so that one answer has thousands', async () => {
+  const { channel, settle } = await nodeOf([await coldLeader()]);
+  const partitions = Array.from({ length: 2_000 }, () => ({
+    ...{ ...fromStart, topicId: nameOf(0), maxBytes: 1 },
+  }));
+  const asked = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader' } as const;
+  const response = channel.unary(
+    fetchService.fetch,
+    { ...asked, partitions },
+    { deadlineMs: 60_000 },
+  );
+  for (let round = 0; round < 3; round++) await settle();
+  expect(filled(await response)).toHaveLength(partitions.length);
 });
