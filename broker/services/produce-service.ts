@@ -37,6 +37,7 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
 import type { HostedPartition, HostedPartitions } from './hosted.ts';
+import { KeptMessages, type MessageBatches, ownCopy } from './kept-messages.ts';
 import { bytesHeld, encodePlainRecords } from './plain-records.ts';
 import { receiptOf, refusalOf } from './produce-outcome.ts';
 import type { ProducerIds } from './producer-ids.ts';
@@ -54,8 +55,13 @@ export interface ProduceServiceOptions {
   readonly traffic: Traffic;
 }
 
+interface Producing extends ProduceServiceOptions {
+  readonly kept: KeptMessages;
+}
+
 /** Registers every method of the produce service. */
-export function registerProduce(registry: RpcRegistry, options: ProduceServiceOptions): void {
+export function registerProduce(registry: RpcRegistry, given: ProduceServiceOptions): void {
+  const options = { ...given, kept: new KeptMessages() };
   registry.unary(produceService.produce, (request, context) => {
     const principal = options.authorizer.principalOf(context);
     return new Promise((resolve) => produce(options, principal, request, resolve));
@@ -87,7 +93,7 @@ async function stored(
 }
 
 function serveStream(
-  options: ProduceServiceOptions,
+  options: Producing,
   stream: RpcStream<ProduceResponse>,
   context: RpcCallContext,
 ): RpcStreamHandlers<ProduceRequest> {
@@ -137,7 +143,7 @@ function hasFailure(response: ProduceResponse): boolean {
 
 /** Appends every partition's batch and calls back once all are decided. */
 function produce(
-  options: ProduceServiceOptions,
+  options: Producing,
   principal: Principal,
   request: ProduceRequest,
   done: (response: ProduceResponse) => void,
@@ -151,11 +157,7 @@ function produce(
     timeoutMsMax,
   );
   const acks = request.acks === 'unspecified' ? 'all' : request.acks;
-  const payload = request.batches[0];
-  const bytes =
-    payload === undefined
-      ? undefined
-      : Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+  const batches = options.kept.open(request.batches[0]);
   if (undecided === 0) done({ requestId, partitions: [] });
   let at = 0;
   partitions.forEach((write, index) => {
@@ -173,20 +175,21 @@ function produce(
     };
     try {
       append(
-        { options, principal, write, bytes, span, acks, deadlineMs: nowMs + timeoutMs },
+        { options, principal, write, batches, span, acks, deadlineMs: nowMs + timeoutMs },
         decide,
       );
     } catch (caught) {
       decide(write.topicId, { kind: 'failure', value: failureFrom(caught) });
     }
   });
+  options.kept.close(batches);
 }
 
 interface OneWrite {
   readonly options: ProduceServiceOptions;
   readonly principal: Principal;
   readonly write: PartitionWrite;
-  readonly bytes: Buffer | undefined;
+  readonly batches: MessageBatches;
   readonly span: { readonly at: number; readonly end: number };
   readonly acks: Acks;
   readonly deadlineMs: number;
@@ -214,6 +217,7 @@ function append(
       value: failureOf(header.code, { message: header.reason, outcome: 'not-written' }),
     });
   }
+  const endBefore = replica.state.log.end;
   replica.produce(
     batch,
     header,
@@ -227,6 +231,8 @@ function append(
       decide(topic.topicId, refusalOf(result, { leader, logEndOffset, expectedOffset }));
     },
   );
+  if (replica.state.log.end > endBefore && write.records.length === 0)
+    one.batches.appendedBytes += batch.length;
 }
 
 /** The log has it now, and had not before. */
@@ -262,15 +268,16 @@ function epochFailure(one: OneWrite, current: number | undefined): Failure | und
   return failureOf(known < current ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH', { facts });
 }
 
-/** The batch of this partition: a view of the message, or made of its plain records. */
+/** The batch of this partition: a view or a copy of its part of the message, or made of its plain records. */
 function batchOf(one: OneWrite): Buffer {
-  const { write, bytes, span, options } = one;
+  const { write, batches, span, options } = one;
   if (write.records.length > 0) return encodePlainRecords(write.records, options.clock.wall());
-  if (bytes === undefined || span.end > bytes.length || write.batchBytes === 0) {
+  if (span.end > batches.bytes.length || write.batchBytes === 0) {
     throw new HighwaterError(
       'INVALID_REQUEST',
       `partition ${write.partition}: expected records or ${write.batchBytes} bytes of a batch`,
     );
   }
-  return bytes.subarray(span.at, span.end);
+  const view = batches.bytes.subarray(span.at, span.end);
+  return batches.isCopied ? ownCopy(view) : view;
 }

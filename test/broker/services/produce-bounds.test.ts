@@ -12,7 +12,7 @@ it('a stream of plain records that nobody acknowledges is not read beyond the bo
   let taken = 0;
   const topic = { topicId: '' as TopicId, name: 'orders', batchBytesMax: 2 ** 21 };
   // A replica without enough others: it takes the batch and waits.
-  const replica = { state: {}, produce: () => taken++ };
+  const replica = { state: { log: { end: 0 } }, produce: () => taken++ };
   const partitions = { find: () => ({ kind: 'hosted', topic, replica }), leaderFacts: () => ({}) };
   registerProduce(bed.server, {
     partitions: partitions as never,
