@@ -97,10 +97,10 @@ export class BusyLogs {
 
   #arm(): void {
     if (this.#timer !== undefined || this.#isStopped || this.#quietRounds.size === 0) return;
-    const { clock, limits, onFatal } = this.#context;
+    const { clock, limits } = this.#context;
     this.#timer = clock.after(limits.checkpointMs, () => {
       void this.checkpoint()
-        .catch(onFatal)
+        .catch((caught: unknown) => this.#context.onFatal(caught))
         .finally(() => {
           this.#timer = undefined;
           this.#arm();

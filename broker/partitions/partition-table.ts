@@ -138,9 +138,10 @@ export class PartitionTable {
       } else if (driver === undefined) {
         added.push({ topicId, partition: number });
       } else {
-        const mustLeave = this.#mustLeave(driver, topic, partition);
-        if (mustLeave) this.#takeOut(driver);
-        if (mustLeave) added.push({ topicId, partition: number });
+        if (this.#mustLeave(driver, topic, partition)) {
+          this.#takeOut(driver);
+          added.push({ topicId, partition: number });
+        }
         this.#tell(driver, topic, partition); // Also one that leaves: it resigns if it was elected.
       }
     }
