@@ -1,18 +1,15 @@
 /** What the tail cache keeps in memory is near to what it counts, whatever else the messages held. */
 import { expect, it } from 'vitest';
-import { openAuthorizer } from '../../../broker/access/authorizer.ts';
-import { Traffic } from '../../../broker/metrics/traffic.ts';
-import { registerProduce } from '../../../broker/services/produce-service.ts';
 import {
   type PartitionWrite,
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { batch } from '../log/batches.ts';
 import { topic } from '../log/log-world.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
+import { produceBed } from './produce-bed.ts';
 
 const small = batch({ baseOffset: 0, payload: 10 });
 const large = batch({ baseOffset: 0, payload: 100_000 });
@@ -26,18 +23,7 @@ function writeOf(bytes: Buffer, more: Partial<PartitionWrite> = {}): PartitionWr
 
 async function producing() {
   const { world, driver } = await leaderOfOne();
-  const bed = new MemoryBed();
-  const hosted = { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 };
-  registerProduce(bed.server, {
-    partitions: {
-      find: () => ({ kind: 'hosted', topic: hosted, replica: driver }),
-      leaderFacts: () => ({}),
-    },
-    authorizer: openAuthorizer,
-    clock: bed.serverClock,
-    traffic: new Traffic(),
-    producerIds: undefined as never,
-  });
+  const bed = produceBed(driver);
   const channel = await bed.start();
   /** Sends one message so many times; tells the pieces of memory that the log keeps for it. */
   return async (times: number, partitions: PartitionWrite[], batches: Buffer[]) => {
