@@ -2,7 +2,6 @@
  * The check of a batch that was read from disk (rule B5.4): its form and checksum, and what the
  * checksum does not cover, which is that it continues the log by offset and by epoch.
  */
-import { offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, crcMatches } from '../../proto/wire/batch-header.ts';
 import { type EpochHistory, epochAt } from './core/epoch-history.ts';
 
@@ -37,7 +36,7 @@ export function checkBatch(
  * Judged by its last offset: a log, and its history with it, may begin inside a batch.
  */
 export function checkEpoch(header: BatchHeader, history: EpochHistory): string | undefined {
-  const known = epochAt(history, offset(header.lastOffset));
+  const known = epochAt(history, header.lastOffset);
   const agrees = known === undefined || known === header.leaderEpoch;
   return agrees ? undefined : 'the epoch is not that of the record';
 }

@@ -163,18 +163,22 @@ function linkCredentials(certificates: Certificates | undefined): LinkCredential
   return { certificate, key, authority };
 }
 
+/** Without one a power loss cannot be told from a crash: every unclean stop counts as one. */
 function bootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-  } catch {
-    // Elsewhere a power loss cannot be told from a crash: every unclean stop counts as one.
-    return '';
-  }
+  return kernelText('/proc/sys/kernel/random/boot_id').trim();
 }
 
 /** Quiet logs may keep half of the files open that the process may have; where that is not told, the default holds. */
 function limitsByOpenFiles(): Partial<LogLimits> {
-  const path = '/proc/self/limits';
-  const told = existsSync(path) ? /^Max open files +(\d+)/m.exec(readFileSync(path, 'utf8')) : null;
+  const told = /^Max open files +(\d+)/m.exec(kernelText('/proc/self/limits'));
   return told === null ? {} : { awakeLogsMax: Math.floor(Number(told[1]) / 2) };
+}
+
+/** What Linux tells in a file; nothing elsewhere, or where it may not be read. */
+function kernelText(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
 }

@@ -7,15 +7,14 @@ import {
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { Traffic } from '../metrics/traffic.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { FetchStream } from './fetch-stream.ts';
 import { Gathered } from './gathered.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 import { registerListOffsets } from './list-offsets.ts';
+import { watchMoves } from './moved-within.ts';
 import { openReader } from './partition-reader.ts';
 import { UnsentReads, type UnsentShare } from './unsent-reads.ts';
 
@@ -64,37 +63,16 @@ async function fetchOnce(
   const deadlineMs = options.clock.now() + Math.min(request.maxWaitMs, waitMsMax);
   for (;;) {
     // From before the reading on: a replica may move while the disk is read for another.
-    const watch = watchMoves(options.clock, replicas, deadlineMs, signal);
+    const leftMs = Math.max(0, deadlineMs - options.clock.now());
+    const watch = watchMoves(replicas, options.clock, leftMs, signal);
     try {
       await gathered.gather(signal);
       if (gathered.isEnough || options.clock.now() >= deadlineMs) break;
-      await watch.movedOrLate;
+      await watch.over;
     } finally {
-      watch.stop();
+      watch.end();
     }
   }
   options.traffic.fetched(gathered.bytes);
   return gathered.response();
-}
-
-/** Resolves when one of the replicas has moved, at the deadline, or when the caller has gone. */
-function watchMoves(
-  clock: Clock,
-  replicas: readonly PartitionDriver[],
-  deadlineMs: number,
-  signal: AbortSignal,
-): { readonly movedOrLate: Promise<void>; stop(): void } {
-  let finish = (): void => {};
-  const movedOrLate = new Promise<void>((resolve) => {
-    finish = () => resolve();
-  });
-  const timer = clock.after(Math.max(0, deadlineMs - clock.now()), finish);
-  listenForAbort(signal, finish);
-  const stops = replicas.map((replica) => replica.onceMoved(finish));
-  const stop = (): void => {
-    for (const one of stops) one();
-    timer.cancel();
-    signal.removeEventListener('abort', finish);
-  };
-  return { movedOrLate, stop };
 }

@@ -43,6 +43,11 @@ function messageBytesOf(batches: Buffer): number {
   return byteLength > Buffer.poolSize ? byteLength : batches.length;
 }
 
+/** A batch that was made here, in no more memory than it may keep. */
+export function tightened(batch: Buffer): Buffer {
+  return batch.buffer.byteLength > keptPerByteMax * batch.length ? ownCopy(batch) : batch;
+}
+
 /** Outside Node's pool, of which a few bytes would keep a whole piece. */
 export function ownCopy(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);

@@ -1,20 +1,41 @@
+/** Waits for the watermark or role of replicas to move, for a bounded time. */
 import type { Clock } from '../../proto/ports/clock.ts';
+import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
-/** Resolves when the replica's watermark or role has moved, or the time is over; nothing is left behind. */
-export function movedWithin(
-  replica: Pick<PartitionDriver, 'onceMoved'>,
+type Watched = Pick<PartitionDriver, 'onceMoved'>;
+
+export interface MoveWatch {
+  /** Resolves when the watch is over; nothing is left behind then. */
+  readonly over: Promise<void>;
+  /** Idempotent. */
+  end(): void;
+}
+
+/** Over when one of the replicas has moved, the time has passed, the caller has gone, or it is ended. */
+export function watchMoves(
+  replicas: readonly Watched[],
   clock: Clock,
   ms: number,
-): Promise<void> {
-  return new Promise((resolve) => {
-    const stop = replica.onceMoved(() => {
-      timer.cancel();
-      resolve();
-    });
-    const timer = clock.after(ms, () => {
-      stop();
-      resolve();
-    });
+  signal?: AbortSignal,
+): MoveWatch {
+  let resolve = (): void => {};
+  const over = new Promise<void>((given) => {
+    resolve = given;
   });
+  const end = (): void => {
+    for (const stop of stops.splice(0)) stop();
+    timer.cancel();
+    signal?.removeEventListener('abort', end);
+    resolve();
+  };
+  const stops = replicas.map((replica) => replica.onceMoved(end));
+  const timer = clock.after(ms, end);
+  if (signal !== undefined) listenForAbort(signal, end);
+  return { over, end };
+}
+
+/** The same of one replica, for who waits at once. */
+export function movedWithin(replica: Watched, clock: Clock, ms: number): Promise<void> {
+  return watchMoves([replica], clock, ms).over;
 }

@@ -3,7 +3,7 @@ import type { PlainRecord, ProduceRequest } from '../../proto/generated/highwate
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { BatchBuilder } from '../../proto/wire/batch-builder.ts';
-import { ownCopy } from './kept-messages.ts';
+import { tightened } from './kept-messages.ts';
 
 /** Encodes the records without compression; a record without a timestamp gets the broker's. */
 export function encodePlainRecords(records: readonly PlainRecord[], nowMs: number): Buffer {
@@ -20,9 +20,8 @@ export function encodePlainRecords(records: readonly PlainRecord[], nowMs: numbe
       );
     }
   }
-  const batch = builder.seal();
   // The tail cache counts the batch, and not the room that the builder had left.
-  return batch.buffer.byteLength > 2 * batch.length ? ownCopy(batch) : batch;
+  return tightened(builder.seal());
 }
 
 /** What objects take beside the bytes that they hold, roughly. */

@@ -9,8 +9,8 @@
  * (3) it reports nothing stored until its verified epoch is durable.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
-import type { Offset } from '../../../proto/model/offset.ts';
-import { truncateEpochs } from '../../log/core/epoch-history.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { epochAt, truncateEpochs } from '../../log/core/epoch-history.ts';
 import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { LeaderReachable, Replicated, StreamAnswered, StreamClosed } from './inputs.ts';
@@ -105,8 +105,8 @@ export function onReplicated(state: PartitionState, input: Replicated, effects: 
 
 /** No gap, and no epoch below that of the last record: the checksums cover neither. */
 function continuesLog({ log }: PartitionState, { baseOffset, epochs }: Replicated): boolean {
-  const last = log.history.findLast((entry) => entry.startOffset < log.end);
-  return baseOffset === log.end && (epochs[0]?.epoch ?? Infinity) >= (last?.epoch ?? -1);
+  const last = log.end > 0 ? epochAt(log.history, offset(log.end - 1)) : undefined;
+  return baseOffset === log.end && (epochs[0]?.epoch ?? Infinity) >= (last ?? -1);
 }
 
 /** The link to the leader is gone. What was taken stays, and is compared again at the next opening. */

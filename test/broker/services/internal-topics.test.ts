@@ -1,8 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { openAuthorizer } from '../../../broker/access/authorizer.ts';
-import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { registerAdmin } from '../../../broker/services/admin-service.ts';
-import { registerProduce } from '../../../broker/services/produce-service.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
@@ -10,6 +8,7 @@ import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { KnownMetadata } from './known-metadata.ts';
+import { produceBed } from './produce-bed.ts';
 
 let bed: MemoryBed;
 afterEach(() => bed.close());
@@ -37,18 +36,7 @@ it('no client deletes what groups have committed', async () => {
 });
 
 it('no client writes among what groups have committed', async () => {
-  bed = new MemoryBed();
-  const topic = { topicId: 'groups' as TopicId, name: groupsTopic, batchBytesMax: 2 ** 20 };
-  registerProduce(bed.server, {
-    partitions: {
-      find: () => ({ kind: 'hosted', topic, replica: undefined as never }),
-      leaderFacts: () => ({}),
-    },
-    authorizer: openAuthorizer,
-    clock: bed.serverClock,
-    traffic: new Traffic(),
-    producerIds: undefined as never,
-  });
+  bed = produceBed(undefined as never, groupsTopic);
   const channel = await bed.start();
   const records = [{ key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }];
   const place = { topicId: '' as TopicId, topic: groupsTopic, partition: partitionNumber(0) };

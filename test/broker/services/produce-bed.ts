@@ -6,9 +6,9 @@ import { registerProduce } from '../../../broker/services/produce-service.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { topic } from '../log/log-world.ts';
 
-export function produceBed(replica: PartitionDriver): MemoryBed {
+export function produceBed(replica: PartitionDriver, name = 'orders'): MemoryBed {
   const bed = new MemoryBed();
-  const hosted = { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 };
+  const hosted = { topicId: topic, name, batchBytesMax: 2 ** 20 };
   registerProduce(bed.server, {
     partitions: {
       find: () => ({ kind: 'hosted', topic: hosted, replica }),
