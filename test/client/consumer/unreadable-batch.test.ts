@@ -24,6 +24,19 @@ function packed({ bytes }: StoredBatch, codec: CompressionName): StoredBatch {
   return { bytes: changed, header };
 }
 
+/**
+ * Why a run ends. A codec is looked for on the real disk, each time it is missed: virtual time waits
+ * for that, or on a busy machine its minutes would be over first.
+ */
+async function codeOfEnd(running: Promise<unknown>): Promise<string> {
+  let isOver = false;
+  const ended = rejection(running).finally(() => {
+    isOver = true;
+  });
+  while (!(await cluster.time.runUntil(() => isOver, 100))) await vi.dynamicImportSettled();
+  return (await ended).code;
+}
+
 it.each([
   ['whose codec is not installed', 'lz4', 'UNSUPPORTED_COMPRESSION'],
   ['that does not unpack', 'gzip', 'CORRUPT_BATCH'],
@@ -43,7 +56,7 @@ it.each([
     const running = consumer.run((record) => {
       handled.push(record.text());
     });
-    expect((await cluster.run(rejection(running))).code).toBe(code);
+    expect(await codeOfEnd(running)).toBe(code);
   }
   expect(handled).toEqual(['1']);
   expect(cluster.commits).toEqual([1]);
