@@ -3,13 +3,14 @@
  * watermark and a snapshot of producer state in one commit. What lies below the recovery point is
  * not looked at after a crash.
  */
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
+import { writtenPlace } from './log-places.ts';
 import type { LogPlace } from './log-record.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges } from './log-store.ts';
 import type { SegmentSet } from './segment-set.ts';
+import { unlessDamaged } from './short-end.ts';
 
 /**
  * An object: flushed only if so many bytes lie above the recovery point, and without what finds no room
@@ -33,7 +34,7 @@ export async function checkpointLog(
     return;
   }
   const segments = await life.segments().catch(unlessDamaged);
-  // The files are not what the record says: it stays as it is until the next start looks at them.
+  // The files are not what the record says: it stays as it is until a cut or the next start.
   if (segments === undefined) return;
   if (
     typeof wish === 'object' &&
@@ -47,7 +48,7 @@ export async function checkpointLog(
   await writer.reached(state.logEndOffset, typeof wish === 'object' ? 'tried' : 'written');
   // Not where the flush will find it: after a crash producers are replayed from the snapshot on, and a
   // batch below the recovery point is found only by reading its segment from the beginning.
-  const reached = life.writtenPlace(segments);
+  const reached = writtenPlace(segments);
   const flush = (): Promise<void> => writer.flushInPlace();
   if (context.rules.flushesBelowPoint) await (turns === undefined ? flush() : turns.run(flush));
   state.recoveryPoint = reached;
@@ -72,10 +73,6 @@ export async function checkpointLog(
       await life.saveRecord(changes);
     }
   });
-}
-
-function unlessDamaged(caught: unknown): undefined {
-  if (HighwaterError.from(caught).code !== 'DAMAGED_LOG') throw caught;
 }
 
 /** What is known of the log while it rests: how much it holds, and how old the oldest of it is. */

@@ -18,6 +18,7 @@ import { placeOf } from './log-places.ts';
 import { deleteCompacted, forgetCompaction, LogChanges } from './log-store.ts';
 import { replayProducers } from './producer-replay.ts';
 import type { SegmentSet } from './segment-set.ts';
+import { segmentsToCut } from './short-end.ts';
 
 /** Cuts the end of the log; resolves to the new end. */
 export async function cutLog(
@@ -37,10 +38,10 @@ export async function cutLog(
   const isNeeded = options.keepAside || to > state.logEndOffset;
   await writer.reached(isNeeded ? state.logEndOffset : to);
   return writer.exclusive(async () => {
-    const segments = await life.segments();
-    await writer.files.flush(writer.written);
     const wanted = to < state.logEndOffset ? to : state.logEndOffset;
     const from = wanted < state.logStartOffset ? state.logStartOffset : wanted;
+    const segments = await segmentsToCut(life, from);
+    await writer.files.flush(writer.written);
     const isDamaged = state.damage !== undefined;
     const end = await placeOf(context.handles, segments, from, isDamaged);
     if (options.keepAside) {
@@ -59,6 +60,7 @@ export async function cutLog(
     // What lies below the start is still among the loaded segments: it goes when they are loaded anew.
     await carryOut(life, { removeTo: offset(0), end }, changes);
     segments.cutTo(end);
+    life.goOnWith(segments);
     await context.indexes.remove(life.key, end.segmentBase);
     const request = { key: life.key, segments, config: life.config, end: end.offset };
     if (context.rules.cutsProducers) state.producers = await replayProducers(context, request);
@@ -71,7 +73,7 @@ export async function cutLog(
 export async function restartAt(life: LogLifecycle, start: Offset): Promise<void> {
   const { state, writer, context } = life;
   await writer.exclusive(async () => {
-    const segments = await life.segments();
+    const segments = await segmentsToCut(life, 'all');
     await writer.files.flush(writer.written);
     await life.mark();
     state.epochs = [];
@@ -84,6 +86,7 @@ export async function restartAt(life: LogLifecycle, start: Offset): Promise<void
     forgetCompaction(changes, context.store, { key: life.key, end: 0 });
     await carryOut(life, { removeTo: start, end }, changes);
     segments.restart(end);
+    life.goOnWith(segments);
     await context.indexes.remove(life.key);
     state.producers = undefined;
     life.tail.clear();

@@ -10,6 +10,7 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import { FileSystemError } from '../../proto/ports/file-system.ts';
 import { truncateEpochs } from './core/epoch-history.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
+import { writtenPlace } from './log-places.ts';
 import type { LogFailure } from './partition-log.ts';
 import { replayProducers } from './producer-replay.ts';
 import type { SegmentSet } from './segment-set.ts';
@@ -50,7 +51,7 @@ async function repair(
   // the log may end below where it failed.
   if (life.cuts !== cuts) return;
   if (code === 'DAMAGED_LOG') {
-    // The files do not hold what the record says: the next start looks at them.
+    // The files do not hold what the record says: a cut repairs that, or the next start looks at them.
     await life.mark();
     return;
   }
@@ -73,7 +74,7 @@ async function repair(
  * lie over what comes in its place; everything below the end is flushed in place, so no block is needed.
  */
 async function forgetJournal(life: LogLifecycle, segments: SegmentSet): Promise<void> {
-  life.state.recoveryPoint = life.writtenPlace(segments);
+  life.state.recoveryPoint = writtenPlace(segments);
   life.state.journalFrom = life.context.journal.nextSequence;
   await life.saveRecord();
 }

@@ -16,7 +16,6 @@ import { cutLog, restartAt } from './log-cut.ts';
 import { failLog } from './log-failure.ts';
 import type { LogKey } from './log-key.ts';
 import { type LogRead, LogReader, type ReadRequest } from './log-reader.ts';
-import type { LogPlace } from './log-record.ts';
 import type { RetentionHint } from './log-retention.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges } from './log-store.ts';
@@ -169,12 +168,6 @@ export class LogLifecycle {
     }
   }
 
-  /** Where the written log ends. */
-  writtenPlace(segments: SegmentSet): LogPlace {
-    const { active } = segments;
-    return { offset: active.endOffset, segmentBase: active.baseOffset, position: active.bytes };
-  }
-
   async readFiles(request: ReadRequest): Promise<LogRead> {
     const segments = await this.lookAt();
     // Made for these segments: when the log was idle in between, it has others.
@@ -217,6 +210,13 @@ export class LogLifecycle {
     this.#reader = undefined;
     this.#marked = undefined;
     this.state.producers = undefined;
+  }
+
+  /** Only inside a cut, with the segments that were cut: those of a short log were opened for it. */
+  goOnWith(segments: SegmentSet): void {
+    if (this.#segments !== segments) this.#segments?.release();
+    this.#segments = segments;
+    this.#loading = Promise.resolve(segments);
   }
 
   /** Only inside a cut: memory agrees with the files again. */

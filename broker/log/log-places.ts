@@ -7,6 +7,11 @@ import type { Segment } from './segment.ts';
 import { scanFile, unreadable } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
 
+/** Where the written log ends. */
+export function writtenPlace({ active }: SegmentSet): LogPlace {
+  return { offset: active.endOffset, segmentBase: active.baseOffset, position: active.bytes };
+}
+
 /**
  * The place of the batch that holds an offset, or of the log end. With `endsUnreadable` it may be the place
  * before that which the disk cannot read: only for a log that is known to be damaged.

@@ -4,7 +4,10 @@ import type { LogRecord } from './log-record.ts';
 import type { SegmentFile } from './segment-files.ts';
 
 /** True if the record speaks of bytes that lie in a file. */
-export function hasBytes({ recoveryPoint, logStartOffset }: LogRecord): boolean {
+export function hasBytes({
+  recoveryPoint,
+  logStartOffset,
+}: Pick<LogRecord, 'recoveryPoint' | 'logStartOffset'>): boolean {
   return recoveryPoint.position > 0 || recoveryPoint.offset > logStartOffset;
 }
 

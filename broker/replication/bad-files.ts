@@ -45,6 +45,11 @@ export class BadFiles {
   }
 }
 
+/** Bytes are bad or missing, or the disk cannot read them. */
+export function isDamage(caught: unknown): boolean {
+  return damageOf(caught).code === 'DAMAGED_LOG';
+}
+
 /** What the disk has lost is damage, also where a file was only being opened. */
 function damageOf(caught: unknown): HighwaterError {
   if (!(caught instanceof FileSystemError) || !caught.isUnreadable)

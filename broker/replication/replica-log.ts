@@ -11,8 +11,7 @@ import type { EpochHistory } from '../log/core/epoch-history.ts';
 import type { LogConfig } from '../log/log-config.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { LogFailure, LogListener, PartitionLog } from '../log/partition-log.ts';
-import { unreadable } from '../log/segment-scan.ts';
-import { BadFiles } from './bad-files.ts';
+import { BadFiles, isDamage } from './bad-files.ts';
 import { baseOffsetOf } from './batch-ends.ts';
 import type { ProducerVerdict } from './core/inputs.ts';
 
@@ -63,6 +62,7 @@ export class ReplicaLog implements LogListener {
   }
 
   onFailure(failure: LogFailure): void {
+    if (failure.code === 'DAMAGED_LOG') this.badFiles.note(failure.cause);
     this.#listener?.failed(failure);
     this.#release();
   }
@@ -268,7 +268,7 @@ export class ReplicaLog implements LogListener {
       await cut();
     } catch (caught) {
       const isFull = caught instanceof FileSystemError && caught.isFull;
-      if (!isFull) unreadable(caught);
+      if (!isFull && !isDamage(caught)) throw caught;
       // What would be kept aside finds no room, or bytes before the cut are lost: the log is as it was, and is
       // cut once there is room, or the damage was found.
       this.#isCutting = false;

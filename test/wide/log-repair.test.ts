@@ -161,3 +161,24 @@ test.each([
       expect(await valuesOf(client)).toHaveLength(200 + more);
     }),
 );
+
+test('a last segment that is removed under a leader is copied from another replica', () =>
+  inCluster({}, async ({ client, cluster, directory }) => {
+    await fill(client, 200);
+    await leaderWithIsr(client, place, 3);
+    // Where each log ends is on record after this.
+    for (const node of [1, 2, 3]) {
+      await cluster.restart(node);
+      await leaderWithIsr(client, place, 3);
+    }
+    const victim = await leaderWithIsr(client, place, 3);
+    const whole = await bytesOf(directory, victim);
+    await rm((await segmentsOf(directory, victim)).at(-1) ?? '');
+    await until(
+      () => bytesOf(directory, victim).catch(() => 0),
+      (bytes) => bytes === whole,
+      'its log has all bytes again',
+    );
+    await leaderWithIsr(client, place, 3);
+    expect(await valuesOf(client)).toHaveLength(200);
+  }));

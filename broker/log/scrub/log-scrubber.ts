@@ -12,8 +12,10 @@ import { IoPace } from '../io-pace.ts';
 import { copyAside } from '../log-files.ts';
 import { logName } from '../log-key.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
+import { hasBytes } from '../recovery-start.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
 import { walkSegment } from '../segment-walk.ts';
+import { endsShort } from '../short-end.ts';
 
 /** Bad bytes in a segment. */
 export interface FoundDamage {
@@ -22,7 +24,7 @@ export interface FoundDamage {
   readonly path: string;
   readonly position: number;
   readonly reason: string;
-  /** A copy of the segment from there on; none where the file is missing. */
+  /** A copy of the segment from there on; none where the bytes are missing. */
   readonly keptPath: string | undefined;
 }
 
@@ -62,8 +64,10 @@ export async function scrubLog(
     const damage = await life.operation(async () => missingStart(life, await filesOf(life)));
     if (damage !== undefined) return { bytes, damage };
   }
+  // Who misses the last segment names the folder: that shows at the end of the one before.
+  const named = path === life.folder ? files.at(-1)?.path : path;
   for (const file of settledFiles(life, files)) {
-    if (path !== undefined && file.path !== path) continue;
+    if (named !== undefined && file.path !== named) continue;
     if (pace.isStopped || life.isClosed) break;
     const bad = await checkFile(life, file, pace).catch(gone);
     bytes += file.bytes;
@@ -75,16 +79,14 @@ export async function scrubLog(
 }
 
 /** The oldest file is not there: what is missing between two others shows at the end of the first. */
-function missingStart(
-  life: LogLifecycle,
-  [first]: readonly SegmentFile[],
-): FoundDamage | undefined {
+function missingStart(life: LogLifecycle, files: readonly SegmentFile[]): FoundDamage | undefined {
   if (life.isClosed || life.isAbandoned) return undefined;
   // Looked at after the files: the start of a log is raised before a file goes.
-  const { logStartOffset } = life.state;
-  if (first === undefined || first.baseOffset <= logStartOffset) return undefined;
-  const reason = 'what lies before it is missing';
-  return { at: logStartOffset, path: first.path, position: 0, reason, keptPath: undefined };
+  const { logStartOffset: at } = life.state;
+  const [first] = files;
+  if (first === undefined ? !hasBytes(life.state) : first.baseOffset <= at) return undefined;
+  const reason = first === undefined ? 'it has no segment' : 'what lies before it is missing';
+  return { at, path: first?.path ?? life.folder, position: 0, reason, keptPath: undefined };
 }
 
 function filesOf(life: LogLifecycle): Promise<SegmentFile[]> {
@@ -101,12 +103,13 @@ function sealedFiles(files: readonly SegmentFile[]): SealedFile[] {
 
 /** And the last as far as it is flushed in place: behind that it is written to. */
 function settledFiles(life: LogLifecycle, files: readonly SegmentFile[]): SealedFile[] {
-  const { offset: endOffset, position: bytes, segmentBase } = life.state.recoveryPoint;
+  const { recoveryPoint } = life.state;
+  const { offset: endOffset, position: bytes, segmentBase } = recoveryPoint;
   const last = files.at(-1);
   const sealed = sealedFiles(files);
-  // One that is shorter than its record is for recovery, which a start begins with.
-  const isThere = last?.baseOffset === segmentBase && last.bytes >= bytes;
-  return isThere ? [...sealed, { ...last, bytes, endOffset }] : sealed;
+  if (last === undefined) return sealed;
+  if (endsShort(files, recoveryPoint)) return [...sealed, { ...last, endOffset }];
+  return last.baseOffset === segmentBase ? [...sealed, { ...last, bytes, endOffset }] : sealed;
 }
 
 async function checkFile(
@@ -148,7 +151,8 @@ async function confirm(life: LogLifecycle, found: SealedFile): Promise<FoundDama
   const unpaced = new IoPace(life.context.clock, Number.POSITIVE_INFINITY);
   const bad = await checkFile(life, file, unpaced).catch(gone);
   if (bad === undefined) return undefined;
-  return { ...bad, keptPath: await keepBad(life, file, bad.position) };
+  const isMissing = bad.position === file.bytes;
+  return { ...bad, keptPath: isMissing ? undefined : await keepBad(life, file, bad.position) };
 }
 
 /** Copies a segment from a position on; undefined where that would take room from what others write. */

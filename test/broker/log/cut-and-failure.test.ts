@@ -220,8 +220,7 @@ test('a log that lost its first and its last file does not begin where the rest 
 
 test.each<[string, (log: PartitionLog) => unknown]>([
   ['read', (log) => log.read({ from: offset(2), maxBytes: 1, upTo: offset(3) })],
-  ['cut', (log) => log.truncateTo(offset(2), { keepAside: false })],
-  ['begun anew', (log) => log.resetTo(offset(10))],
+  ['cut behind what is left', (log) => log.truncateTo(offset(3), { keepAside: false })],
 ])(
   'a log at rest that lost its last file, and is to be %s, is found damaged by the next start',
   async (_, use) => {

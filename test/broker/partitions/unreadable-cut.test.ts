@@ -1,12 +1,32 @@
-/** A follower that has to cut its log behind a place that the disk cannot read. */
+/** A follower that has to cut its log behind a place that the disk cannot read, or has lost. */
 import { expect, it } from 'vitest';
+import { type LogKey, logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
 import { failWith } from '../../../proto/ports/memory/disk-faults.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { batch } from '../log/batches.ts';
+import type { LogWorld } from '../log/log-world.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
-it('takes no part until the place was found, and is then filled again', async () => {
+/** In the second batch. */
+const badByte = 900;
+
+function makeUnreadable({ disk }: LogWorld): void {
+  const isBad = ({ kind = '', path = '', bytes = 0, position = 0 }): boolean =>
+    kind === 'read' && path.endsWith('.log') && position <= badByte && position + bytes > badByte;
+  disk.faults.add(isBad, failWith('EIO'));
+}
+
+async function shorten(world: LogWorld, key: LogKey): Promise<void> {
+  await world.settle(20_000); // The log rests.
+  cutFile(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, badByte);
+}
+
+it.each([
+  ['cannot be read', makeUnreadable],
+  ['is gone', shorten],
+])('takes no part until the place that %s was found', async (_, spoil) => {
   const { world, table, told } = await tableOfNode2({ reserveBytes: 0, tailCacheBytes: 0 });
   const before = clusterOf(1, 2, 3);
   await world.run(table.start(before));
@@ -18,9 +38,7 @@ it('takes no part until the place was found, and is then filled again', async ()
     follower.log.append([batch({ baseOffset, payload: 600 })]);
     await world.settle();
   }
-  const isBad = ({ kind = '', path = '', bytes = 0, position = 0 }): boolean =>
-    kind === 'read' && path.endsWith('.log') && position <= 900 && position + bytes > 900;
-  world.disk.faults.add(isBad, failWith('EIO'));
+  await spoil(world, follower);
 
   await world.run(follower.log.truncate(offset(3), false));
   expect(follower.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });

@@ -1,0 +1,70 @@
+/** Cuts of a log whose last segment has become shorter than its record says. */
+import { expect, it } from 'vitest';
+import { logName } from '../../../broker/log/log-key.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
+import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { batch } from './batches.ts';
+import { keyOf, LogWorld } from './log-world.ts';
+
+const payload = 600;
+const batchBytes = batch({ baseOffset: 0, payload }).length;
+const path = `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`;
+
+/** Five batches were stored; three and a part of the fourth are left. */
+async function shortLog() {
+  const world = new LogWorld();
+  await world.start();
+  await world.appendSingly(await world.create(), 5, payload);
+  await world.stop();
+  cutFile(world.disk, path, 3 * batchBytes + 100);
+  await world.start();
+  return { world, log: world.log() };
+}
+
+it('one within what is left is made, and the log goes on there', async () => {
+  const { world, log } = await shortLog();
+  expect(await world.run(log.truncateTo(offset(2), { keepAside: false }))).toBe(2);
+  log.append([batch({ baseOffset: 2, payload })]);
+  await world.settle();
+  await world.crash();
+  expect([world.log().logEndOffset, world.log().damage]).toEqual([3, undefined]);
+  expect(world.disk.file(path).size).toBe(3 * batchBytes);
+});
+
+it('one behind what is left is refused: nobody would know that records are missing', async () => {
+  const { world, log } = await shortLog();
+  const cutting = world.run(log.truncateTo(offset(4), { keepAside: false }));
+  await expect(cutting).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+  expect(log.logEndOffset).toBe(5);
+});
+
+it('a log that is known to be damaged ends where its good batches do', async () => {
+  const { world, log } = await shortLog();
+  await world.run(log.markDamage(offset(4)));
+  expect(await world.run(log.truncateTo(offset(4), { keepAside: false }))).toBe(3);
+});
+
+it('the log can begin anew', async () => {
+  const { world, log } = await shortLog();
+  await world.run(log.resetTo(offset(9)));
+  log.append([batch({ baseOffset: 9 })]);
+  await world.settle();
+  expect([log.logStartOffset, log.storedEnd]).toEqual([9, 10]);
+});
+
+it('after a power loss at any step the cut was made, or the log says that it lacks records', async () => {
+  const cut = { isOver: false };
+  for (let steps = 0; !cut.isOver; steps++) {
+    const { world, log } = await shortLog();
+    void log.truncateTo(offset(2), { keepAside: false }).then(() => (cut.isOver = true));
+    const last = world.time.executedCount + steps;
+    await world.time.runUntil(() => world.time.executedCount >= last, 1_000);
+    world.powerLoss(new SeededRandom(steps));
+    await world.start();
+    const { logEndOffset, damage } = world.log();
+    // At its old end it has not been opened yet, and the next one to do so finds it short again.
+    const allowed = cut.isOver ? ['2 whole'] : ['2 whole', '3 damaged', '5 whole'];
+    expect(allowed).toContain(`${logEndOffset} ${damage === undefined ? 'whole' : 'damaged'}`);
+  }
+});
