@@ -6,8 +6,8 @@ x-node: &node
     dockerfile: deploy/Dockerfile
   # With on-failure nodes would stay down after the host has restarted.
   restart: unless-stopped
-  # Leaderships move before a node stops.
-  stop_grace_period: 30s
+  # Leaderships move before a node stops, and every open log is flushed.
+  stop_grace_period: 90s
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
