@@ -14,7 +14,7 @@ export interface Listener {
   on(event: 'drop', listener: () => void): unknown;
 }
 
-interface Connection {
+export interface Connection {
   readonly remoteAddress?: string | undefined;
   once(event: 'close', listener: () => void): unknown;
   destroy(): unknown;
@@ -28,30 +28,33 @@ export interface ConnectionBounds {
   readonly logger: Logger;
 }
 
-/** Bounds the connections that a server takes from now on. */
-export function shareConnections(server: Listener, bounds: ConnectionBounds): void {
+/** Bounds the connections that a server takes from now on. Returns those that are open, at any time. */
+export function shareConnections(
+  server: Listener,
+  bounds: ConnectionBounds,
+): ReadonlySet<Connection> {
   const { connectionsMax, addressMax, name, logger } = bounds;
   const event = `${name}-connection-refused`;
   const byAddress = new Map<string, number>();
-  let open = 0;
+  const open = new Set<Connection>();
   /** Addresses whose flood is in the log. */
   const told = new Set<string>();
   let isFullTold = false;
-  const closed = (address: string): void => {
-    open--;
+  const closed = (socket: Connection, address: string): void => {
+    open.delete(socket);
     const count = (byAddress.get(address) ?? 1) - 1;
     if (count === 0) byAddress.delete(address);
     else byAddress.set(address, count);
     if (count <= addressMax / 2) told.delete(address);
-    if (open <= connectionsMax / 2) isFullTold = false;
+    if (open.size <= connectionsMax / 2) isFullTold = false;
   };
   server.maxConnections = connectionsMax;
   server.on('connection', (socket) => {
     const address = socket.remoteAddress ?? 'unknown';
     const count = (byAddress.get(address) ?? 0) + 1;
-    open++;
+    open.add(socket);
     byAddress.set(address, count);
-    socket.once('close', () => closed(address));
+    socket.once('close', () => closed(socket, address));
     if (count <= addressMax) return;
     socket.destroy();
     if (told.has(address)) return;
@@ -64,6 +67,7 @@ export function shareConnections(server: Listener, bounds: ConnectionBounds): vo
     isFullTold = true;
     const message = 'There are too many connections; more of them are closed at once.';
     const [most] = [...byAddress].sort(([, one], [, other]) => other - one);
-    logger.warn(event, message, { connections: open, address: most?.[0], count: most?.[1] });
+    logger.warn(event, message, { connections: open.size, address: most?.[0], count: most?.[1] });
   });
+  return open;
 }

@@ -15,7 +15,7 @@ import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { type Logger, silentLogger } from '../../ports/logger.ts';
-import { shareConnections } from '../../ports/node/connection-shares.ts';
+import { type Connection, shareConnections } from '../../ports/node/connection-shares.ts';
 import type {
   RpcServer,
   StreamHandler,
@@ -67,6 +67,8 @@ export class GrpcServer implements RpcServer {
   readonly #acceptor: CallAcceptor;
   readonly #health: HealthService;
   readonly #sessions: Sessions;
+  /** Of each address that it listens on; also those that are no session yet, or no longer. */
+  readonly #connections: ReadonlySet<Connection>[] = [];
   readonly #received: HeldBytes;
   readonly #answers: HeldBytes;
   readonly #credentials: ReloadableServerCredentials | undefined;
@@ -127,13 +129,15 @@ export class GrpcServer implements RpcServer {
     missing.push(
       ...hookSessions(this.#server, {
         windowBytes,
-        onServer: (server) =>
-          shareConnections(server, {
+        onServer: (server) => {
+          const open = shareConnections(server, {
             connectionsMax: this.#bounds.connectionsMax ?? limits.rpcConnectionsMax,
             addressMax: this.#bounds.connectionsPerAddressMax ?? limits.rpcConnectionsPerAddressMax,
             name: 'rpc',
             logger: this.#logger,
-          }),
+          });
+          this.#connections.push(open);
+        },
         onSession: (session) => this.#sessions.opened(session),
         onStream: (stream) => {
           this.#arriving = stream;
@@ -194,6 +198,8 @@ export class GrpcServer implements RpcServer {
     // What is still open gets a moment to deliver its last status, then the connections are cut.
     await this.#within(farewellMs, closed);
     this.#server.forceShutdown();
+    // That waits for the other side to close: a client that stands still would keep the process alive for good.
+    for (const open of this.#connections) for (const connection of open) connection.destroy();
   }
 
   /** Resolves with the work, or after `ms` without it. */
