@@ -3,11 +3,13 @@
  * connection, bytes by message and in all, time by call, handshake and silence.
  */
 import {
+  logVerbosity,
   Server,
   ServerCredentials,
   type ServerInterceptingCall,
   type ServerInterceptingCallInterface,
   type ServerOptions,
+  setLogVerbosity,
 } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import { hostPort } from '../../model/host-port.ts';
@@ -118,6 +120,8 @@ export class GrpcServer implements RpcServer {
   }
 
   async listen(host: string, port: number): Promise<number> {
+    // The library prints each header that it does not take, which may be a token, as often as a stranger likes.
+    if (process.env['GRPC_VERBOSITY'] === undefined) setLogVerbosity(logVerbosity.NONE);
     await proveRopeSupport(this.#logger);
     if (this.#options.schema !== undefined) addReflection(this.#handlers, this.#options.schema);
     for (const path of this.#handlers.paths()) {
