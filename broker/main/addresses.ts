@@ -23,9 +23,9 @@ export function hostAndPort(text: string): Address & { readonly isLoopback: bool
   return { host, port, isLoopback: isLoopback(host) };
 }
 
-/** Only this machine reaches it. */
+/** Only this machine reaches it. A name that begins like such an address may stand for any. */
 export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || host.startsWith('127.');
+  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){1,3}$/.test(host);
 }
 
 /** `1@host:port,2@host:port`. Nobody but this node itself may stand at its own address. */

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { chooseAuthorizer } from '../../../broker/main/access-choice.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
+import { loneNodeSettings } from './lone-node.ts';
 
 /** What a node with such settings says of a tokens file, and to a caller that shows nothing. */
 function chosen(clientAuth: 'none' | 'required', tokens: string) {
@@ -25,4 +26,12 @@ it('roles for certificates that nobody is asked for are pointed out, and strange
   expect(required.events).toEqual([]);
   expect(required.ask).toThrow('or a known client certificate');
   expect(chosen('none', 'secret bert read').events).toEqual([]);
+});
+
+it('a name that only begins like a loopback address is not listened on without protection', () => {
+  const machine = { logger: recordingLogger([]), readText: () => '' };
+  const listening = (listen: string) => () =>
+    chooseAuthorizer(loneNodeSettings('data', { listen }), machine);
+  expect(listening('127.rack-4.example.org:9092')).toThrow('listen listens beyond loopback');
+  expect(listening('127.0.0.2:9092')).not.toThrow();
 });
