@@ -41,7 +41,7 @@ export function metricsSource(
 ): NodeMetricsSource {
   return {
     nodeId,
-    image: () => broker?.image,
+    image: () => broker?.image ?? controller?.image,
     replicas: () => broker?.replicas() ?? [],
     maintenance: () => broker?.table?.maintenance.counts,
     space: () => broker?.table?.maintenance.space,

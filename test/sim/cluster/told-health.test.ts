@@ -1,0 +1,26 @@
+/** What nodes tell their watchers during an incident. */
+import { expect, it } from 'vitest';
+import { metricsSource, nodeMetrics } from '../../../broker/main/node-metrics.ts';
+import { calmCluster, clientOf } from './calm-cluster.ts';
+import type { SimNode } from './sim-node.ts';
+
+/** The value of a sample, with its labels, as a scrape finds it. */
+function metric(node: SimNode, name: string): number | undefined {
+  const { broker, controller } = node.running ?? {};
+  const lines = nodeMetrics(metricsSource(node.id, broker, controller, undefined)).text();
+  const line = lines.split('\n').find((one) => one.startsWith(`highwater_${name} `));
+  return line === undefined ? undefined : Number(line.split(' ')[1]);
+}
+
+it('with every broker down, a node that is a controller only tells of partitions without a leader', async () => {
+  const { world, cluster } = calmCluster(['controller', 'broker']);
+  const [controller, broker] = cluster.nodes as [SimNode, SimNode];
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+  const { admin } = await world.time.complete(clientOf(cluster), 30_000);
+  await world.time.complete(admin.createTopic({ name: 't', assignment: [[2], [2]] }), 30_000);
+  expect(metric(controller, 'partitions_offline')).toBe(0);
+  broker.kill();
+  await world.time.advance(2_000);
+  expect(metric(controller, 'partitions_offline')).toBe(2);
+});
