@@ -57,6 +57,8 @@ export class ControllerRole {
   readonly #state: MetadataMachine;
   readonly #follower: JournalFollower;
   readonly #clock: Clock;
+  #hasJoined = false;
+  #isStopping = false;
 
   private constructor(
     quorum: Quorum,
@@ -72,11 +74,21 @@ export class ControllerRole {
     this.#state = parts.state;
     this.#follower = parts.follower;
     this.#clock = parts.clock;
+    quorum.watch(({ leader, term, commitIndex }) => {
+      // What a leader commits in its own term comes after all that was committed before it.
+      this.#hasJoined ||= leader !== undefined && quorum.state.log.termAt(commitIndex) === term;
+    });
   }
 
   /** The cluster as this controller has applied it. */
   get image(): MetadataImage {
     return this.#state.image;
+  }
+
+  /** Why this controller is not ready. As a broker does, it stays ready where the majority is lost later. */
+  readiness(): string[] {
+    if (this.#isStopping) return ['stopping: the lead of the quorum moves away first'];
+    return this.#hasJoined ? [] : ['not caught up with an active controller yet'];
   }
 
   static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
@@ -107,6 +119,7 @@ export class ControllerRole {
 
   /** Hands the lead of the quorum over first, so that nobody waits for an election. */
   async stop(): Promise<void> {
+    this.#isStopping = true;
     await handOver(this.quorum, this.#clock).catch(() => undefined);
     this.close();
   }

@@ -80,7 +80,7 @@ export class NodeHttp {
   /** The node has its roles: they say what it waits for from here on. */
   serve(options: NodeHttpOptions): void {
     const { nodeId, settings, broker, controller, machine } = options;
-    this.#readiness = () => broker?.readiness() ?? [];
+    this.#readiness = () => (broker ?? controller)?.readiness() ?? [];
     serveMetrics(
       this.#server,
       nodeMetrics(metricsSource(nodeId, broker, controller, machine.certificates)),
@@ -127,7 +127,7 @@ function createDashboard(
     own: () =>
       ownTelemetry({
         http: () => address,
-        isReady: () => broker === undefined || broker.readiness().length === 0,
+        isReady: () => (broker ?? controller)?.readiness().length === 0,
         residentBytes: () => process.memoryUsage.rss(),
         loopDelayUs: () => Math.round(loopDelayMs() * 1_000),
         replicas: () => broker?.replicas() ?? [],

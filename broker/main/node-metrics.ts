@@ -45,7 +45,7 @@ export function metricsSource(
     replicas: () => broker?.replicas() ?? [],
     maintenance: () => broker?.table?.maintenance.counts,
     space: () => broker?.table?.maintenance.space,
-    isReady: () => broker === undefined || broker.readiness().length === 0,
+    isReady: () => (broker ?? controller)?.readiness().length === 0,
     isController: () => controller?.quorum.status.isActive ?? false,
     isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
     certificateExpiresMs: () => certificates?.expiresMs,

@@ -24,3 +24,23 @@ it('with every broker down, a node that is a controller only tells of partitions
   await world.time.advance(2_000);
   expect(metric(controller, 'partitions_offline')).toBe(2);
 });
+
+it('a node that is a controller only is ready once it takes part in the quorum, until it stops', async () => {
+  const { world, cluster } = calmCluster(['controller', 'controller', 'controller']);
+  const [first, second] = cluster.nodes as [SimNode, SimNode];
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+  expect(cluster.nodes.map((node) => metric(node, 'ready'))).toEqual([1, 1, 1]);
+  for (const node of cluster.nodes) node.kill();
+  first.start();
+  await world.time.advance(2_000);
+  expect(metric(first, 'ready')).toBe(0);
+  second.start();
+  await world.time.advance(2_000);
+  expect([metric(first, 'ready'), metric(second, 'ready')]).toEqual([1, 1]);
+  second.kill();
+  await world.time.advance(2_000);
+  expect(metric(first, 'ready')).toBe(1);
+  void first.running?.controller?.stop();
+  expect(metric(first, 'ready')).toBe(0);
+});
