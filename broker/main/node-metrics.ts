@@ -8,7 +8,7 @@ import { type Labels, MetricsRegistry } from '../metrics/registry.ts';
 import { Traffic } from '../metrics/traffic.ts';
 import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { progressOf } from '../services/replica-progress.ts';
+import { type FollowerLag, followerLagsOf } from '../services/replica-progress.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { NodeCertificates } from './certificates.ts';
 import type { ControllerRole } from './controller-role.ts';
@@ -237,15 +237,12 @@ export function greatest(
 
 function* lagOf(
   source: NodeMetricsSource,
-  pick: (behind: { records: number; ms: number }) => number,
+  pick: (behind: FollowerLag) => number,
 ): IterableIterator<readonly [Labels, number]> {
   for (const replica of source.replicas()) {
     if (replica.state.role.kind !== 'leader') continue;
     const topic = source.image()?.topics.get(replica.topicId)?.name ?? replica.topicId;
-    const [own, ...followers] = progressOf(replica);
-    for (const { nodeId, storedEnd, lagMs } of followers) {
-      const labels = { topic, partition: replica.partition, follower: nodeId };
-      yield [labels, pick({ records: Math.max(0, (own?.logEnd ?? 0) - storedEnd), ms: lagMs })];
-    }
+    for (const behind of followerLagsOf(replica))
+      yield [{ topic, partition: replica.partition, follower: behind.nodeId }, pick(behind)];
   }
 }

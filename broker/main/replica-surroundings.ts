@@ -57,6 +57,7 @@ export class ReplicaSurroundings implements ReplicaNode {
   record(replica: PartitionDriver, event: PartitionEvent): void {
     const { event: name, ...evidence } = event;
     const fields = { topicId: replica.topicId, partition: replica.partition, ...evidence };
+    if (name === 'became-leader') replica.ledSinceMs = this.clock.now();
     if (name === 'halted')
       this.#options.logger.error(name, 'A replica stopped rather than break a rule.', fields);
     else this.#news.tell(name, sentences[name], fields);

@@ -33,6 +33,8 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
   readonly state: PartitionState;
   /** Set by the node while it gives this replica ticks. */
   isTicked = false;
+  /** Set by the node when this replica begins to lead. */
+  ledSinceMs = 0;
   feedSlots: Replica['feedSlots'] = [];
   readonly #node: ReplicaNode;
   /** Inputs that came during a step; mostly none does. */

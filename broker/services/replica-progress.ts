@@ -1,5 +1,6 @@
 /** What a replica knows of itself and, as a leader, of its followers. */
 import type { ReplicaProgress } from '../../proto/generated/highwater/v1/admin.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { lagMs } from '../replication/core/lag.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
@@ -44,4 +45,34 @@ export function progressOf(
     };
   });
   return [own, ...followers];
+}
+
+export interface FollowerLag {
+  readonly nodeId: NodeId;
+  readonly records: number;
+  readonly ms: number;
+}
+
+/**
+ * Of every follower of a leader. One that it has never heard, as the leader before it that died, lacks at least
+ * what was written since this one leads.
+ */
+export function followerLagsOf(
+  replica: Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'>,
+): FollowerLag[] {
+  const { role, log, metadata, self } = replica.state;
+  if (role.kind !== 'leader') return [];
+  const rows = progressOf(replica);
+  const followers = (metadata?.replicas ?? []).filter(({ nodeId }) => nodeId !== self);
+  return followers.map(({ nodeId }) => {
+    const progress = role.followers.get(nodeId);
+    // A stored end is taken only from the start of the epoch on: until then the log end shows how it catches up.
+    const end = progress === undefined ? role.epochStart : (progress.storedEnd ?? progress.logEnd);
+    const ms = rows.find((row) => row.nodeId === nodeId)?.lagMs;
+    return {
+      nodeId,
+      records: Math.max(0, log.end - Math.max(end, log.start)),
+      ms: ms ?? Math.round(replica.nowMs - replica.ledSinceMs),
+    };
+  });
 }

@@ -44,3 +44,28 @@ it('a node that is a controller only is ready once it takes part in the quorum, 
   void first.running?.controller?.stop();
   expect(metric(first, 'ready')).toBe(0);
 });
+
+it('a leader that died is told as a follower that lags, until it is back', async () => {
+  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const [, dead, successor] = cluster.nodes as [SimNode, SimNode, SimNode];
+  const { time } = world;
+  const lag = (unit: string) =>
+    metric(successor, `follower_lag_${unit}{topic="t",partition="0",follower="2"}`);
+  for (const node of cluster.nodes) node.start();
+  await time.advance(2_000);
+  const client = await time.complete(clientOf(cluster), 30_000);
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3]] }), 30_000);
+  const producer = client.producer({ acks: 'leader' });
+  const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
+  for (let count = 0; count < 5; count++) await send();
+  await time.advance(100);
+  dead.kill();
+  await time.advance(3_000);
+  await send();
+  expect(lag('records')).toBe(1);
+  expect(lag('ms')).toBeGreaterThan(1_000);
+  expect(lag('ms')).toBeLessThan(4_000);
+  dead.start();
+  await time.advance(2_000);
+  expect([lag('records'), lag('ms')]).toEqual([0, 0]);
+});

@@ -1,9 +1,14 @@
 import { expect, test } from 'vitest';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
-import { progressOf } from '../../../../broker/services/replica-progress.ts';
+import { followerLagsOf, progressOf } from '../../../../broker/services/replica-progress.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { brokerEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { leader, metadata, nodes, only, open, report, take } from './builders.ts';
+import {
+  brokerEpoch,
+  leaderEpoch,
+  offset,
+  partitionEpoch,
+} from '../../../../proto/model/offset.ts';
+import { leader, metadata, nodes, only, open, replica, report, take } from './builders.ts';
 
 test('a follower that is away costs no ticks once it has left the in-sync set, until it is back', () => {
   const state = leader();
@@ -32,4 +37,17 @@ test('how long it has been away goes on growing, though nothing is counted for i
   const { watermark } = state;
   const rows = progressOf({ state, watermark, nowMs: 3_605_000 });
   expect(rows.find((row) => row.nodeId === 3)?.lagMs).toBe(3_600_000);
+});
+
+test('back, and still below the start of the epoch, it lags by what it lacks and not by the whole log', () => {
+  const state = replica(1_000);
+  const epoch = leaderEpoch(2);
+  take(state, { kind: 'metadata', metadata: metadata({ leaderEpoch: epoch, isr: nodes(1, 2) }) });
+  take(state, {
+    ...{ kind: 'follower-opened', follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 },
+    ...{ leaderEpoch: epoch, lastEpoch: leaderEpoch(1), logEnd: offset(900) },
+  });
+  report(state, 3, 950);
+  const lags = followerLagsOf({ state, watermark: state.watermark, nowMs: 0, ledSinceMs: 0 });
+  expect(lags.find((lag) => lag.nodeId === 3)?.records).toBe(50);
 });
