@@ -1,10 +1,22 @@
-/** `/metrics`, for Prometheus. */
+/** `/metrics`, for Prometheus. They name topics, so they are for those who may read the cluster. */
+import type { IncomingHttpHeaders } from 'node:http';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { MetricsRegistry } from '../metrics/registry.ts';
-import type { HttpServer } from './http-server.ts';
+import { end, type HttpServer } from './http-server.ts';
 
-/** Adds the route. */
-export function serveMetrics(server: HttpServer, registry: MetricsRegistry): void {
-  server.route('/metrics', (_request, response) => {
+/** Adds the route; `checkReader` throws for whoever may not read. */
+export function serveMetrics(
+  server: HttpServer,
+  registry: MetricsRegistry,
+  checkReader: (headers: IncomingHttpHeaders) => void,
+): void {
+  server.route('/metrics', (request, response) => {
+    try {
+      checkReader(request.headers);
+    } catch (caught) {
+      const { code, message } = HighwaterError.from(caught);
+      return end(response, code === 'UNAUTHENTICATED' ? 401 : 403, `${message}\n`);
+    }
     response
       .writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })
       .end(registry.text());

@@ -91,6 +91,7 @@ function metricsDocument(): string {
     '# Metrics',
     '',
     'Every node serves these at `/metrics` of its HTTP address, in the text form that Prometheus reads.',
+    'Where `tokens-file` is set they ask for a token with the role `read` (`authorization` in the scrape configuration).',
     '',
     '| Name | Kind | Meaning |',
     '| --- | --- | --- |',

@@ -26,7 +26,7 @@ import { hostAndPort } from './addresses.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { ControllerRole } from './controller-role.ts';
 import { Dashboard } from './dashboard/dashboard.ts';
-import { dashboardAccess } from './dashboard/dashboard-access.ts';
+import { checkReader, dashboardAccess } from './dashboard/dashboard-access.ts';
 import type { Machine } from './machine.ts';
 import { loopDelayMs, metricsSource, nodeMetrics } from './node-metrics.ts';
 
@@ -79,11 +79,12 @@ export class NodeHttp {
 
   /** The node has its roles: they say what it waits for from here on. */
   serve(options: NodeHttpOptions): void {
-    const { nodeId, settings, broker, controller, machine } = options;
+    const { nodeId, settings, broker, controller, machine, authorizer } = options;
     this.#readiness = () => (broker ?? controller)?.readiness() ?? [];
     serveMetrics(
       this.#server,
       nodeMetrics(metricsSource(nodeId, broker, controller, machine.certificates)),
+      (headers) => checkReader(authorizer, headers),
     );
     const isOn = dashboardAccess(settings).kind === 'on';
     const { dashboard, links } = createDashboard(options, isOn ? this.address : '');
