@@ -225,7 +225,7 @@ export const nodeSettings: readonly SettingRow[] = [
     'dashboard',
     ['auto', 'on', 'off'],
     'auto',
-    'The dashboard on the HTTP address; auto: on loopback, and beyond it where tokens-file asks who reads.',
+    'The dashboard on the HTTP address, without TLS; auto: on loopback, and beyond it with tokens-file and insecure-listen.',
   ),
   flag('insecure-listen', 'Allow listening beyond loopback without TLS or without authorisation.'),
 ];

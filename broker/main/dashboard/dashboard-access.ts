@@ -1,6 +1,6 @@
 /**
  * Who may look at the dashboard. On loopback everybody on this machine, as with the other listeners;
- * beyond it only who shows a token, or nobody. It changes nothing in any case.
+ * beyond it nobody, unless that is said. It changes nothing in any case.
  *
  * On loopback the name in the Host header must be one of this machine: a page of another site that made
  * its own name point here would otherwise read records through the browser of whoever visits it.
@@ -22,8 +22,10 @@ export function dashboardAccess(settings: NodeSettings): DashboardAccess {
   const { isLoopback } = hostAndPort(settings.get('http-listen') ?? '');
   const asksForToken = (settings.get('tokens-file') ?? '') !== '';
   if (choice === 'off') return { kind: 'off', reason: 'the setting dashboard is off' };
-  if (choice === 'auto' && !isLoopback && !asksForToken) {
-    const reason = 'beyond loopback it needs tokens-file, or the setting dashboard on';
+  // It has no TLS: tokens and records would cross the network in the clear, past any check of certificates.
+  const mayBePlain = settings.get('insecure-listen') === 'true';
+  if (choice === 'auto' && !isLoopback && !(asksForToken && mayBePlain)) {
+    const reason = 'it speaks plain HTTP: beyond loopback it needs the setting dashboard on';
     return { kind: 'off', reason };
   }
   return { kind: 'on', asksForToken, isLoopback };

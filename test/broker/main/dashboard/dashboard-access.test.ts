@@ -15,10 +15,13 @@ describe('the dashboard', () => {
     expect(dashboardAccess(settings({ 'tokens-file': 't' }))).toMatchObject({ asksForToken: true });
   });
 
-  it('is off beyond loopback unless somebody is asked who he is, or the operator says on', () => {
+  it('is off beyond loopback until the operator has said that it may speak in the clear', () => {
     const open = { 'http-listen': '0.0.0.0:9094' };
     expect(dashboardAccess(settings(open)).kind).toBe('off');
-    expect(dashboardAccess(settings({ ...open, 'tokens-file': 't' })).kind).toBe('on');
+    const asking = { ...open, 'tokens-file': 't' };
+    expect(dashboardAccess(settings({ ...asking, 'tls-cert': 'c' })).kind).toBe('off');
+    expect(dashboardAccess(settings({ ...open, 'insecure-listen': 'true' })).kind).toBe('off');
+    expect(dashboardAccess(settings({ ...asking, 'insecure-listen': 'true' })).kind).toBe('on');
     expect(dashboardAccess(settings({ ...open, dashboard: 'on' })).kind).toBe('on');
     expect(dashboardAccess(settings({ dashboard: 'off' })).kind).toBe('off');
   });
