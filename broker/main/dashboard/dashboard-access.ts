@@ -2,11 +2,13 @@
  * Who may look at the dashboard. On loopback everybody on this machine, as with the other listeners;
  * beyond it nobody, unless that is said. It changes nothing in any case.
  *
- * On loopback the name in the Host header must be one of this machine: a page of another site that made
- * its own name point here would otherwise read records through the browser of whoever visits it.
+ * Where no token is asked for, the name in the Host header must be one of this machine: a page of another site
+ * that made its own name point here would otherwise read records through the browser of whoever visits it. That
+ * holds beyond loopback too, as in a container whose port is published on the loopback of its host.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
+import { isAddress } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import type { Authorizer, Principal } from '../../access/authorizer.ts';
 import { bearerTokenIn } from '../../access/token-authorizer.ts';
@@ -33,8 +35,26 @@ export function dashboardAccess(settings: NodeSettings): DashboardAccess {
 
 /** Whether the browser was led here under a name of this machine. */
 export function isOwnHost(host: string | undefined): boolean {
-  const name = (host ?? '').replace(/:\d+$/, '').toLowerCase();
+  const name = nameIn(host);
   return name === 'localhost' || name === '[::1]' || /^127(\.\d{1,3}){3}$/.test(name);
+}
+
+/** The same where it listens beyond loopback: also under any address, and the names that its settings give it. */
+export function isKnownHost(host: string | undefined, settings: NodeSettings): boolean {
+  const name = nameIn(host);
+  const own = [
+    'http-listen',
+    'listen',
+    'peer-listen',
+    'advertised-listen',
+    'advertised-peer-listen',
+  ];
+  const isGiven = name !== '' && own.some((setting) => nameIn(settings.get(setting)) === name);
+  return isOwnHost(host) || isGiven || isAddress(name);
+}
+
+function nameIn(host = ''): string {
+  return host.replace(/:\d+$/, '').toLowerCase();
 }
 
 /** Who asks; throws UNAUTHENTICATED or PERMISSION_DENIED if that is nobody who may look. */

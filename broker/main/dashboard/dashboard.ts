@@ -13,6 +13,7 @@ import {
   type DashboardAccess,
   dashboardAccess,
   httpStatusOf,
+  isKnownHost,
   isOwnHost,
   tokenOf,
 } from './dashboard-access.ts';
@@ -107,7 +108,9 @@ export class Dashboard {
     const access = this.#access;
     if (access.kind === 'off')
       throw new HighwaterError('PERMISSION_DENIED', `the dashboard is off here: ${access.reason}`);
-    if (!access.asksForToken && access.isLoopback && !isOwnHost(headers.host))
+    const { host } = headers;
+    const isOwn = access.isLoopback ? isOwnHost(host) : isKnownHost(host, this.#options.settings);
+    if (!access.asksForToken && !isOwn)
       throw new HighwaterError('PERMISSION_DENIED', 'the Host header names another machine');
     checkReader(this.#options.authorizer, headers);
   }

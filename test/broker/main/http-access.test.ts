@@ -1,9 +1,12 @@
 /** Who is answered on the HTTP address of a node. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { startLoneNode } from './lone-node.ts';
+import { createNodeMachine } from '../../../broker/main/machine.ts';
+import { startNode } from '../../../broker/main/node.ts';
+import { loneNodeSettings, startLoneNode } from './lone-node.ts';
 
 it('where there are tokens the metrics, which name topics, ask for one; health does not', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
@@ -20,4 +23,28 @@ it('where there are tokens the metrics, which name topics, ask for one; health d
   await node.abandon();
   await rm(folder, { recursive: true });
   expect(told).toEqual([401, 401, 200, 200]);
+});
+
+it('a dashboard without tokens in a container does not answer under the name of another site', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
+  const settings = loneNodeSettings(data, {
+    ...{ 'http-listen': '0.0.0.0:0', 'advertised-listen': 'node-1:9092' },
+    ...{ 'insecure-listen': 'true', dashboard: 'on' },
+  });
+  const machine = createNodeMachine(settings);
+  const server = machine.createHttpServer();
+  // As the port of a container that is published on the loopback of its host.
+  const published = { ...server, listen: () => server.listen('127.0.0.1', 0) };
+  const contained = { ...machine, createHttpServer: () => published };
+  const node = await startNode(settings, contained, new AbortController().signal);
+  const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
+  const status = (host: string) =>
+    new Promise((resolve) => {
+      get(url, { headers: { host } }, (answer) => resolve(answer.resume().statusCode));
+    });
+  const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];
+  const told = await Promise.all(hosts.map(status));
+  await node.abandon();
+  await rm(data, { recursive: true });
+  expect(told).toEqual([403, 200, 200, 200, 200]);
 });
