@@ -24,6 +24,35 @@ export function certificateFault(
   return nameFault(certificate, peerPlaces(settings));
 }
 
+/** Why no link with this node would come about, whatever its name; undefined: one would. */
+export function linkFault(
+  certificate: Buffer,
+  authority: Buffer | undefined,
+  settings: NodeSettings,
+): string | undefined {
+  if (authority === undefined || peerPlaces(settings).length === 0) return undefined;
+  const own = new X509Certificate(certificate);
+  const signers = certificatesIn(authority);
+  const isSigned = certificatesIn(certificate).some((link) =>
+    signers.some(({ publicKey }) => link.verify(publicKey)),
+  );
+  if (!isSigned)
+    return `no authority in tls-ca has signed the chain in tls-cert, whose issuer is ${own.issuer}`;
+  const uses = own.toLegacyObject().ext_key_usage;
+  const isForBoth = uses === undefined || nodeUses.every((use) => uses.includes(use));
+  return isForBoth
+    ? undefined
+    : 'a node accepts and dials: tls-cert has to say extendedKeyUsage=serverAuth,clientAuth';
+}
+
+/** `serverAuth` and `clientAuth`. */
+const nodeUses = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+
+function certificatesIn(file: Buffer): X509Certificate[] {
+  const blocks = file.toString().match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]+-----END[^\n]+/g);
+  return (blocks ?? []).map((block) => new X509Certificate(block));
+}
+
 /** Why clients may refuse this node. No more than a warning: what they dial may have a certificate of its own. */
 export function clientNameFault(certificate: Buffer, settings: NodeSettings): string | undefined {
   const isBroker = settingText(settings, 'roles').includes('broker');

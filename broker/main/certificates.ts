@@ -12,7 +12,7 @@ import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { hostAndPort } from './addresses.ts';
-import { certificateFault, clientNameFault, settingText } from './certificate-check.ts';
+import { certificateFault, clientNameFault, linkFault, settingText } from './certificate-check.ts';
 
 export interface Certificates {
   readonly certificate: Buffer;
@@ -116,7 +116,8 @@ function read(settings: NodeSettings): Certificates {
     );
   }
   const fault = fits
-    ? certificateFault(found.certificate, settings, nodeClock.wall())
+    ? (certificateFault(found.certificate, settings, nodeClock.wall()) ??
+      linkFault(found.certificate, found.authority, settings))
     : 'tls-key is not the key of the chain in tls-cert';
   if (fault !== undefined) throw new HighwaterError('INVALID_CONFIG', fault);
   return found;

@@ -158,3 +158,25 @@ it('a controller is found where the quorum names it, and not where it listens', 
   );
   expect(() => open({ ...linked, quorum })).toThrow(/not for 10.0.0.5, where peer-listen/);
 });
+
+const twoNodes = { quorum: '1@127.0.0.1:9093,2@127.0.0.1:9193' };
+
+it('a renewal by an authority that the nodes do not know changes nothing, until they know it', () => {
+  copyFileSync(pem('authority'), at('ca.pem'));
+  const certificates = open({ ...twoNodes, 'tls-ca': at('ca.pem') });
+  place('renewed-server', 'renewed-server');
+  certificates?.renew();
+  expect(lines.map(({ event }) => event)).toEqual(['certificates-refused']);
+  const both = ['authority', 'stranger-authority'].map((name) => readFileSync(pem(name)));
+  writeFileSync(at('ca.pem'), Buffer.concat(both));
+  certificates?.renew();
+  expect(lines.at(-1)?.event).toBe('certificates-renewed');
+});
+
+it('a certificate with which a node could not dial the others is refused', () => {
+  const linked = { ...twoNodes, 'tls-ca': pem('uses-authority') };
+  place('server-only', 'server-only');
+  expect(() => open(linked)).toThrow('extendedKeyUsage=serverAuth,clientAuth');
+  place('both-uses', 'both-uses');
+  expect(open(linked)).toBeDefined();
+});
