@@ -39,10 +39,20 @@ export function linkFault(
   if (!isSigned)
     return `no authority in tls-ca has signed the chain in tls-cert, whose issuer is ${own.issuer}`;
   const uses = own.toLegacyObject().ext_key_usage;
+  if (uses === undefined && isSharedWithClients(settings))
+    return 'clients have certificates of tls-ca too, and only its uses tell that of a node from theirs: tls-cert has to say extendedKeyUsage=serverAuth,clientAuth';
   const isForBoth = uses === undefined || nodeUses.every((use) => uses.includes(use));
   return isForBoth
     ? undefined
     : 'a node accepts and dials: tls-cert has to say extendedKeyUsage=serverAuth,clientAuth';
+}
+
+/** Clients that may not do everything show certificates of the authority that signs the nodes. */
+export function isSharedWithClients(settings: NodeSettings): boolean {
+  return (
+    settingText(settings, 'tokens-file') !== '' &&
+    settingText(settings, 'tls-client-auth') !== 'none'
+  );
 }
 
 /** `serverAuth` and `clientAuth`. */

@@ -7,7 +7,11 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { RoundRules } from '../../controller/cluster/core/election-round.ts';
 import type { Rules as QuorumRules } from '../../controller/raft/core/rules.ts';
-import { createTcpNetwork, type LinkCredentials } from '../../proto/link/node/tcp-network.ts';
+import {
+  createTcpNetwork,
+  type LinkCredentials,
+  type TcpNetworkOptions,
+} from '../../proto/link/node/tcp-network.ts';
 import type { WireNetwork } from '../../proto/link/wire.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -29,6 +33,7 @@ import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 import { createHttpServer, type HttpServer } from '../http/http-server.ts';
 import type { LogLimits } from '../log/log-config.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
+import { isSharedWithClients } from './certificate-check.ts';
 import { type Certificates, type NodeCertificates, openCertificates } from './certificates.ts';
 
 /** The rules of the cores that can be broken, to see whether anybody notices. */
@@ -94,7 +99,11 @@ export function createNodeMachine(
     fileSystem: isLossy ? new LossyFileSystem(files) : files,
     keyValue: isLossy ? lossyKeyValueOpener(stores) : stores,
     logger: node,
-    network: createNetwork(certificates, node, clock),
+    network: createNetwork(certificates, {
+      logger: node,
+      clock,
+      isSharedWithClients: isSharedWithClients(settings),
+    }),
     createRpcServer: () => createServer(certificates, asksClients, { logger: node, clock }),
     certificates,
     renewCertificates: () => certificates?.renew(),
@@ -144,12 +153,11 @@ function publicSchema(): SchemaFiles {
 /** Nodes prove themselves to each other; without an authority they could not, and speak plainly. */
 function createNetwork(
   certificates: NodeCertificates | undefined,
-  logger: Logger,
-  clock: Clock,
+  options: TcpNetworkOptions,
 ): WireNetwork {
   const credentials = linkCredentials(certificates?.current);
-  if (credentials === undefined) return createTcpNetwork({ clock, logger });
-  const network = createTcpNetwork({ clock, logger, credentials });
+  if (credentials === undefined) return createTcpNetwork(options);
+  const network = createTcpNetwork({ ...options, credentials });
   certificates?.use((renewed) => {
     const next = linkCredentials(renewed);
     if (next !== undefined) network.renew(next);

@@ -4,7 +4,8 @@
  * without them everything is plain.
  *
  * The authority may have signed clients as well, and who speaks here may do everything. A node is dialled too,
- * so its certificate serves as a server's: one that says it is for clients only is refused.
+ * so its certificate serves as a server's: one that says it is for clients only is refused, and where clients are
+ * known to have such certificates, so is one that says nothing.
  */
 import net from 'node:net';
 import tls from 'node:tls';
@@ -32,6 +33,8 @@ export interface TcpNetworkOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly credentials?: LinkCredentials;
+  /** The authority signs clients as well: only a certificate that names a server's use is a node's. */
+  readonly isSharedWithClients?: boolean;
 }
 
 export interface TcpNetwork extends WireNetwork {
@@ -99,7 +102,7 @@ function listen(
 }
 
 function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
-  const { clock, credentials } = options;
+  const { clock, credentials, isSharedWithClients = false } = options;
   const take = (socket: net.Socket): TcpWire =>
     new TcpWire(socket, clock, { remote: remoteOf(socket), isOpen: true });
   const onSocket = (socket: net.Socket): void => {
@@ -121,19 +124,20 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
       handshakeTimeout: limits.linkHelloMsMax,
     },
     (socket) => {
-      if (mayServe(socket.getPeerCertificate())) onSocket(socket);
-      else refuse(socket, 'the certificate is for clients only');
+      if (mayServe(socket.getPeerCertificate()) ?? !isSharedWithClients) onSocket(socket);
+      else refuse(socket, 'the certificate does not say that it is for servers too');
     },
   );
   server.on('tlsClientError', (error, socket) => refuse(socket, error.message));
   return server;
 }
 
-/** `serverAuth` and `anyExtendedKeyUsage`; a certificate that names no use is for every one. */
+/** `serverAuth` and `anyExtendedKeyUsage`. */
 const serverUses = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
 
-function mayServe({ ext_key_usage: uses }: tls.PeerCertificate): boolean {
-  return uses === undefined || uses.some((use) => serverUses.includes(use));
+/** Undefined for a certificate that names no use. */
+function mayServe({ ext_key_usage: uses }: tls.PeerCertificate): boolean | undefined {
+  return uses?.some((use) => serverUses.includes(use));
 }
 
 function dial(options: TcpNetworkOptions, to: PeerAddress, handlers: WireHandlers): Wire {

@@ -180,3 +180,33 @@ it('a certificate with which a node could not dial the others is refused', () =>
   place('both-uses', 'both-uses');
   expect(open(linked)).toBeDefined();
 });
+
+it('where clients have roles, a certificate that names no use does not pass for that of a node', async () => {
+  const both = ['authority', 'uses-authority'].map((name) => readFileSync(pem(name)));
+  writeFileSync(at('ca.pem'), Buffer.concat(both));
+  const shared = { ...twoNodes, 'tls-ca': at('ca.pem'), 'tokens-file': 'tokens' };
+  place('both-uses', 'both-uses');
+  const { network } = createNodeMachine(settingsWith({ ...shared, 'log-level': 'silent' }));
+  let heard: (what: string) => void = () => undefined;
+  const listener = await network.listen('127.0.0.1', 0, () => ({
+    ...{ onOpen() {}, space: () => undefined, onFilled() {} },
+    onBytes: () => heard('bytes'),
+    onClose: (reason) => reason === 'mismatch' && heard('refused'),
+  }));
+  const fateOf = (name: string) =>
+    new Promise((resolve) => {
+      heard = resolve;
+      const own = { cert: readFileSync(pem(name)), key: readFileSync(pem(`${name}.key`)) };
+      const to = { host: '127.0.0.1', port: listener.port, ca: both };
+      tls
+        .connect({ ...to, ...own })
+        .on('error', () => undefined)
+        .end('hello');
+    });
+  const fates = [await fateOf('alice'), await fateOf('both-uses')];
+  await listener.close();
+  expect(fates).toEqual(['refused', 'bytes']);
+  place('server', 'server');
+  expect(() => open(shared)).toThrow('only its uses tell that of a node');
+  expect(open({ ...shared, 'tls-client-auth': 'none' })).toBeDefined();
+});
