@@ -1,6 +1,7 @@
 /**
  * A log whose last segment is missing, or shorter than its record says, cannot be opened: its end is not there.
- * What is left of it can, and that is enough for a cut that takes the end away.
+ * What is left of it can, and that is enough for a cut that takes the end away. The same is done for a log
+ * that was open when one of its files went.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
@@ -28,9 +29,9 @@ export async function segmentsToCut(life: LogLifecycle, to: Offset | 'all'): Pro
   // One that was open when its file went goes on, until the search for damage finds that.
   if (loaded !== undefined && state.damage === undefined) return loaded;
   const files = await listSegmentFiles(context.fs, life.folder);
-  if (!endsShort(files, state.recoveryPoint)) return life.segments();
-  // A file that is gone may still be open: what is written at its place must not go into it.
+  // Any file that is gone may still be open: what is written at its place must not go into it.
   await context.handles.forgetFolders(new Set([life.folder]));
+  if (!endsShort(files, state.recoveryPoint) && !hasLostFile(loaded, files)) return life.segments();
   const end = await goodEnd(life, files.at(-1));
   // Only a log that is known to be damaged may come out shorter than was asked for.
   if (to !== 'all' && to > end.offset && state.damage === undefined) return life.segments();
@@ -41,6 +42,14 @@ export async function segmentsToCut(life: LogLifecycle, to: Offset | 'all'): Pro
 /** For what the loading of segments fails with. */
 export function unlessDamaged(caught: unknown): undefined {
   if (HighwaterError.from(caught).code !== 'DAMAGED_LOG') throw caught;
+}
+
+/** It went after the log was opened, which would look for it. */
+function hasLostFile(loaded: SegmentSet | undefined, files: readonly SegmentFile[]): boolean {
+  const bases = new Set(files.map(({ baseOffset }) => baseOffset));
+  return (
+    loaded?.all().some(({ baseOffset, bytes }) => bytes > 0 && !bases.has(baseOffset)) ?? false
+  );
 }
 
 async function goodEnd(life: LogLifecycle, last: SegmentFile | undefined): Promise<LogPlace> {

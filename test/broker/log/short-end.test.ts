@@ -68,3 +68,32 @@ it('after a power loss at any step the cut was made, or the log says that it lac
     expect(allowed).toContain(`${logEndOffset} ${damage === undefined ? 'whole' : 'damaged'}`);
   }
 });
+
+/** Segments of two batches each, which were found to lack one that went while the log was open. */
+async function lacking(base: number, limits: LogWorld['limits']) {
+  const world = new LogWorld();
+  world.config = { ...world.config, segmentBytes: 2 * batchBytes };
+  world.limits = limits;
+  await world.start();
+  const log = await world.create();
+  await world.appendSingly(log, 5, payload);
+  const gone = path.replace('0.log', `${base}.log`);
+  await world.run(world.disk.mount(world.clock).remove(gone));
+  await world.run(log.markDamage(offset(base)));
+  return { world, log, gone };
+}
+
+it.each([
+  ['the first segment', 0, {}],
+  ['one between others', 2, {}],
+  ['one between others, which is not open', 2, { idleHandlesMax: 0 }],
+])('what takes the place of %s is in a file that can be found', async (_, base, limits) => {
+  const { world, log, gone } = await lacking(base, limits);
+  await world.run<unknown>(
+    base === 0 ? log.resetTo(offset(0)) : log.truncateTo(offset(base), { keepAside: false }),
+  );
+  log.append([batch({ baseOffset: base, payload })]);
+  await world.settle();
+  expect(log.storedEnd).toBe(base + 1);
+  expect(world.disk.file(gone).size).toBe(batchBytes);
+});
