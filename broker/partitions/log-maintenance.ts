@@ -249,7 +249,12 @@ export class LogMaintenance {
     const { badFiles } = driver.log;
     const path = badFiles.take();
     if (path === undefined) return;
-    if (!(await this.#scrub(driver, this.#promptPace, path))) badFiles.forget(path);
+    try {
+      if (!(await this.#scrub(driver, this.#promptPace, path))) badFiles.forget(path);
+    } catch (caught) {
+      badFiles.putBack(path);
+      throw caught;
+    }
   }
 
   /** True if damage was found. */
@@ -263,9 +268,10 @@ export class LogMaintenance {
   }
 }
 
-/** While nobody else is in sync, as during a restart of the others, nothing could come of it. */
-function mayOthersHaveIt({ state: { self, metadata } }: PartitionDriver): boolean {
-  return metadata === undefined || metadata.isr.some((node) => node !== self);
+/** While nobody leads or nobody else is in sync, as during a restart of the others, nothing could come of it. */
+export function mayOthersHaveIt({ state: { self, metadata } }: PartitionDriver): boolean {
+  if (metadata === undefined) return true;
+  return metadata.leader !== undefined && metadata.isr.some((node) => node !== self);
 }
 
 /** Every replica is in sync, so each has what lies below the watermark, deletions included. */

@@ -23,7 +23,7 @@ import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { inTurns } from './in-turns.ts';
 import { LeavingLogs } from './leaving-logs.ts';
-import { LogMaintenance } from './log-maintenance.ts';
+import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
 import { openReplica, type ReplicaHost } from './open-replica.ts';
 import { brokersDiffer, keyOfHosted, logConfigOf, partitionMetadata } from './partition-facts.ts';
 import { ReplicaRepair } from './replica-repair.ts';
@@ -173,18 +173,17 @@ export class PartitionTable {
 
   /** Bad bytes were found. Where nobody else has the records, serving what is good is the best there is. */
   async #damaged(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
-    const { nodeId, logger } = this.#options;
-    const { topicId, partition, state } = driver;
-    const isr = state.metadata?.isr ?? [];
-    const hasOthers = isr.some((node) => node !== nodeId) && state.metadata?.leader !== undefined;
-    logger.error(
+    const { topicId, partition } = driver;
+    const hasOthers = mayOthersHaveIt(driver);
+    this.#options.logger.error(
       'log-damaged',
       hasOthers
         ? 'A log has bad bytes; what they held is copied from another replica.'
         : 'A log has bad bytes, and no other replica is in sync: it is served as far as it is good.',
       { topicId, partition, ...damage },
     );
-    if (!hasOthers || this.find(topicId, partition) !== driver) return;
+    if (!hasOthers) return driver.log.badFiles.putBack(damage.path);
+    if (this.find(topicId, partition) !== driver) return;
     await driver.log.markDamage(damage.at);
     this.#repair.damaged({ key: driver });
     await this.#openAgain(driver, false);

@@ -27,6 +27,12 @@ export class BadFiles {
     this.#met.delete(path);
   }
 
+  /** The look at it failed, or nobody could help: a replica that it has stopped would never meet it again. */
+  putBack(path: string): void {
+    if (!this.#untold.includes(path)) this.#untold.push(path);
+    this.#onNew();
+  }
+
   /** For what a read fails with, which goes on to whoever reads. */
   readonly pass = (caught: unknown): never => {
     throw this.note(caught);

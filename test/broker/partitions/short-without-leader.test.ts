@@ -1,0 +1,85 @@
+/** A replica that a write has stopped at the missing end of its log, and whose repair cannot begin at once. */
+import { expect, it } from 'vitest';
+import { logName } from '../../../broker/log/log-key.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
+import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
+import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  after,
+  clusterOf,
+  nodes,
+  state,
+  theTopic,
+  topicWith,
+} from '../../proto/metadata/metadata-builders.ts';
+import { batch } from '../log/batches.ts';
+import { tableOfNode2 } from './table-of-node2.ts';
+
+const inEpoch2 = (change: number, over: Parameters<typeof state>[1]) => ({
+  topicId: theTopic,
+  state: state([1, 2, 3], {
+    leaderEpoch: leaderEpoch(2),
+    partitionEpoch: partitionEpoch(change),
+    ...over,
+  }),
+});
+const created = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3])));
+const opened = after(
+  created,
+  record('roundOpened', inEpoch2(2, { leader: undefined, roundPurpose: 'leader-lost' })),
+);
+const elected = after(
+  opened,
+  record('partitionElected', inEpoch2(3, { leader: nodeId(3), isr: nodes(3) })),
+);
+
+async function stopped() {
+  const { world, table } = await tableOfNode2({ reserveBytes: 0 });
+  await world.run(table.start(created));
+  const [driver] = table.drivers();
+  if (driver === undefined) throw new Error('the replica is hosted');
+  driver.log.append([batch({ baseOffset: 0 })]);
+  await world.settle(20_000); // The log rests.
+  cutFile(world.disk, `/data/logs/${logName(driver)}/00000000000000000000.log`, 0);
+  driver.log.append([batch({ baseOffset: 1 })]);
+  await world.settle();
+  expect(driver.state.role.kind).toBe('stopped');
+  const expectBack = async (): Promise<void> => {
+    await world.settle(10_000);
+    const [again] = table.drivers();
+    expect([again?.state.role.kind, again?.log.endOffset]).toEqual(['follower', 0]);
+    table.stop();
+  };
+  return { world, table, expectBack };
+}
+
+it('it is filled again once its partition has a leader again', async () => {
+  const { world, table, expectBack } = await stopped();
+  table.apply(opened);
+  await world.settle(10_000);
+  table.apply(elected);
+  await expectBack();
+});
+
+it('so it is where the leader went while the log was looked at', async () => {
+  const { world, table, expectBack } = await stopped();
+  world.disk.latency = ({ kind }) => {
+    if (kind === 'list') table.apply(opened);
+    return 0;
+  };
+  await world.settle(10_000);
+  world.disk.latency = () => 0;
+  table.apply(elected);
+  await expectBack();
+});
+
+it('and where the first look at the log failed', async () => {
+  const { world, table, expectBack } = await stopped();
+  table.apply(elected);
+  world.disk.faults.add(onOperation('list'), failWith('EMFILE'));
+  await world.settle(10_000);
+  world.disk.faults.clear();
+  await expectBack();
+});
