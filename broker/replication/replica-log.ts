@@ -243,7 +243,7 @@ export class ReplicaLog implements LogListener {
 
   /** Records below are gone when it resolves; to the new start. Not above the watermark. */
   deleteRecords(to: Offset): Promise<Offset> {
-    return this.#log.deleteRecords(to);
+    return this.#log.deleteRecords(to).catch(this.badFiles.pass);
   }
 
   /** Applies the topic's retention; resolves to the log start. */

@@ -38,7 +38,7 @@ async function withRecords(role: 'leader' | 'follower') {
   };
   const shorten = async (): Promise<void> =>
     cutFile(node.disk, (await pathsAt()).at(-1) ?? '', 1.5 * valueBytes);
-  return { time, cluster, node, send, logAt, remove, shorten };
+  return { time, cluster, node, admin: client.admin, send, logAt, remove, shorten };
 }
 
 type Bed = Awaited<ReturnType<typeof withRecords>>;
@@ -87,3 +87,16 @@ it('a last segment that is removed while it is written to is made anew', async (
   await bed.remove(1);
   await expectRefilled(bed, 70_000);
 });
+
+it.each(['leader', 'follower'] as const)(
+  'records are deleted soon where the deletion is first to meet the short end at a %s',
+  async (role) => {
+    const bed = await withRecords(role);
+    await bed.time.advance(20_000);
+    await bed.shorten();
+    const deleting = bed.admin.deleteRecords({ topic: 't', partition: 0, before: 1n });
+    expect(await bed.time.complete(deleting, 60_000)).toMatchObject({ logStartOffset: 1n });
+    // The search for damage has not come by yet.
+    expect(bed.time.now()).toBeLessThan(60_000);
+  },
+);
