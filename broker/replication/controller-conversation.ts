@@ -14,13 +14,14 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { type BrokerEpoch, type LeaderEpoch, offset } from '../../proto/model/offset.ts';
+import { type BrokerEpoch, type LeaderEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';
 import type { Effect, IsrProposal } from './core/effects.ts';
 import type { ProposalAnswer } from './core/inputs.ts';
 import { proposalReason } from './core/proposal-reason.ts';
+import { goodPartOf } from './good-part.ts';
 import { LagEvidence } from './lag-evidence.ts';
 import { takeNamedOnce } from './named-once.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -108,16 +109,14 @@ export class ControllerConversation {
   }
 
   answerPromise(driver: PartitionDriver, answer: Answer): void {
-    const { leaderEpoch, verifiedEpoch, storedEnd, isSuspect } = answer;
+    const { leaderEpoch, isSuspect } = answer;
     const { topicId, partition } = driver;
     const isRepeated = this.#openRounds.get(driver) === leaderEpoch;
     (isRepeated ? this.#repeated : this.#answers).push({
       topicId,
       partition,
       leaderEpoch,
-      verifiedEpoch,
-      // Only a suspect may have bad bytes: whoever is trusted tells all that it has, or it may lose the election.
-      storedEnd: isSuspect ? offset(Math.min(storedEnd, driver.log.goodEnd)) : storedEnd,
+      ...goodPartOf(driver.log, answer),
       suspect: isSuspect,
     });
     this.#openRounds.set(driver, leaderEpoch);

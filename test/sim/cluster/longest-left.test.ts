@@ -37,3 +37,38 @@ it('a replica that has led last and lost its files does not win over one that ha
   const ends = cluster.brokers.map(({ id }) => cluster.replica(id, topicId, 0)?.log.endOffset);
   expect(ends).toEqual([records, records]);
 });
+
+it('nor does one whose files went while it ran', async () => {
+  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { time } = world;
+  for (const node of cluster.nodes) node.start();
+  await time.advance(3_000);
+  const client = await time.complete(clientOf(cluster), 30_000);
+  const producer = client.producer({ acks: 'all' });
+  const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
+  const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' };
+  const topic = { name: 't', partitions: 1, replicationFactor: 3, config };
+  await time.complete(client.admin.createTopic(topic), 30_000);
+  for (let sent = 0; sent < records; sent++) await send();
+  const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
+  const leaderNow = () => cluster.node(cluster.partitions()[0]?.state.leader ?? 0);
+  const stale = leaderNow();
+  stale?.kill();
+  await time.advance(20_000);
+  const leader = leaderNow();
+  const emptied = cluster.brokers.find((node) => node !== leader && node !== stale);
+  if (stale === undefined || leader === undefined || emptied === undefined)
+    throw new Error('there are three brokers');
+
+  const files = emptied.disk.mount(time.clockFor('hand'));
+  await time.complete(files.removeTree(`/data/logs/${topicId}-0`), 1_000);
+  await send();
+  await time.runUntil(() => cluster.replica(emptied.id, topicId, 0)?.log.endOffset === 0, 20_000);
+  leader.loseDisk();
+  await time.advance(3_000);
+  leader.start();
+  stale.start();
+  await time.advance(10_000);
+  const ends = cluster.brokers.map(({ id }) => cluster.replica(id, topicId, 0)?.log.endOffset);
+  expect(ends).toEqual([records, records, records]);
+});
