@@ -41,8 +41,10 @@ export class BadFiles {
   /** For what work on the log fails with. */
   note(caught: unknown): HighwaterError {
     const error = damageOf(caught);
-    const path = String(error.facts['path']);
-    if (error.code === 'DAMAGED_LOG' && !this.#met.has(path)) {
+    // It may have gone with a cut or with its log: whether that is damage shows when it is looked at.
+    const isMissing = caught instanceof FileSystemError && caught.errno === 'ENOENT';
+    const path = isMissing ? caught.path : String(error.facts['path']);
+    if ((isMissing || error.code === 'DAMAGED_LOG') && !this.#met.has(path)) {
       this.#met.add(path);
       this.#untold.push(path);
       this.#onNew();

@@ -64,8 +64,7 @@ export async function scrubLog(
     const damage = await life.operation(async () => missingStart(life, await filesOf(life)));
     if (damage !== undefined) return { bytes, damage };
   }
-  // Who misses the last segment names the folder: that shows at the end of the one before.
-  const named = path === life.folder ? files.at(-1)?.path : path;
+  const named = path === undefined ? undefined : showing(life, files, path);
   for (const file of settledFiles(life, files)) {
     if (named !== undefined && file.path !== named) continue;
     if (pace.isStopped || life.isClosed) break;
@@ -76,6 +75,11 @@ export async function scrubLog(
     if (damage !== undefined) return { bytes, damage };
   }
   return { bytes, damage: undefined };
+}
+
+/** A segment that is missing shows at the end of the one before; who misses the last one may name the folder. */
+function showing(life: LogLifecycle, files: readonly SegmentFile[], path: string): string {
+  return files.findLast((file) => path === life.folder || file.path <= path)?.path ?? path;
 }
 
 /** The oldest file is not there: what is missing between two others shows at the end of the first. */

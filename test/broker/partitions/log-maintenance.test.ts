@@ -138,6 +138,26 @@ it.each([
   maintenance.stop();
 });
 
+it('so is a segment that a reader misses in a log that is open', async () => {
+  const world = new LogWorld();
+  world.limits = { scrubBytesPerSecond: 1, tailCacheBytes: 0 };
+  world.config = { ...world.config, segmentBytes: 1_500 };
+  const { maintenance, drivers, damages } = await maintained(world);
+  const read = (at: number) =>
+    world.run(
+      Promise.resolve(drivers[0]?.log.lend(offset(at), { bytesMax: 1, below: offset(10) })),
+    );
+  await read(0);
+  const name = (await world.files())[1] ?? '';
+  await world.run(world.disk.mount(world.clock).remove(`/data/logs/${keyOf(0).topicId}-0/${name}`));
+  maintenance.start();
+  const at = Number.parseInt(name, 10);
+  await expect(read(at)).rejects.toThrow();
+  await world.settle(6_000);
+  maintenance.stop();
+  expect(damages).toMatchObject([{ at, reason: 'it ends early' }]);
+});
+
 it('the mark of a deleted key stays as long as a replica is away that may have the key', async () => {
   const world = new LogWorld();
   world.limits = { compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
