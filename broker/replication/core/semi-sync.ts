@@ -64,8 +64,8 @@ export function semiSyncNeed(state: PartitionState, leader: Leader): SemiSyncNee
   const isSettled =
     members.length === committed.isr.length &&
     members.every((node) => committed.isr.includes(node)) &&
-    committed.semiSyncReplicas >= wanted;
-  return isSettled || wanted === 0 || !canSettle(state, leader) ? undefined : 'settle';
+    committed.semiSyncReplicas === wanted;
+  return isSettled || wanted === 0 || !canSettle(state, leader, wanted) ? undefined : 'settle';
 }
 
 /** The level works again as asked: k members have all that had been acknowledged without them. */
@@ -76,10 +76,13 @@ export function maybeRecover(leader: Leader, end: Offset, effects: Effect[]): vo
   effects.push({ kind: 'event', event: { event: 'semi-sync-recovered' } });
 }
 
-function canSettle(state: PartitionState, leader: Leader): boolean {
+/**
+ * Elections count with the k that is settled, so that many holders are needed. Of an earlier, greater k
+ * there may never be as many again: a reassignment has dropped them, or k was lowered because they are gone.
+ */
+function canSettle(state: PartitionState, leader: Leader, needed: number): boolean {
   if (!state.rules.settlesWhenStored) return true;
   const { committed, semiSync } = leader;
-  const needed = wantedReplicas(state, leader);
   let holders = 0;
   for (const node of committed.isr) {
     const end = countedEnd(state, leader, node);

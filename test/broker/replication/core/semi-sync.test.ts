@@ -109,6 +109,22 @@ describe('semi-sync', () => {
     });
   });
 
+  test.each([
+    ['all are in sync', nodes(1, 2, 3)],
+    ['fewer are left than the earlier one', nodes(1)],
+  ])('a lowered k is settled, and is enough from then on, where %s', (_, isr) => {
+    const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
+    const settings = { ...metadata().settings, semiSyncReplicas: 1 };
+    const lowered = take(state, committed(2, { isr, semiSyncMembers: nodes(1, 2, 3), settings }));
+    expect(only(lowered, 'propose')).toMatchObject([
+      { proposal: { semiSync: 'settle', semiSyncReplicas: 1 } },
+    ]);
+    produce(state, { acks: 'semi-sync' });
+    expect(replies(stored(state, 1))).toEqual([]);
+    const settled = committed(3, { isr, semiSyncMembers: isr, semiSyncReplicas: 1, settings });
+    expect(replies(take(state, settled))).toEqual(['1 acked']);
+  });
+
   test('a replica joins with everything that was acknowledged before its stream opened', () => {
     const state = leader({ isr: nodes(1, 2), semiSyncMembers: nodes(1, 2, 3) });
     produce(state, { acks: 'leader', count: 2 });
