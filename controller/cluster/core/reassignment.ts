@@ -51,11 +51,12 @@ export function beginReassignment(
   rules: ClusterRules = everyClusterRule,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
-  const removing = without(partition.replicas, [...target, ...leftOver(partition)]);
+  const adding = without(target, standing(partition));
+  const removing = without(partition.replicas, [...target, ...leftOver(partition, target, adding)]);
   const replicas = [...target, ...removing];
   const state = stepped(topic, partition, {
     replicas,
-    adding: without(target, standing(partition)),
+    adding,
     removing,
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
@@ -216,11 +217,19 @@ function standing(state: PartitionState): readonly NodeId[] {
 /**
  * Of a reassignment that gives way: replicas that count for nothing any more. Kept, they would be taken for
  * wanted ones if the next reassignment is cancelled, and the partition would have more than it ever had.
+ * No more go than are too many: the minimum is that of those who are not added, and a cancel leaves these.
  */
-function leftOver(state: PartitionState): readonly NodeId[] {
+function leftOver(
+  state: PartitionState,
+  target: readonly NodeId[],
+  adding: readonly NodeId[],
+): readonly NodeId[] {
   const { replicas, removing, leader, isr, elr, lastKnownElr, semiSyncMembers } = state;
   if (removing.length === 0 || leader === undefined) return [];
-  return without(replicas, [...isr, ...elr, ...lastKnownElr, ...semiSyncMembers]);
+  const idle = without(replicas, [...target, ...isr, ...elr, ...lastKnownElr, ...semiSyncMembers]);
+  const tooMany = without(replicas, adding).length - stayingReplicas(state).length;
+  // Those that were to go stand last.
+  return tooMany > 0 ? idle.slice(-tooMany) : [];
 }
 
 /** Who is to hold the partition when all is done, the preferred leader first. */

@@ -3,8 +3,10 @@ import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import {
   decideReassignment,
   type Reassignment,
+  stayingReplicas,
 } from '../../../controller/cluster/core/reassignment.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
+import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { DecisionWorld, fourBrokers, refusal } from './decision-world.ts';
 
@@ -203,6 +205,23 @@ describe('a reassignment', () => {
     world.heartbeat(4, { diskFailing: true });
     const no = refusal(decideReassignment(world.image, to(1, 2, 4)));
     expect(no.message).toContain('broker 4 is fenced');
+  });
+
+  it('that takes the place of another one lowers neither the minimum nor the number of replicas', () => {
+    const world = new DecisionWorld([1, 2, 3]);
+    const config = new Map([['min.insync.replicas', '2']]);
+    world.createTopic('orders', { assignment: [[1, 2].map(nodeId)], config });
+    world.commit(decideReassignment(world.image, to(2, 3)));
+    world.propose(world.proposal('orders', [1, 2, 3]));
+    // The new replica dies during the hand-over; the old one restarts, and is wanted back.
+    world.heartbeat(3, { diskFailing: true });
+    world.restart(1, 2);
+    world.electAll(2);
+    world.commit(decideReassignment(world.image, to(2, 1)));
+    expect(world.partition('orders')).toMatchObject({ isr: [2], elr: [1], adding: [1] });
+    expect(minimumOf(world.topic('orders'), world.partition('orders'))).toBe(2);
+    world.commit(decideReassignment(world.image, to()));
+    expect(stayingReplicas(world.partition('orders'))).toEqual([2, 3]);
   });
 
   it('only in order just changes who is preferred', () => {
