@@ -144,9 +144,10 @@ export class FollowerFeed implements SlotFeed {
   #opened(slot: FeedSlot, open: OpenReplica, base?: Offset): void {
     if (this.#slots.get(slot.number) !== slot) return;
     slot.base = base;
-    const { brokerEpoch, stream, leaderEpoch, lastEpoch, logEnd } = open;
+    const { brokerEpoch, stream, leaderEpoch, partitionEpoch, lastEpoch, logEnd } = open;
     slot.replica.step({
       kind: 'follower-opened',
+      partitionEpoch,
       ...{ follower: this.follower, brokerEpoch, stream, leaderEpoch, lastEpoch, logEnd },
       ...(base === undefined ? {} : { base }),
     });

@@ -84,6 +84,7 @@ export class LeaderIntake {
       topicId: replica.topicId,
       partition: replica.partition,
       leaderEpoch: effect.leaderEpoch,
+      partitionEpoch: effect.partitionEpoch,
       brokerEpoch: effect.brokerEpoch,
       lastEpoch: effect.lastEpoch,
       logEnd: effect.logEnd,

@@ -151,6 +151,7 @@ export interface OpenStream {
   readonly kind: 'open-stream';
   readonly leader: NodeId;
   readonly leaderEpoch: LeaderEpoch;
+  readonly partitionEpoch?: PartitionEpoch | undefined;
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly lastEpoch: LeaderEpoch | undefined;

@@ -45,6 +45,7 @@ export function openStream(state: PartitionState, role: Follower, effects: Effec
     kind: 'open-stream',
     leader: role.leader,
     leaderEpoch: role.epoch,
+    partitionEpoch: state.metadata?.partitionEpoch,
     brokerEpoch: state.brokerEpoch,
     stream: role.stream,
     lastEpoch: lastEpoch(state.log),

@@ -133,6 +133,8 @@ export interface FollowerOpened {
   /** Counted by the follower; a greater one replaces a smaller one of the same incarnation. */
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
+  /** What it has applied; a follower of an earlier version does not say. */
+  readonly partitionEpoch?: PartitionEpoch | undefined;
   /** The epoch of its last record; undefined for an empty log. */
   readonly lastEpoch: LeaderEpoch | undefined;
   readonly logEnd: Offset;

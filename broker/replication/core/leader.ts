@@ -30,6 +30,7 @@ export function becomeLeader(
     nowMs: 0,
     servedMs: 0,
     followers: new Map(),
+    droppedUntil: metadata.partitionEpoch,
     committed: {
       partitionEpoch: metadata.partitionEpoch,
       isr: metadata.isr,

@@ -100,12 +100,15 @@ export function onFollowerClosed(state: PartitionState, closed: FollowerClosed):
  */
 export function forgetFormer(
   leader: Leader,
+  before: PartitionMetadata,
   { replicas, isr, partitionEpoch }: PartitionMetadata,
   effects: Effect[],
 ): void {
   const answer = { kind: 'refused', code: 'UNKNOWN_LEADER_EPOCH' } as const;
   const hasMissed = partitionEpoch > leader.committed.partitionEpoch + 1;
   const stayed = hasMissed ? isr : replicas.map(({ nodeId }) => nodeId);
+  if (hasMissed || before.replicas.some(({ nodeId }) => !stayed.includes(nodeId)))
+    leader.droppedUntil = partitionEpoch;
   for (const [follower, { stream }] of leader.followers) {
     if (stayed.includes(follower)) continue;
     leader.followers.delete(follower);
@@ -125,7 +128,17 @@ function refusal(
   if (role.kind !== 'leader') return 'NOT_LEADER';
   const replica = metadata?.replicas.find(({ nodeId }) => nodeId === opened.follower);
   if (replica === undefined) return 'UNKNOWN_LEADER_EPOCH'; // Assigned by a change not yet known here.
-  return opened.brokerEpoch < replica.brokerEpoch ? 'STALE_BROKER_EPOCH' : undefined;
+  if (opened.brokerEpoch < replica.brokerEpoch) return 'STALE_BROKER_EPOCH';
+  return mayYetDelete(role, opened) ? 'UNKNOWN_LEADER_EPOCH' : undefined;
+}
+
+/**
+ * A replica that was moved away and back, and has heard of neither, opens with the log that it deletes when
+ * it hears. Let in for that, it would be in sync with nothing, and could be elected (rule B3.16).
+ */
+function mayYetDelete(leader: Leader, { follower, partitionEpoch }: FollowerOpened): boolean {
+  if (partitionEpoch === undefined || leader.committed.isr.includes(follower)) return false;
+  return partitionEpoch < leader.droppedUntil;
 }
 
 function openAnswer(state: PartitionState, leader: Leader, opened: FollowerOpened): OpenAnswer {

@@ -34,7 +34,7 @@ export function onMetadata(
     metadata.leader !== before.leader;
   if (hasNewRole) takeRole(state, metadata, effects);
   else if (state.role.kind === 'leader') {
-    forgetFormer(state.role, metadata, effects);
+    forgetFormer(state.role, before, metadata, effects);
     if (metadata.partitionEpoch > state.role.committed.partitionEpoch) {
       adoptCommitted(state, state.role, metadata, effects);
     }

@@ -87,6 +87,8 @@ export interface Leader {
   /** Time in which this process was able to serve, since it began to lead (rule B3.6). */
   servedMs: number;
   readonly followers: Map<NodeId, Progress>;
+  /** No replica was moved away in a later partition epoch. Who has not applied it may yet delete its log. */
+  droppedUntil: PartitionEpoch;
   /** What the controllers committed, as far as known here. */
   committed: CommittedIsr;
   /** What was proposed and is not decided. */

@@ -89,9 +89,15 @@ export function leader(
   return state;
 }
 
-export function open(state: PartitionState, follower: number, stream = 1): Effect[] {
+export function open(
+  state: PartitionState,
+  follower: number,
+  stream = 1,
+  heard = state.metadata?.partitionEpoch,
+): Effect[] {
   return take(state, {
     kind: 'follower-opened',
+    partitionEpoch: heard,
     follower: nodeId(follower),
     brokerEpoch: brokerEpoch(follower),
     stream,

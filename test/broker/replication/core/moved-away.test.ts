@@ -53,3 +53,22 @@ test('a replica that one change takes out of the in-sync set keeps its stream', 
   const out = metadata({ isr: nodes(1, 2), partitionEpoch: partitionEpoch(2) });
   expect(only(take(state, { kind: 'metadata', metadata: out }), 'answer-open')).toEqual([]);
 });
+
+test('a replica that comes back is not listened to before it has heard that it was moved away', () => {
+  const isr = nodes(1, 2);
+  const others = metadata().replicas.filter((replica) => replica.nodeId !== nodeId(3));
+  const state = storedByAll();
+  for (const facts of [
+    { isr, partitionEpoch: partitionEpoch(2) },
+    { isr, partitionEpoch: partitionEpoch(3), replicas: others },
+    { isr, partitionEpoch: partitionEpoch(4) },
+  ])
+    take(state, { kind: 'metadata', metadata: metadata(facts) });
+  const answerTo = (follower: number, stream: number, heard: number) =>
+    only(open(state, follower, stream, partitionEpoch(heard)), 'answer-open')[0]?.answer.kind;
+
+  expect(answerTo(3, 2, 2)).toBe('refused');
+  expect(answerTo(3, 3, 4)).toBe('start');
+  // Who is in sync has stayed.
+  expect(answerTo(2, 2, 1)).toBe('start');
+});
