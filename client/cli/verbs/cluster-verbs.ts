@@ -1,7 +1,7 @@
 /** `highwater cluster …`: what the cluster looks like, and moving things in it. */
 
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
-import type { BrokerInfo, PartitionRef } from '../../admin/cluster-admin.ts';
+import type { BrokerInfo, LossPreviewInfo, PartitionRef } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
@@ -67,11 +67,8 @@ export const clusterElectVerb: Verb = {
         signal: input.signal,
         ...(leader === undefined ? {} : { leader }),
       });
-      if (candidates.length > 0)
-        input.output.rows(
-          ['node', 'verifiedEpoch', 'storedEnd', 'recordsLostAtLeast', 'suspect', 'why'],
-          candidates.map((candidate) => ({ ...candidate })),
-        );
+      const isPreview = input.has('dry-run') && before?.leader === undefined;
+      if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
       else tellElection(input, target, before, leader);
       return exitCodes.done;
     }),
@@ -92,7 +89,8 @@ export const clusterReassignVerb: Verb = {
         throw new UsageError('give the nodes in preference order, or --cancel');
       const replicas = nodes === undefined ? [] : nodeList(nodes, 'nodes');
       await client.admin.reassign(target, replicas, { signal: input.signal });
-      input.output.say(`${target.topic}/${target.partition}: the move has begun`);
+      const what = nodes === undefined ? 'is taken back' : 'has begun';
+      input.output.say(`${target.topic}/${target.partition}: the move ${what}`);
       return exitCodes.done;
     }),
 };
@@ -153,6 +151,25 @@ function checkElection(
     );
   if (leader !== undefined && !isr.includes(wanted) && !input.has('dry-run'))
     input.output.note(`node ${wanted} is not in sync; waiting until it is`);
+}
+
+/** What each would lack is counted among those that have answered: the others may have more than all of them. */
+function tellCandidates(
+  input: VerbInput,
+  { topic, partition }: PartitionRef,
+  before: PartitionInfo | undefined,
+  candidates: readonly LossPreviewInfo[],
+): void {
+  if (candidates.length > 0)
+    input.output.rows(
+      ['node', 'verifiedEpoch', 'storedEnd', 'recordsLostAtLeast', 'suspect', 'why'],
+      candidates.map((candidate) => ({ ...candidate })),
+    );
+  const silent = before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
+  if (silent.length === 0 || !input.has('dry-run')) return;
+  input.output.note(
+    `${topic}/${partition} has no leader, and node ${silent.join(', ')} has not answered: what is only there is not counted, and an unclean election loses it.`,
+  );
 }
 
 /** What an election of a partition does that has a leader: nobody loses anything. */

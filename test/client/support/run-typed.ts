@@ -14,7 +14,7 @@ export interface Typed {
  * verb meets there.
  */
 export async function runTyped(
-  cluster: FakeCluster,
+  cluster: Pick<FakeCluster, 'addresses' | 'clientMachine' | 'run'>,
   verb: Verb,
   line: string,
   input: string | Partial<Pick<VerbHost, 'stdin' | 'signal' | 'out'>> = '',

@@ -1,0 +1,50 @@
+/** What the verbs say of moves and elections that wait, against production nodes. */
+import { expect, it } from 'vitest';
+import type { Verb } from '../../../client/cli/verb.ts';
+import { clusterElectVerb, clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
+import { runTyped } from '../../client/support/run-typed.ts';
+import { calmCluster, clientOf } from './calm-cluster.ts';
+
+/** A controller, and brokers 2 to 4 with a partition that has a record. */
+async function clusterWith(replicas: readonly number[]) {
+  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+  const client = await run(clientOf(cluster));
+  await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
+  await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));
+  const place = {
+    addresses: [...cluster.addresses],
+    clientMachine: () => cluster.clientMachine('operator'),
+    run,
+  };
+  const type = (verb: Verb, line: string) => runTyped(place, verb, line);
+  return { time: world.time, cluster, admin: client.admin, run, type };
+}
+
+it('a dry run of an election says who has not answered, also where nobody has', async () => {
+  const { time, cluster, type } = await clusterWith([2, 3]);
+  for (const id of [3, 2]) {
+    cluster.node(id)?.kill();
+    await time.advance(1_500);
+  }
+  const none = await type(clusterElectVerb, 't/0 --dry-run');
+  expect(none.out).not.toContain('There is a leader');
+  expect(none.err).toContain('t/0 has no leader, and node 2, 3 has not answered');
+  cluster.node(3)?.loseDisk();
+  cluster.node(3)?.start();
+  await time.advance(2_000);
+  const one = await type(clusterElectVerb, 't/0 --dry-run');
+  expect(one.out).toContain('its storage may lack what it had');
+  expect(one.err).toContain('node 2 has not answered');
+});
+
+it('a move that is cancelled is not said to have begun', async () => {
+  const { cluster, type } = await clusterWith([2]);
+  cluster.world.network.cut(2, 3);
+  expect((await type(clusterReassignVerb, 't/0 3')).out).toBe('t/0: the move has begun\n');
+  expect((await type(clusterReassignVerb, 't/0 --cancel')).out).toBe(
+    't/0: the move is taken back\n',
+  );
+});
