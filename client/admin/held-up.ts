@@ -87,13 +87,14 @@ export function withoutSuccessor(
   { topicsById, brokers }: ClusterView,
   node: NodeId,
 ): HeldLeadership[] {
-  const mayLead = (other: NodeId): boolean => {
+  const mayLead = ({ adding, removing }: Partition, other: NodeId): boolean => {
     const broker = brokers.get(other);
-    return other !== node && broker !== undefined && !broker.fenced && !broker.draining;
+    const isDropped = adding.length === 0 && removing.includes(other);
+    return other !== node && broker?.fenced === false && !broker.draining && !isDropped;
   };
   return [...topicsById.values()].flatMap(({ name, partitions }) =>
     partitions
-      .filter(({ leader, isr }) => leader === node && !isr.some(mayLead))
+      .filter((one) => one.leader === node && !one.isr.some((other) => mayLead(one, other)))
       .map(({ partition, replicas, isr }) => ({ topic: name, partition, replicas, isr })),
   );
 }

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Verb } from '../../../client/cli/verb.ts';
 import { clusterElectVerb, clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
+import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 
@@ -47,4 +48,14 @@ it('a move that is cancelled is not said to have begun', async () => {
   expect((await type(clusterReassignVerb, 't/0 --cancel')).out).toBe(
     't/0: the move is taken back\n',
   );
+});
+
+it('a drain ends where only a replica that is being dropped is in sync beside the leader', async () => {
+  const { time, cluster, admin, run, type } = await clusterWith([2, 3, 4]);
+  cluster.node(3)?.kill();
+  await time.advance(1_500);
+  await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+  const { code, err } = await type(clusterDrainVerb, '2');
+  expect(err).toContain('t/0: replicas on 2, 3, 4; in sync 2, 4');
+  expect(code).toBe(1);
 });
