@@ -65,7 +65,8 @@ export function serveClients(
   registerFetch(registry, { partitions, authorizer, clock, traffic, proof });
   registerMetadata(registry, { source, authorizer, clock, controller });
   registerEvents(registry, { authorizer, links, source, clock });
-  registerAdmin(registry, { source, partitions, authorizer, forward, clock });
+  const isDiskFull = () => table()?.maintenance.space.isRefusing() ?? false;
+  registerAdmin(registry, { source, partitions, authorizer, forward, clock, isDiskFull });
   registerGroups(registry, {
     coordinator,
     authorizer,

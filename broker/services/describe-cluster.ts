@@ -9,7 +9,10 @@ import { hostPort } from '../../proto/model/host-port.ts';
 import type { MetadataSource } from './metadata-source.ts';
 
 /** Brokers, voters and the health of all partitions. */
-export function describeCluster(source: MetadataSource): DescribeClusterResponse {
+export function describeCluster(
+  source: MetadataSource,
+  isDiskFull = false,
+): DescribeClusterResponse {
   const { image, activeController } = source;
   return {
     clusterId: image.clusterId ?? '',
@@ -29,6 +32,7 @@ export function describeCluster(source: MetadataSource): DescribeClusterResponse
     partitions: image.partitionCount,
     offlinePartitions: image.leaderlessCount,
     ...countHealth(image),
+    isDiskFull,
   };
 }
 

@@ -9,6 +9,7 @@ import {
 import { withJson } from '../connection/json-texts.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
+import { fullDisks } from './full-disks.ts';
 import {
   type HeldLeadership,
   type KeptReplica,
@@ -114,7 +115,12 @@ export class ClusterAdmin {
   }
 
   async describe(limits?: CallLimits): Promise<ClusterInfo> {
-    const answer = await this.#calls.call(adminService.describeCluster, {}, limits);
+    // The disk is that of whichever broker answered.
+    const { isDiskFull: _, ...answer } = await this.#calls.call(
+      adminService.describeCluster,
+      {},
+      limits,
+    );
     return {
       ...answer,
       controller: answer.controller,
@@ -156,7 +162,10 @@ export class ClusterAdmin {
     const parts = { calls: this.#calls, metadata: this.#metadata };
     // The removal is under way, whatever becomes of the question.
     const view = await viewAtLeast(parts, limits).catch(() => this.#metadata.view);
-    return { replicasLeft, kept: keptReplicas(view, nodeId) };
+    return {
+      replicasLeft,
+      kept: keptReplicas(view, nodeId, await fullDisks(this.#calls, view, limits)),
+    };
   }
 
   /** Elects another leader; a dry run only tells what each candidate would lack. */

@@ -9,8 +9,10 @@ export interface KeptReplica {
   readonly topic: string;
   readonly partition: number;
   readonly replicas: readonly number[];
-  /** Fenced nodes that would let it go if they came back; none: there are too few nodes. */
+  /** Fenced nodes that would let it go if they came back; none, and no hindrance: there are too few nodes. */
   readonly waitsFor: readonly number[];
+  /** What else keeps it, in words. */
+  readonly hindrance?: string | undefined;
 }
 
 /** What a broker leads and no other can take over at present. */
@@ -30,37 +32,67 @@ export function wantedReplicas({ replicas, removing }: Partition): readonly Node
   return replicas.filter((node) => !removing.includes(node));
 }
 
-/**
- * Fenced nodes without which a move does not go on. Without a leader any replica may be the one that is missing,
- * otherwise those that are to catch up. Once these have, nobody is dropped while too few of the others are in sync.
- */
+/** Fenced nodes without which a move does not go on. */
 export function waitsFor(
   { brokers }: ClusterView,
-  { config }: TopicView,
+  topic: TopicView,
   partition: Partition,
 ): readonly NodeId[] {
+  return awaited(topic, partition).filter((node) => brokers.get(node)?.fenced !== false);
+}
+
+/**
+ * Who has to come for a move to go on. Without a leader any replica may be the one that is missing, otherwise
+ * those that are to catch up. Once these have, nobody is dropped while too few of the others are in sync.
+ */
+export function awaited({ config }: TopicView, partition: Partition): readonly NodeId[] {
   const { leader, replicas, adding, isr } = partition;
-  const fencedOf = (nodes: readonly NodeId[]) =>
-    nodes.filter((node) => brokers.get(node)?.fenced !== false);
-  if (leader === undefined) return fencedOf(replicas);
-  if (adding.length > 0) return fencedOf(adding);
+  if (leader === undefined) return replicas;
+  const behind = (nodes: readonly NodeId[]) => nodes.filter((node) => !isr.includes(node));
+  if (adding.length > 0) return behind(adding);
   const staying = wantedReplicas(partition);
-  const inSync = staying.filter((node) => isr.includes(node)).length;
+  const inSync = staying.length - behind(staying).length;
   const isEnough = inSync >= minInsyncReplicasOf(readTopicSettings(config), staying.length);
-  return isEnough ? [] : fencedOf(staying);
+  return isEnough ? [] : behind(staying);
+}
+
+/** What holds a move up and is no fenced node, in words. `full`: the nodes whose disks take nothing. */
+export function hindranceOf(
+  { brokers }: ClusterView,
+  topic: TopicView,
+  partition: Partition,
+  full: readonly NodeId[],
+): string | undefined {
+  const { leader, adding, removing } = partition;
+  if (leader === undefined)
+    return `has no leader: highwater cluster elect ${topic.name}/${partition.partition} --dry-run tells what its replicas have`;
+  if (!isMoving(partition)) return undefined;
+  const crowded = awaited(topic, partition).filter((node) => full.includes(node));
+  if (crowded.length > 0) return `waits for room on the disk of node ${crowded.join(', ')}`;
+  if (adding.length > 0 || !removing.includes(leader)) return undefined;
+  const heirs = wantedReplicas(partition).filter((node) => brokers.get(node)?.fenced === false);
+  const areDrained = heirs.length > 0 && heirs.every((node) => brokers.get(node)?.draining);
+  return areDrained ? `waits for node ${heirs.join(', ')} to lead, which is drained` : undefined;
 }
 
 /** What a broker that is removed holds, and no other can take over at present; nothing where moves are not told. */
-export function keptReplicas(view: ClusterView, node: NodeId): KeptReplica[] {
+export function keptReplicas(
+  view: ClusterView,
+  node: NodeId,
+  full: readonly NodeId[] = [],
+): KeptReplica[] {
   if (!view.tellsMoves) return [];
   return [...view.topicsById.values()].flatMap((topic) =>
     topic.partitions
       .filter(({ replicas }) => replicas.includes(node))
       .flatMap((partition) => {
         const waited = obstacle(view, topic, partition);
-        if (waited === undefined) return [];
+        const hindrance = hindranceOf(view, topic, partition, full);
+        if (waited === undefined && hindrance === undefined) return [];
         const { partition: number, replicas } = partition;
-        return [{ topic: topic.name, partition: number, replicas, waitsFor: waited }];
+        return [
+          { topic: topic.name, partition: number, replicas, waitsFor: waited ?? [], hindrance },
+        ];
       }),
   );
 }

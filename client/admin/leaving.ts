@@ -3,6 +3,7 @@ import type { ClientParts } from '../client-parts.ts';
 import { checkedNode } from '../connection/checked-input.ts';
 import type { CallLimits } from './admin-calls.ts';
 import type { DrainProgress, RemovalProgress } from './cluster-admin.ts';
+import { fullDisks } from './full-disks.ts';
 import { keptReplicas, withoutSuccessor } from './held-up.ts';
 import { viewAtLeast } from './reassignments.ts';
 
@@ -25,6 +26,6 @@ export async function leavingProgress(
     leadersLeft: partitions.filter(({ leader }) => leader === nodeId).length,
     withoutSuccessor: withoutSuccessor(view, nodeId),
     replicasLeft: partitions.filter(({ replicas }) => replicas.includes(nodeId)).length,
-    kept: keptReplicas(view, nodeId),
+    kept: keptReplicas(view, nodeId, await fullDisks(parts.calls, view, limits)),
   };
 }

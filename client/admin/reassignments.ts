@@ -11,7 +11,8 @@ import {
 import type { CallLimits } from './admin-calls.ts';
 import type { PartitionRef } from './cluster-admin.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
-import { isMoving, waitsFor, wantedReplicas } from './held-up.ts';
+import { fullDisks } from './full-disks.ts';
+import { hindranceOf, isMoving, waitsFor, wantedReplicas } from './held-up.ts';
 
 /** A move that runs. */
 export interface ReassignmentInfo extends PartitionRef {
@@ -19,6 +20,8 @@ export interface ReassignmentInfo extends PartitionRef {
   readonly replicas: readonly number[];
   /** Fenced nodes without which it does not go on. */
   readonly waitsFor: readonly number[];
+  /** What else holds it up, in words: no leader, a full disk, a drained node that would have to lead. */
+  readonly hindrance?: string | undefined;
   /** New replicas have still to catch up. After that some are only dropped, and nothing can be cancelled. */
   readonly isGrowing: boolean;
 }
@@ -30,15 +33,22 @@ export async function runningReassignments(
   limits?: CallLimits,
 ): Promise<readonly ReassignmentInfo[]> {
   const view = await viewWithMoves(parts, limits);
+  const full = await fullDisks(parts.calls, view, limits);
   return topicsOf(view).flatMap((topic) =>
     topic.partitions.filter(isMoving).map((partition) => ({
       topic: topic.name,
       partition: partition.partition,
       replicas: wantedReplicas(partition),
       waitsFor: waitsFor(view, topic, partition),
+      hindrance: hindranceOf(view, topic, partition, full),
       isGrowing: partition.adding.length > 0,
     })),
   );
+}
+
+/** It copies nothing, and does not end by itself as things are. */
+export function isHeldUp(move: ReassignmentInfo): boolean {
+  return move.waitsFor.length > 0 || move.hindrance !== undefined;
 }
 
 export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<SpreadPlan> {

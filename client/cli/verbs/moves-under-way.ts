@@ -3,7 +3,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Admin } from '../../admin/admin.ts';
 import type { PartitionRef } from '../../admin/cluster-admin.ts';
 import { isCopy, type PlannedMove } from '../../admin/core/spread-plan.ts';
-import type { ReassignmentInfo } from '../../admin/reassignments.ts';
+import { isHeldUp, type ReassignmentInfo } from '../../admin/reassignments.ts';
 import type { Output } from '../output.ts';
 
 /** Of one move, and no reason to leave the others: its topic is gone, or its broker has died since. */
@@ -34,7 +34,7 @@ export class MovesUnderWay {
     return this.#begun;
   }
 
-  /** Nothing was done since the last look, and every move waits for a node that is fenced. */
+  /** Nothing was done since the last look, and every move is held up. */
   get isStuck(): boolean {
     return this.#isStuck;
   }
@@ -55,8 +55,7 @@ export class MovesUnderWay {
       this.#planned.shift();
     }
     const running = [...this.#running.values()];
-    this.#isStuck =
-      this.#begun === begunBefore && running.every(({ waitsFor }) => waitsFor.length > 0);
+    this.#isStuck = this.#begun === begunBefore && running.every(isHeldUp);
     if (++this.#quietLooks > quietLooksMax) this.#tell(`still ${this.#statusLine()}`);
     this.#output.status(running.length === 0 ? '' : this.#statusLine());
     return running.length > 0;
@@ -68,9 +67,10 @@ export class MovesUnderWay {
     const output = this.#output;
     const fenced = new Set<number>();
     output.note('No more moves are begun. These go on by themselves:');
-    for (const [name, { replicas, waitsFor }] of this.#running) {
+    for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
       const condition = waitsFor.length === 0 ? '' : `, once node ${waitsFor.join(', ')} is back`;
-      output.note(`  ${name} to ${replicas.join(',')}${condition}`);
+      const why = hindrance === undefined ? '' : `; it ${hindrance}`;
+      output.note(`  ${name} to ${replicas.join(',')}${condition}${why}`);
       for (const node of waitsFor) fenced.add(node);
     }
     const growing = [...this.#running].flatMap(([name, { isGrowing }]) =>
@@ -86,9 +86,9 @@ export class MovesUnderWay {
     output.note('highwater cluster spread goes on with the rest.');
   }
 
-  /** What waits for a node copies nothing either, and must not hold up the others. */
+  /** What waits copies nothing either, and must not hold up the others. */
   #hasRoom(): boolean {
-    const copying = [...this.#running.values()].filter(({ waitsFor }) => waitsFor.length === 0);
+    const copying = [...this.#running.values()].filter((move) => !isHeldUp(move));
     return copying.length < this.#atOnceMax;
   }
 
@@ -99,11 +99,13 @@ export class MovesUnderWay {
     const done = [...before.keys()].filter((name) => !this.#running.has(name));
     left += done.length;
     for (const name of done) this.#tell(`${name}: done, ${--left} left`);
-    for (const [name, { replicas, waitsFor }] of this.#running) {
+    for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
       const known = before.get(name);
       if (known === undefined) this.#tell(`${name}: on its way to ${replicas.join(',')} already`);
       if (waitsFor.length > 0 && known?.waitsFor.join() !== waitsFor.join())
         this.#tell(`${name}: waits for node ${waitsFor.join(', ')}, which is fenced`);
+      if (hindrance !== undefined && known?.hindrance !== hindrance)
+        this.#tell(`${name}: ${hindrance}`);
     }
   }
 

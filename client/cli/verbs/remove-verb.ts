@@ -1,6 +1,7 @@
 /** `highwater cluster remove`: waits for replicas to move, and not for those that cannot. */
 import type { RemovalProgress } from '../../admin/cluster-admin.ts';
 import type { LeavingProgress } from '../../admin/leaving.ts';
+import { isHeldUp } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
 import { clusterOptions, withClient } from '../cluster-option.ts';
 import { exitCodes, type Verb, type VerbInput } from '../verb.ts';
@@ -25,9 +26,9 @@ export const clusterRemoveVerb: Verb = {
       }
       if (replicasLeft === 0) return exitCodes.done;
       output.note(`node ${node} keeps what no other node can take:`);
-      for (const { topic, partition, replicas, waitsFor } of kept) {
-        const why =
-          waitsFor.length === 0 ? 'needs another node' : `waits for ${waitsFor.join(', ')}`;
+      for (const { topic, partition, replicas, waitsFor, hindrance } of kept) {
+        const fenced = waitsFor.length === 0 ? [] : [`waits for ${waitsFor.join(', ')}`];
+        const why = fenced.concat(hindrance ?? []).join('; ') || 'needs another node';
         output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${why}`);
       }
       tellThatItGoesOn(input, node);
@@ -69,7 +70,7 @@ async function removed(client: Client, node: number, input: VerbInput): Promise<
 /** Moves that wait may take the turns of others, which then seem to have a place and never begin. */
 async function isCopying(client: Client, signal: AbortSignal): Promise<boolean> {
   const moves = await client.admin.reassignments({ signal });
-  return moves.some(({ waitsFor }) => waitsFor.length === 0);
+  return !moves.every(isHeldUp);
 }
 
 function tellThatItGoesOn({ output }: VerbInput, node: number): void {

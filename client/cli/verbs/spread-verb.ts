@@ -10,7 +10,7 @@ import { MovesUnderWay } from './moves-under-way.ts';
 
 const everyMs = 500;
 const nothingToMove = 'Nothing to move: each broker that serves holds its share.';
-/** So many looks in a row at which all moves wait for fenced nodes: one may be about to come back. */
+/** So many looks in a row at which all moves are held up: a node may be about to come back. */
 const stuckLooksMax = 20;
 
 export const clusterSpreadVerb: Verb = {

@@ -3,6 +3,9 @@ import { expect, it } from 'vitest';
 import type { Verb } from '../../../client/cli/verb.ts';
 import { clusterElectVerb, clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
 import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
+import { clusterRemoveVerb } from '../../../client/cli/verbs/remove-verb.ts';
+import { clusterSpreadVerb } from '../../../client/cli/verbs/spread-verb.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 
@@ -43,7 +46,7 @@ it('a dry run of an election says who has not answered, also where nobody has', 
 
 it('a move that is cancelled is not said to have begun', async () => {
   const { cluster, type } = await clusterWith([2]);
-  cluster.world.network.cut(2, 3);
+  cluster.world.network.cut(nodeId(2), nodeId(3));
   expect((await type(clusterReassignVerb, 't/0 3')).out).toBe('t/0: the move has begun\n');
   expect((await type(clusterReassignVerb, 't/0 --cancel')).out).toBe(
     't/0: the move is taken back\n',
@@ -57,5 +60,42 @@ it('a drain ends where only a replica that is being dropped is in sync beside th
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
   const { code, err } = await type(clusterDrainVerb, '2');
   expect(err).toContain('t/0: replicas on 2, 3, 4; in sync 2, 4');
+  expect(code).toBe(1);
+});
+
+it('a removal and a spread end and say why where the disk that is to take a replica is full', async () => {
+  const { time, cluster, type } = await clusterWith([2, 3]);
+  const { disk } = cluster.node(4) ?? {};
+  if (disk === undefined) throw new Error('there is a fourth node');
+  const { capacityBytes } = disk;
+  disk.capacityBytes = disk.usedBytes;
+  const { code, err } = await type(clusterRemoveVerb, '3');
+  expect(err).toContain('t/0: replicas on 2, 4, 3; waits for room on the disk of node 4');
+  expect(code).toBe(1);
+  const spread = await type(clusterSpreadVerb, '');
+  expect(spread.err).toContain('t/0: waits for room on the disk of node 4');
+  expect(spread.code).toBe(1);
+  disk.capacityBytes = capacityBytes;
+  await time.advance(5_000);
+  expect(cluster.partitions()[0]?.state.replicas).toEqual([2, 4]);
+});
+
+it('a removal ends and says why where only a drained node could lead', async () => {
+  const { admin, run, type } = await clusterWith([2]);
+  await run(admin.drain(3));
+  await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
+  const { code, err } = await type(clusterRemoveVerb, '2');
+  expect(err).toContain('t/0: replicas on 3, 2; waits for node 3 to lead, which is drained');
+  expect(code).toBe(1);
+});
+
+it('a removal ends and says why where a partition has no leader though all nodes run', async () => {
+  const { time, cluster, type } = await clusterWith([2]);
+  cluster.node(2)?.kill();
+  cluster.node(2)?.loseDisk();
+  cluster.node(2)?.start();
+  await time.advance(3_000);
+  const { code, err } = await type(clusterRemoveVerb, '2');
+  expect(err).toContain('has no leader: highwater cluster elect t/0 --dry-run');
   expect(code).toBe(1);
 });

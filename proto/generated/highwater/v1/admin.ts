@@ -681,6 +681,8 @@ export interface DescribeClusterResponse {
   readonly offlinePartitions: number;
   readonly underReplicatedPartitions: number;
   readonly underMinIsrPartitions: number;
+  /** The broker that answers refuses writes for want of room, those of replicas that move to it too. */
+  readonly isDiskFull: boolean;
 }
 
 export const DescribeClusterResponse = {
@@ -696,6 +698,7 @@ export const DescribeClusterResponse = {
     if (message.offlinePartitions !== 0) writer.uint32(72).uint32(message.offlinePartitions);
     if (message.underReplicatedPartitions !== 0) writer.uint32(80).uint32(message.underReplicatedPartitions);
     if (message.underMinIsrPartitions !== 0) writer.uint32(88).uint32(message.underMinIsrPartitions);
+    if (message.isDiskFull) writer.uint32(96).bool(message.isDiskFull);
     return writer;
   },
   encode(message: DescribeClusterResponse): readonly Uint8Array[] {
@@ -713,6 +716,7 @@ export const DescribeClusterResponse = {
     let offlinePartitions_: number = 0;
     let underReplicatedPartitions_: number = 0;
     let underMinIsrPartitions_: number = 0;
+    let isDiskFull_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -727,11 +731,12 @@ export const DescribeClusterResponse = {
         case 72: offlinePartitions_ = reader.uint32(); break;
         case 80: underReplicatedPartitions_ = reader.uint32(); break;
         case 88: underMinIsrPartitions_ = reader.uint32(); break;
+        case 96: isDiskFull_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return guarded('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
