@@ -111,12 +111,16 @@ export function decideMoveTimeouts(
 ): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
-  for (const { topicId, partition: number, sinceMs } of moves.inFlight.values()) {
+  for (const [key, { topicId, partition: number, sinceMs }] of moves.inFlight) {
     if (nowMs < sinceMs + moves.timeoutMs) continue;
     const topic = image.topics.get(topicId);
     const partition = topic?.partitions.get(number);
     if (topic === undefined || partition?.successor === undefined) continue;
-    if (partition.leader === undefined) continue;
+    if (partition.leader === undefined) {
+      // Its round may wait for dead brokers for ever, and drains and stops need the room.
+      moves.inFlight.delete(key);
+      continue;
+    }
     records.push(changed(topicId, stepped(topic, partition, { successor: undefined })));
     const evidence = { successor: partition.successor, afterMs: nowMs - sinceMs };
     const subject = subjectOf({ topic, partition });

@@ -179,6 +179,19 @@ describe('a planned move', () => {
     expect(leaders()).toEqual([2, 1, 1, 1, 1]);
   });
 
+  it('whose round cannot be decided does not keep the room of others', () => {
+    const world = new DecisionWorld([1, 2, 3, 4], { movesMax: 1 });
+    world.createTopic('lost', { assignment: [[1, 2].map(nodeId)] });
+    world.createTopic('orders', { assignment: [[3, 4].map(nodeId)] });
+    elect(world, 'lost', 2);
+    world.propose(world.proposal('lost', [1, 2], { handedOverTo: nodeId(2) }));
+    for (const id of [1, 2]) world.heartbeat(id, { diskFailing: true });
+    world.commit(decideIntent(world.image, nodeId(3), 'drain'));
+    world.nowMs += defaultUpkeep.moveTimeoutMs;
+    world.settle();
+    expect(world.partition('orders').successor).toBe(4);
+  });
+
   it('is tried again with one that missed it, whatever else waits for a leader', () => {
     const world = new DecisionWorld([1, 2, 3, 4]);
     world.createTopic('lost', { assignment: [[2, 1, 3].map(nodeId)] });
