@@ -180,10 +180,12 @@ export class ClusterWatch implements MetadataWatcher {
 
   /** True if something was committed. */
   async #decide(decision: Decision<unknown>): Promise<boolean> {
+    let isLost = false;
     try {
       const { isChange } = await this.#options.queue.decide(decision);
       return isChange;
     } catch (caught) {
+      isLost = true;
       const { code, message } = HighwaterError.from(caught);
       this.#options.logger.warn(
         'decision-lost',
@@ -194,7 +196,9 @@ export class ClusterWatch implements MetadataWatcher {
     } finally {
       // The election of a leader is waited for: no longer than its grace lasts.
       const { graceEndsMs } = this.upkeep.rounds;
-      if (!this.#isClosed && graceEndsMs < Infinity) this.#timer.arm(graceEndsMs);
+      // What was lost would be lost again at once, as long as the quorum takes nothing: that waits for the tick.
+      const isFutile = isLost && graceEndsMs <= this.#options.clock.now();
+      if (!this.#isClosed && !isFutile && graceEndsMs < Infinity) this.#timer.arm(graceEndsMs);
     }
   }
 }

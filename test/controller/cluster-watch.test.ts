@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
+import { linkBroke } from '../../controller/cluster/core/sessions.ts';
 import { ClusterWatch } from '../../controller/cluster-watch.ts';
-import { DecisionQueue } from '../../controller/decision-queue.ts';
+import { DecisionQueue, notActive } from '../../controller/decision-queue.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { incarnationId, nodeId, partitionNumber } from '../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, revision } from '../../proto/model/offset.ts';
@@ -82,8 +83,10 @@ it('a new active controller fences at once who died while nobody was active', as
   expect(isFenced()).toBe(true);
 });
 
-it('an election waits for a silent replica as long as its grace lasts, not until the next look', async () => {
-  const { time, watch, machine, ground, isFenced } = watched(2_000);
+/** Broker 1 has led and is fenced; of the other two, broker 2 has just answered. */
+async function inGrace() {
+  const all = watched(2_000);
+  const { time, watch, machine, ground, isFenced } = all;
   const others = [2, 3].map((id) => {
     void ground.propose(encodeRecords([registered(id)]));
     const other = { nodeId: nodeId(id), brokerEpoch: brokerEpoch(machine.image.revision) };
@@ -101,8 +104,27 @@ it('an election waits for a silent replica as long as its grace lasts, not until
   const answer = { topicId: theTopic, partition: lost.partition, leaderEpoch: lost.leaderEpoch };
   const found = { verifiedEpoch: leaderEpoch(1), storedEnd: offset(5), suspect: false };
   watch.answered(second, [{ ...answer, ...found }]);
+  return { ...all, partition };
+}
+
+it('an election waits for a silent replica as long as its grace lasts, not until the next look', async () => {
+  const { time, partition } = await inGrace();
   await time.advance(19);
   expect(partition()?.leader).toBeUndefined();
   await time.advance(2);
+  expect(partition()?.leader).toBe(2);
+});
+
+it('a decision that is lost when a grace is over is made again at the next look, not all the time', async () => {
+  const { time, watch, ground, partition } = await inGrace();
+  const commit = ground.propose.bind(ground);
+  let refusals = 0;
+  // The quorum takes nothing while its lead is handed over; a session ends, which is decided before elections.
+  ground.propose = (data) => (++refusals < 100 ? Promise.reject(notActive()) : commit(data));
+  linkBroke(watch.upkeep.sessions, nodeId(3), true);
+  await time.advance(100);
+  expect(refusals).toBeLessThan(5);
+  ground.propose = commit;
+  await time.advance(400);
   expect(partition()?.leader).toBe(2);
 });
