@@ -60,13 +60,17 @@ export class ProducerIds {
         'a new producer needs the controllers, and none is active',
       );
     }
-    const block = await links.call(
-      active,
-      controlMethods.allocateProducerIds,
-      { nodeId, brokerEpoch: epoch },
-      allocateMs,
-    );
+    const block = await links
+      .call(active, controlMethods.allocateProducerIds, { nodeId, brokerEpoch: epoch }, allocateMs)
+      .catch(askElsewhere);
     this.#next = block.first;
     this.#end = block.first + block.count;
   }
+}
+
+/** That this broker was removed or replaced is no answer for a producer, which would give up: others have ids. */
+function askElsewhere(caught: unknown): never {
+  const error = HighwaterError.from(caught);
+  if (error.code !== 'UNKNOWN_BROKER' && error.code !== 'STALE_BROKER_EPOCH') throw error;
+  throw new HighwaterError('BROKER_FENCED', `${error.message}: ask another one`, { cause: error });
 }
