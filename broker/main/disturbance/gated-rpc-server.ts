@@ -82,8 +82,8 @@ class HeldStream<Outgoing> implements RpcStream<Outgoing> {
     });
   }
 
-  send(message: Outgoing): boolean {
-    return this.#stream.send(message);
+  send(message: Outgoing, sent?: () => void): boolean {
+    return this.#stream.send(message, sent);
   }
 
   pause(): void {

@@ -1,0 +1,20 @@
+import { expect, it } from 'vitest';
+import { gatedRpcServer } from '../../../broker/main/disturbance/gated-rpc-server.ts';
+import { InputGate } from '../../../broker/main/disturbance/input-gate.ts';
+import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
+import { chat } from '../../proto/rpc/raw-methods.ts';
+
+it('a stream behind the gate hears that its message has left: readers of the disk wait for that', async () => {
+  const bed = new MemoryBed();
+  let sentCount = 0;
+  gatedRpcServer(bed.server, new InputGate(bed.serverClock)).stream(chat, (stream) => ({
+    onMessage: (message) => stream.send(message, () => sentCount++),
+    onClose: () => undefined,
+  }));
+  const channel = await bed.start();
+  const silent = { onMessage: () => undefined, onClose: () => undefined };
+  channel.stream(chat, silent).send(Buffer.from('hello'));
+  await bed.time.advance(100);
+  expect(sentCount).toBe(1);
+  await bed.close();
+});
