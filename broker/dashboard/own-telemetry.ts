@@ -29,7 +29,7 @@ export function ownTelemetry(source: TelemetrySource): ReadTelemetryResponse {
     ready: source.isReady(),
     residentBytes: source.residentBytes(),
     loopDelayUs: source.loopDelayUs(),
-    traffic: { producedBytes, producedRecords, fetchedBytes, produceMs: [...produceMs] },
+    traffic: { producedBytes, producedRecords, fetchedBytes, produceMs: [...produceMs.counts] },
     topics: topicsOf(source.replicas()),
   };
 }

@@ -10,15 +10,16 @@ export function serveMetrics(
   registry: MetricsRegistry,
   checkReader: (headers: IncomingHttpHeaders) => void,
 ): void {
-  server.route('/metrics', (request, response) => {
+  server.route('/metrics', async (request, response) => {
     try {
       checkReader(request.headers);
     } catch (caught) {
       const { code, message } = HighwaterError.from(caught);
       return end(response, code === 'UNAUTHENTICATED' ? 401 : 403, `${message}\n`);
     }
+    const text = await registry.text();
     response
       .writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })
-      .end(registry.text());
+      .end(text);
   });
 }

@@ -7,6 +7,7 @@ import type { Authorizer } from '../access/authorizer.ts';
 import { GroupCoordinator } from '../group/group-coordinator.ts';
 import { createGroupsTopic } from '../group/internal-topic.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';
+import { timedCalls } from '../metrics/timed-calls.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import type { PartitionTable } from '../partitions/partition-table.ts';
 import { ActiveController } from '../services/active-controller.ts';
@@ -38,11 +39,12 @@ export interface ClientServicesOptions {
 
 /** Registers every public service; the coordinator that is returned is closed with the role. */
 export function serveClients(
-  registry: RpcRegistry,
+  server: RpcRegistry,
   options: ClientServicesOptions,
 ): GroupCoordinator {
   const { nodeId, machine, authorizer, source, links, table, brokerEpoch, traffic } = options;
   const { clock, random, logger } = machine;
+  const registry = timedCalls(server, clock, traffic);
   const image = () => source.image;
   const partitions = hostedPartitions(nodeId, image, table);
   const controller = new ActiveController({ links, source, clock });

@@ -7,6 +7,8 @@ import { errorTable } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { acceptedBy, type SettingRow } from '../../proto/model/setting.ts';
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { metricsSource } from './metrics-source.ts';
 import { nodeMetrics } from './node-metrics.ts';
 
 /** Path below the repository → text. */
@@ -71,18 +73,7 @@ function configurationDocument(topicSettings: readonly SettingRow[]): string {
 }
 
 function metricsDocument(): string {
-  const nothing = {
-    nodeId: nodeId(1),
-    image: () => undefined,
-    replicas: () => [],
-    maintenance: () => undefined,
-    space: () => undefined,
-    isReady: () => false,
-    isController: () => false,
-    isInTouch: () => false,
-    certificateExpiresMs: () => undefined,
-    traffic: () => undefined,
-  };
+  const nothing = metricsSource(nodeId(1), undefined, undefined, { clock: nodeClock });
   const rows = nodeMetrics(nothing)
     .describe()
     .map(({ name, kind, meaning }) => `| \`${name}\` | ${kind} | ${meaning} |`);

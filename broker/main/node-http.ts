@@ -28,7 +28,8 @@ import type { ControllerRole } from './controller-role.ts';
 import { Dashboard } from './dashboard/dashboard.ts';
 import { checkReader, dashboardAccess } from './dashboard/dashboard-access.ts';
 import type { Machine } from './machine.ts';
-import { loopDelayMs, metricsSource, nodeMetrics } from './node-metrics.ts';
+import { metricsSource } from './metrics-source.ts';
+import { loopDelayMs, nodeMetrics } from './node-metrics.ts';
 
 export interface NodeHttpOptions {
   readonly nodeId: NodeId;
@@ -83,7 +84,7 @@ export class NodeHttp {
     this.#readiness = () => (broker ?? controller)?.readiness() ?? [];
     serveMetrics(
       this.#server,
-      nodeMetrics(metricsSource(nodeId, broker, controller, machine.certificates)),
+      nodeMetrics(metricsSource(nodeId, broker, controller, machine)),
       (headers) => checkReader(authorizer, headers),
     );
     const isOn = dashboardAccess(settings).kind === 'on';

@@ -1,62 +1,13 @@
 /** The metrics of a node: read from its parts when they are asked for, so that they cost nothing before. */
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
-import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { partitionsOn } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
-import { type Labels, MetricsRegistry } from '../metrics/registry.ts';
-import { Traffic } from '../metrics/traffic.ts';
-import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
+import { MetricsRegistry } from '../metrics/registry.ts';
+import type { MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { type FollowerLag, followerLagsOf } from '../services/replica-progress.ts';
-import type { BrokerRole } from './broker-role.ts';
-import type { NodeCertificates } from './certificates.ts';
-import type { ControllerRole } from './controller-role.ts';
+import type { NodeMetricsSource } from './metrics-source.ts';
+import { addReplicationMetrics } from './replication-metrics.ts';
 import { addTrafficMetrics } from './traffic-metrics.ts';
-
-export interface NodeMetricsSource {
-  readonly nodeId: NodeId;
-  image(): MetadataImage | undefined;
-  replicas(): Iterable<PartitionDriver>;
-  /** What was done to the logs in the background; undefined before replicas are hosted. */
-  maintenance(): MaintenanceCounts | undefined;
-  /** Room on the disk of the logs; undefined as long. */
-  space(): LogMaintenance['space'] | undefined;
-  isReady(): boolean;
-  isController(): boolean;
-  /** Whether it hears of the cluster's changes. */
-  isInTouch(): boolean;
-  /** Undefined on a node without TLS. */
-  certificateExpiresMs(): number | undefined;
-  /** What clients send and read; undefined on a node without the broker role. */
-  traffic?(): Traffic | undefined;
-}
-
-/** What the roles of a node tell. */
-export function metricsSource(
-  nodeId: NodeId,
-  broker: BrokerRole | undefined,
-  controller: ControllerRole | undefined,
-  certificates: NodeCertificates | undefined,
-): NodeMetricsSource {
-  return {
-    nodeId,
-    image: () => broker?.image ?? controller?.image,
-    replicas: () => broker?.replicas() ?? [],
-    maintenance: () => broker?.table?.maintenance.counts,
-    space: () => broker?.table?.maintenance.space,
-    isReady: () => (broker ?? controller)?.readiness().length === 0,
-    isController: () => controller?.quorum.status.isActive ?? false,
-    isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
-    certificateExpiresMs: () => certificates?.expiresMs,
-    traffic: () => broker?.traffic,
-  };
-}
-
-const noTraffic = new Traffic();
-
-/** Followers named one by one in a scrape. */
-const lagRowsMax = 2_000;
 
 /** All metrics of a node; docs/metrics.md is made from them. */
 export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
@@ -91,23 +42,14 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
       return expiresMs === undefined ? [] : [[{}, expiresMs / 1_000]];
     },
   );
-  addTrafficMetrics(registry, () => source.traffic?.() ?? noTraffic);
+  addTrafficMetrics(registry, source.traffic());
   addPartitionGauges(registry, source);
   registry.gauge(
     'highwater_partitions_semi_sync_degraded',
     'Partitions led here whose acks=semi-sync is acknowledged as leader for the time being.',
     () => [...source.replicas()].filter(isDegraded).length,
   );
-  registry.gauge(
-    'highwater_follower_lag_records',
-    'Records that a follower has not stored, by partition led here.',
-    () => greatest([...lagOf(source, (behind) => behind.records)], lagRowsMax),
-  );
-  registry.gauge(
-    'highwater_follower_lag_ms',
-    'Time since a follower last had everything, by partition led here.',
-    () => greatest([...lagOf(source, (behind) => behind.ms)], lagRowsMax),
-  );
+  addReplicationMetrics(registry, source);
   addDiskGauges(registry, source);
   addMaintenanceGauges(registry, source);
   return registry;
@@ -223,26 +165,5 @@ function* healthOf(source: NodeMetricsSource): IterableIterator<PartitionHealth>
       isUnderReplicated: isUnderReplicated(partition),
       isUnderMin: isr.length < minimumOf(topic, partition),
     };
-  }
-}
-
-/** All of them, or so many: where not each can be named, those that are well go unnamed. */
-export function greatest(
-  samples: readonly (readonly [Labels, number])[],
-  max: number,
-): readonly (readonly [Labels, number])[] {
-  if (samples.length <= max) return samples;
-  return samples.toSorted(([, one], [, other]) => other - one).slice(0, max);
-}
-
-function* lagOf(
-  source: NodeMetricsSource,
-  pick: (behind: FollowerLag) => number,
-): IterableIterator<readonly [Labels, number]> {
-  for (const replica of source.replicas()) {
-    if (replica.state.role.kind !== 'leader') continue;
-    const topic = source.image()?.topics.get(replica.topicId)?.name ?? replica.topicId;
-    for (const behind of followerLagsOf(replica))
-      yield [{ topic, partition: replica.partition, follower: behind.nodeId }, pick(behind)];
   }
 }

@@ -1,32 +1,35 @@
 /** What clients send and read, for a scrape. */
-import { latencyBoundsMs } from '../../proto/dashboard/latency-bounds.ts';
 import type { MetricsRegistry } from '../metrics/registry.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 
 /** Adds them; a node without the broker role has none of it and tells zeros. */
-export function addTrafficMetrics(registry: MetricsRegistry, traffic: () => Traffic): void {
+export function addTrafficMetrics(registry: MetricsRegistry, traffic: Traffic): void {
   registry.total(
     'highwater_produced_bytes_total',
     'Bytes taken from producers.',
-    () => traffic().producedBytes,
+    () => traffic.producedBytes,
   );
   registry.total(
     'highwater_produced_records_total',
     'Records taken from producers.',
-    () => traffic().producedRecords,
+    () => traffic.producedRecords,
   );
   registry.total(
     'highwater_fetched_bytes_total',
     'Bytes sent to readers, followers aside.',
-    () => traffic().fetchedBytes,
+    () => traffic.fetchedBytes,
   );
   registry.classes(
     'highwater_produce_ms',
     'Time from a produce request to its answer, in milliseconds.',
-    () => ({
-      bounds: latencyBoundsMs,
-      counts: traffic().produceMs,
-      sum: traffic().produceMsSum,
-    }),
+    () => [[{}, traffic.produceMs]],
+  );
+  registry.classes(
+    'highwater_request_ms',
+    'Time from a call to its answer, by each method that was called; that of Fetch with its wait for records.',
+    () =>
+      [...traffic.calls]
+        .filter(([, { counts }]) => counts.some((count) => count > 0))
+        .map(([method, latencies]) => [{ method }, latencies]),
   );
 }

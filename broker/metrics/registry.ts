@@ -5,8 +5,10 @@
  */
 export type Labels = Readonly<Record<string, string | number>>;
 
-/** One sample, or one for each set of labels. */
-export type GaugeSamples = () => number | Iterable<readonly [Labels, number]>;
+export type Sample<Value = number> = readonly [Labels, Value];
+
+/** One sample, or one for each set of labels; what has to be measured first may take a bounded time. */
+export type GaugeSamples = () => number | readonly Sample[] | Promise<readonly Sample[]>;
 
 /** What was counted in each class, and the sum of all values. */
 export interface ClassCounts {
@@ -19,7 +21,7 @@ interface Metric {
   readonly name: string;
   readonly kind: 'counter' | 'gauge' | 'histogram';
   readonly meaning: string;
-  lines(): string[];
+  lines(): string[] | Promise<string[]>;
 }
 
 export class MetricsRegistry {
@@ -30,21 +32,9 @@ export class MetricsRegistry {
   }
 
   /** The last class has no upper bound. */
-  classes(name: string, meaning: string, read: () => ClassCounts): void {
-    this.#add({
-      name,
-      kind: 'histogram',
-      meaning,
-      lines: () => {
-        const { bounds, counts, sum } = read();
-        let below = 0;
-        const buckets = counts.map((count, index) => {
-          below += count;
-          return `${name}_bucket{le="${bounds[index] ?? '+Inf'}"} ${below}`;
-        });
-        return [...buckets, `${name}_sum ${sum}`, `${name}_count ${below}`];
-      },
-    });
+  classes(name: string, meaning: string, read: () => readonly Sample<ClassCounts>[]): void {
+    const lines = (): string[] => read().flatMap((sample) => classLines(name, sample));
+    this.#add({ name, kind: 'histogram', meaning, lines });
   }
 
   gauge(name: string, meaning: string, samples: GaugeSamples): void {
@@ -52,24 +42,24 @@ export class MetricsRegistry {
       name,
       kind: 'gauge',
       meaning,
-      lines: () => {
-        const read = samples();
+      lines: async () => {
+        const read = await samples();
         if (typeof read === 'number') return [`${name} ${read}`];
-        return Array.from(read, ([labels, value]) => `${name}${labelText(labels)} ${value}`);
+        return read.map(([labels, value]) => `${name}${labelText(labels)} ${value}`);
       },
     });
   }
 
   /** Everything, in the order of registration. */
-  text(): string {
-    const blocks = Array.from(this.#metrics.values(), (metric) =>
+  async text(): Promise<string> {
+    const blocks = Array.from(this.#metrics.values(), async (metric) =>
       [
         `# HELP ${metric.name} ${metric.meaning}`,
         `# TYPE ${metric.name} ${metric.kind}`,
-        ...metric.lines(),
+        ...(await metric.lines()),
       ].join('\n'),
     );
-    return `${blocks.join('\n')}\n`;
+    return `${(await Promise.all(blocks)).join('\n')}\n`;
   }
 
   /** Name, kind and meaning of each metric, for docs/metrics.md. */
@@ -90,6 +80,19 @@ export class MetricsRegistry {
       throw new Error(`metric ${metric.name} is registered twice`);
     this.#metrics.set(metric.name, metric);
   }
+}
+
+function classLines(
+  name: string,
+  [labels, { bounds, counts, sum }]: Sample<ClassCounts>,
+): string[] {
+  let below = 0;
+  const buckets = counts.map((count, index) => {
+    below += count;
+    return `${name}_bucket${labelText({ ...labels, le: bounds[index] ?? '+Inf' })} ${below}`;
+  });
+  const own = labelText(labels);
+  return [...buckets, `${name}_sum${own} ${sum}`, `${name}_count${own} ${below}`];
 }
 
 function labelText(labels: Labels): string {

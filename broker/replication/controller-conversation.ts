@@ -22,7 +22,7 @@ import type { Effect, IsrProposal } from './core/effects.ts';
 import type { ProposalAnswer } from './core/inputs.ts';
 import { proposalReason } from './core/proposal-reason.ts';
 import { goodPartOf } from './good-part.ts';
-import { LagEvidence } from './lag-evidence.ts';
+import { LagBytes } from './lag-bytes.ts';
 import { takeNamedOnce } from './named-once.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 
@@ -35,6 +35,8 @@ export interface ControllerConversationOptions {
 }
 
 const answerTimeoutMs = 2_000;
+/** So long a proposal waits for the bytes that it tells of. */
+const evidenceMs = 50;
 const reaskMs = 250;
 /** Before a proposal that reached no active controller counts as unanswered. */
 const retryMs = 50;
@@ -60,14 +62,14 @@ export class ControllerConversation {
   /** Messages with answers that a controller has not taken yet. */
   readonly #untaken = new Map<NodeId, number>();
   readonly #openRounds = new Map<PartitionDriver, LeaderEpoch>();
-  readonly #lag: LagEvidence;
+  readonly #lag: LagBytes;
   readonly #schedule: () => void;
   #isReasking = false;
   #isClosed = false;
 
   constructor(options: ControllerConversationOptions) {
     this.#options = options;
-    this.#lag = new LagEvidence(options.clock);
+    this.#lag = new LagBytes(options.clock, evidenceMs);
     this.#schedule = oncePerTurn(options.clock, () => this.#flush());
   }
 
@@ -76,10 +78,14 @@ export class ControllerConversation {
     const { reason, evidence, removedAt } = proposalReason(driver.state, proposal);
     const head = this.#head(driver, leaderEpoch);
     this.#lag.measure(driver.log, removedAt, (measured) => {
+      const bytes = Array.from(
+        measured,
+        ([node, sum]) => [`behindBytes.${node}`, `${sum}`] as const,
+      );
       const wire: PartitionProposal = {
         ...head,
         reason,
-        evidence: new Map([...evidence, ...measured]),
+        evidence: new Map([...evidence, ...bytes]),
         partitionEpoch,
         isr,
         semiSync: semiSync === 'keep' ? 'unspecified' : semiSync,

@@ -56,7 +56,8 @@ export class FeedSlot {
   #fetched: LogRead | undefined;
   /** Ends and sizes of what is under way, oldest first. */
   readonly #underWay = new Queue<{ readonly end: Offset; readonly bytes: number }>();
-  #bytesUnderWay = 0;
+  /** Their sum; only read by others. */
+  bytesUnderWay = 0;
 
   constructor(
     feed: SlotFeed,
@@ -83,7 +84,7 @@ export class FeedSlot {
     this.isStarted = true;
     this.#fetched = undefined;
     this.#underWay.clear();
-    this.#bytesUnderWay = 0;
+    this.bytesUnderWay = 0;
   }
 
   stop(): void {
@@ -106,7 +107,7 @@ export class FeedSlot {
     return (
       this.isStarted &&
       !this.#isReading &&
-      this.#bytesUnderWay < windowBytes &&
+      this.bytesUnderWay < windowBytes &&
       this.next < this.replica.log.endOffset
     );
   }
@@ -128,9 +129,9 @@ export class FeedSlot {
 
   /** A report may open the window for more. The replica takes it as one of the incarnation that opened this. */
   reported({ stream, leaderEpoch: epoch, logEnd, storedEnd, logStart }: ReplicaReport): void {
-    const wasFull = this.#bytesUnderWay >= windowBytes;
+    const wasFull = this.bytesUnderWay >= windowBytes;
     while ((this.#underWay.at(0)?.end ?? Infinity) <= logEnd) {
-      this.#bytesUnderWay -= this.#underWay.shift()?.bytes ?? 0;
+      this.bytesUnderWay -= this.#underWay.shift()?.bytes ?? 0;
     }
     if (wasFull && this.hasMore) this.#feed.wake(this);
     this.replica.step({
@@ -150,7 +151,7 @@ export class FeedSlot {
     const baseOffset = this.next;
     this.next = endOffset;
     this.#underWay.push({ end: endOffset, bytes });
-    this.#bytesUnderWay += bytes;
+    this.bytesUnderWay += bytes;
     this.#watermarkSent = this.replica.watermark;
     return {
       slot: this.number,

@@ -111,8 +111,12 @@ export class ReplicaLog implements LogListener {
     await this.#log.nodeBacklog.halfFree();
   }
 
+  get unstoredBytes(): number {
+    return this.#log.unstoredBytes;
+  }
+
   get #isBehind(): boolean {
-    return this.#log.unstoredBytes > backlogBytes;
+    return this.unstoredBytes > backlogBytes;
   }
 
   /** The topic's settings have changed. */

@@ -12,7 +12,7 @@ export interface Replica {
   /** By the clock of its node. */
   readonly nowMs: number;
   /** Its places on the streams of followers, kept by those: each is told when log or watermark move. */
-  feedSlots: readonly { touched(): void }[];
+  feedSlots: readonly { readonly bytesUnderWay: number; touched(): void }[];
   /** Takes one input; effects run before it returns, unless it is called from one. */
   step(input: Input): void;
   /** Deletes records below an offset, for good. */

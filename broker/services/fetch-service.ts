@@ -31,7 +31,7 @@ export interface FetchServiceOptions {
 /** Registers `Fetch`, `FetchStream` and `ListOffsets`. */
 export function registerFetch(registry: RpcRegistry, options: FetchServiceOptions): void {
   const { authorizer } = options;
-  const unsent = new UnsentReads(limits.readUnsentBytesMax);
+  const unsent = new UnsentReads(limits.readUnsentBytesMax, options.traffic);
   registry.unary(fetchService.fetch, (request, context) => {
     const principal = authorizer.principalOf(context);
     const share = unsent.share();

@@ -170,7 +170,7 @@ function produce(
       outcomes[index] = { topicId, partition: write.partition, outcome };
       undecided--;
       if (undecided > 0) return;
-      options.traffic.answered(options.clock.now() - nowMs);
+      options.traffic.produceMs.add(options.clock.now() - nowMs);
       done({ requestId, partitions: outcomes });
     };
     try {

@@ -1,6 +1,7 @@
 /** What a replica knows of itself and, as a leader, of its followers. */
 import type { ReplicaProgress } from '../../proto/generated/highwater/v1/admin.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import type { Offset } from '../../proto/model/offset.ts';
 import { lagMs } from '../replication/core/lag.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
@@ -49,6 +50,8 @@ export function progressOf(
 
 export interface FollowerLag {
   readonly nodeId: NodeId;
+  /** What it lacks begins here. */
+  readonly from: Offset;
   readonly records: number;
   readonly ms: number;
 }
@@ -68,10 +71,12 @@ export function followerLagsOf(
     const progress = role.followers.get(nodeId);
     // A stored end is taken only from the start of the epoch on: until then the log end shows how it catches up.
     const end = progress === undefined ? role.epochStart : (progress.storedEnd ?? progress.logEnd);
+    const from = end > log.start ? end : log.start;
     const ms = rows.find((row) => row.nodeId === nodeId)?.lagMs;
     return {
       nodeId,
-      records: Math.max(0, log.end - Math.max(end, log.start)),
+      from,
+      records: Math.max(0, log.end - from),
       ms: ms ?? Math.round(replica.nowMs - replica.ledSinceMs),
     };
   });

@@ -7,11 +7,15 @@
  *
  * Reads at the tail are not counted: their memory is the log's own, however many readers it is sent to.
  */
+import type { Traffic } from '../metrics/traffic.ts';
+
 export class UnsentReads {
   readonly #bytesMax: number;
-  #bytes = 0;
+  /** Keeps the sum, where a scrape finds it. */
+  readonly #traffic: Pick<Traffic, 'unsentBytes'>;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, traffic: Pick<Traffic, 'unsentBytes'>) {
+    this.#traffic = traffic;
     this.#bytesMax = bytesMax;
   }
 
@@ -21,13 +25,13 @@ export class UnsentReads {
     const letGo = (bytes: number): void => {
       if (isOver) return;
       own -= bytes;
-      this.#bytes -= bytes;
+      this.#traffic.unsentBytes -= bytes;
     };
     return {
-      mayRead: () => own === 0 || this.#bytes < this.#bytesMax,
+      mayRead: () => own === 0 || this.#traffic.unsentBytes < this.#bytesMax,
       hold: (bytes) => {
         own += bytes;
-        this.#bytes += bytes;
+        this.#traffic.unsentBytes += bytes;
       },
       letGo,
       release: () => {

@@ -1,8 +1,10 @@
 /** What is deployed names metrics and settings that exist. */
 import { describe, expect, it } from 'vitest';
-import { metricsSource, nodeMetrics } from '../../broker/main/node-metrics.ts';
+import { metricsSource } from '../../broker/main/metrics-source.ts';
+import { nodeMetrics } from '../../broker/main/node-metrics.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { textOf } from '../house/sources.ts';
 
 /** The document is made from the registry, and a test of its own keeps it true. */
@@ -25,7 +27,7 @@ describe('the Grafana files', () => {
       expect(() => JSON.parse(textOf(path)) as unknown).not.toThrow();
       const named = metricsNamedIn(path);
       expect(named.length).toBeGreaterThan(0);
-      expect(named.filter((name) => !metrics.has(name))).toEqual([]);
+      expect(named.filter((name) => !metrics.has(name.replace(/_bucket$/, '')))).toEqual([]);
     },
   );
 
@@ -38,9 +40,9 @@ describe('the Grafana files', () => {
   });
 });
 
-it('no alert takes it for a fault that there are no followers yet, or no certificates', () => {
-  const ofNewNode = metricsSource(nodeId(1), undefined, undefined, undefined);
-  const served = nodeMetrics(ofNewNode).text();
+it('no alert takes it for a fault that there are no followers yet, or no certificates', async () => {
+  const ofNewNode = metricsSource(nodeId(1), undefined, undefined, { clock: nodeClock });
+  const served = await nodeMetrics(ofNewNode).text();
   const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
   const unfounded = rules.filter((rule) => {
     const [, metric = ''] = /"expr": .*?(highwater_[a-z0-9_]+)/.exec(rule) ?? [];

@@ -36,7 +36,7 @@ it('streams that nobody reads hold little more than the bound together, and go o
     clock: bed.serverClock,
     traffic,
     proof: undefined as never,
-    unsent: new UnsentReads(bytesMax),
+    unsent: new UnsentReads(bytesMax, traffic),
   } as const;
   bed.server.stream(
     fetchService.fetchStream,

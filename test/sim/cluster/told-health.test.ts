@@ -1,48 +1,42 @@
 /** What nodes tell their watchers during an incident. */
 import { expect, it } from 'vitest';
-import { metricsSource, nodeMetrics } from '../../../broker/main/node-metrics.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
+import { scraperOf } from './scraper.ts';
 import type { SimNode } from './sim-node.ts';
-
-/** The value of a sample, with its labels, as a scrape finds it. */
-function metric(node: SimNode, name: string): number | undefined {
-  const { broker, controller } = node.running ?? {};
-  const lines = nodeMetrics(metricsSource(node.id, broker, controller, undefined)).text();
-  const line = lines.split('\n').find((one) => one.startsWith(`highwater_${name} `));
-  return line === undefined ? undefined : Number(line.split(' ')[1]);
-}
 
 it('with every broker down, a node that is a controller only tells of partitions without a leader', async () => {
   const { world, cluster } = calmCluster(['controller', 'broker']);
   const [controller, broker] = cluster.nodes as [SimNode, SimNode];
+  const metric = scraperOf(world);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
   const { admin } = await world.time.complete(clientOf(cluster), 30_000);
   await world.time.complete(admin.createTopic({ name: 't', assignment: [[2], [2]] }), 30_000);
-  expect(metric(controller, 'partitions_offline')).toBe(0);
+  expect(await metric(controller, 'partitions_offline')).toBe(0);
   broker.kill();
   await world.time.advance(2_000);
-  expect(metric(controller, 'partitions_offline')).toBe(2);
+  expect(await metric(controller, 'partitions_offline')).toBe(2);
 });
 
 it('a node that is a controller only is ready once it takes part in the quorum, until it stops', async () => {
   const { world, cluster } = calmCluster(['controller', 'controller', 'controller']);
   const [first, second] = cluster.nodes as [SimNode, SimNode];
+  const metric = scraperOf(world);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
-  expect(cluster.nodes.map((node) => metric(node, 'ready'))).toEqual([1, 1, 1]);
+  for (const node of cluster.nodes) expect(await metric(node, 'ready')).toBe(1);
   for (const node of cluster.nodes) node.kill();
   first.start();
   await world.time.advance(2_000);
-  expect(metric(first, 'ready')).toBe(0);
+  expect(await metric(first, 'ready')).toBe(0);
   second.start();
   await world.time.advance(2_000);
-  expect([metric(first, 'ready'), metric(second, 'ready')]).toEqual([1, 1]);
+  expect([await metric(first, 'ready'), await metric(second, 'ready')]).toEqual([1, 1]);
   second.kill();
   await world.time.advance(2_000);
-  expect(metric(first, 'ready')).toBe(1);
+  expect(await metric(first, 'ready')).toBe(1);
   void first.running?.controller?.stop();
-  expect(metric(first, 'ready')).toBe(0);
+  expect(await metric(first, 'ready')).toBe(0);
 });
 
 it('a leader that died is told as a follower that lags, until it is back', async () => {
@@ -51,6 +45,7 @@ it('a leader that died is told as a follower that lags, until it is back', async
   const { time } = world;
   const lag = (unit: string) =>
     metric(successor, `follower_lag_${unit}{topic="t",partition="0",follower="2"}`);
+  const metric = scraperOf(world);
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);
   const client = await time.complete(clientOf(cluster), 30_000);
@@ -62,10 +57,91 @@ it('a leader that died is told as a follower that lags, until it is back', async
   dead.kill();
   await time.advance(3_000);
   await send();
-  expect(lag('records')).toBe(1);
-  expect(lag('ms')).toBeGreaterThan(1_000);
-  expect(lag('ms')).toBeLessThan(4_000);
+  expect(await lag('records')).toBe(1);
+  expect(await lag('ms')).toBeGreaterThan(1_000);
+  expect(await lag('ms')).toBeLessThan(4_000);
   dead.start();
   await time.advance(2_000);
-  expect([lag('records'), lag('ms')]).toEqual([0, 0]);
+  expect([await lag('records'), await lag('ms'), await lag('bytes')]).toEqual([0, 0, 0]);
+});
+
+/** A topic whose leader is node 2, with node 3 and 4 as followers. */
+async function withTopic() {
+  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { time } = world;
+  for (const node of cluster.nodes) node.start();
+  await time.advance(2_000);
+  const client = await time.complete(clientOf(cluster), 30_000);
+  const topic = { name: 't', assignment: [[2, 3, 4]] };
+  await time.complete(client.admin.createTopic(topic), 30_000);
+  const [leader, follower] = cluster.brokers as [SimNode, SimNode];
+  const producer = client.producer({ acks: 'leader' });
+  const send = (bytes: number) => producer.send({ topic: 't', value: Buffer.alloc(bytes) });
+  await time.complete(send(1), 30_000);
+  await time.advance(100);
+  return { time, cluster, client, leader, follower, send, metric: scraperOf(world) };
+}
+
+it('each replica that leaves an in-sync set, or joins it, is counted by one node', async () => {
+  const { time, cluster, leader, follower, metric } = await withTopic();
+  const counts = async (): Promise<number[]> => {
+    let [shrinks, expands] = [0, 0];
+    for (const node of cluster.nodes.filter(({ state }) => state === 'up')) {
+      shrinks += (await metric(node, 'isr_shrinks_total')) ?? Number.NaN;
+      expands += (await metric(node, 'isr_expands_total')) ?? Number.NaN;
+    }
+    return [shrinks, expands];
+  };
+  expect(await counts()).toEqual([0, 0]);
+  follower.pause();
+  await time.advance(3_000);
+  expect(await counts()).toEqual([1, 0]);
+  follower.resume();
+  await time.advance(3_000);
+  expect(await counts()).toEqual([1, 1]);
+  // What the leader has counted goes with it; that it has gone is counted by another.
+  leader.kill();
+  await time.advance(3_000);
+  expect(await counts()).toEqual([1, 0]);
+});
+
+it('a follower that stands still lags by the bytes that it lacks, which wait in its queue', async () => {
+  const { time, leader, follower, send, metric } = await withTopic();
+  const lag = (node: number) =>
+    metric(leader, `follower_lag_bytes{topic="t",partition="0",follower="${node}"}`);
+  const before = (await metric(leader, 'produced_bytes_total')) ?? 0;
+  follower.pause();
+  for (const bytes of [10, 5_000, 300]) await time.complete(send(bytes), 500);
+  await time.advance(50);
+  const written = ((await metric(leader, 'produced_bytes_total')) ?? 0) - before;
+  expect(written).toBeGreaterThan(5_310);
+  expect([await lag(3), await lag(4)]).toEqual([written, 0]);
+  expect(await metric(leader, 'queue_bytes{queue="followers"}')).toBe(written);
+  follower.resume();
+  await time.advance(100);
+  expect([await lag(3), await metric(leader, 'queue_bytes{queue="followers"}')]).toEqual([0, 0]);
+});
+
+it('what a slow disk has not stored is told as its queue', async () => {
+  const { time, leader, send, metric } = await withTopic();
+  leader.slowDown(200);
+  const sending = send(5_000);
+  await time.advance(50);
+  expect(await metric(leader, 'queue_bytes{queue="store"}')).toBeGreaterThan(5_000);
+  await time.complete(sending, 30_000);
+  expect(await metric(leader, 'queue_bytes{queue="store"}')).toBe(0);
+});
+
+it('calls are counted by their method with the time that they took, refused ones too', async () => {
+  const { time, cluster, client, metric } = await withTopic();
+  const again = client.admin.createTopic({ name: 't', partitions: 1 });
+  await expect(time.complete(again, 30_000)).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
+  let [count, sum] = [0, 0];
+  for (const node of cluster.brokers) {
+    count += (await metric(node, 'request_ms_count{method="AdminService/CreateTopic"}')) ?? 0;
+    sum += (await metric(node, 'request_ms_sum{method="AdminService/CreateTopic"}')) ?? 0;
+  }
+  expect(count).toBe(2);
+  // Virtual time: each has crossed the network to the controller and back.
+  expect(sum).toBeGreaterThanOrEqual(4);
 });

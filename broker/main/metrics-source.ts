@@ -1,0 +1,61 @@
+/** Where the metrics of a node are read. */
+import type { MetadataImage } from '../../proto/metadata/image.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { Clock } from '../../proto/ports/clock.ts';
+import { Traffic } from '../metrics/traffic.ts';
+import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
+import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { BrokerRole } from './broker-role.ts';
+import type { ControllerRole } from './controller-role.ts';
+import type { Machine } from './machine.ts';
+
+export interface NodeMetricsSource {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  image(): MetadataImage | undefined;
+  /** Calls back with each image from when replicas are hosted: what a start reads is history. */
+  followImages(callback: (image: MetadataImage) => void): void;
+  replicas(): Iterable<PartitionDriver>;
+  /** What was done to the logs in the background; undefined before replicas are hosted. */
+  maintenance(): MaintenanceCounts | undefined;
+  /** Room on the disk of the logs; undefined as long. */
+  space(): LogMaintenance['space'] | undefined;
+  isReady(): boolean;
+  isController(): boolean;
+  /** Whether it hears of the cluster's changes. */
+  isInTouch(): boolean;
+  /** Undefined on a node without TLS. */
+  certificateExpiresMs(): number | undefined;
+  /** What clients send and read; nothing on a node without the broker role. */
+  traffic(): Traffic;
+}
+
+/** What the roles of a node tell. */
+export function metricsSource(
+  nodeId: NodeId,
+  broker: BrokerRole | undefined,
+  controller: ControllerRole | undefined,
+  { clock, certificates }: Pick<Machine, 'clock' | 'certificates'>,
+): NodeMetricsSource {
+  const traffic = broker?.traffic ?? new Traffic();
+  return {
+    nodeId,
+    clock,
+    image: () => broker?.image ?? controller?.image,
+    followImages(callback) {
+      const tell = (): void => {
+        if (broker?.table !== undefined) callback(broker.image);
+      };
+      broker?.source.watch(tell);
+      tell();
+    },
+    replicas: () => broker?.replicas() ?? [],
+    maintenance: () => broker?.table?.maintenance.counts,
+    space: () => broker?.table?.maintenance.space,
+    isReady: () => (broker ?? controller)?.readiness().length === 0,
+    isController: () => controller?.quorum.status.isActive ?? false,
+    isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
+    certificateExpiresMs: () => certificates?.expiresMs,
+    traffic: () => traffic,
+  };
+}

@@ -1,0 +1,22 @@
+/** Reads the metrics of simulated nodes, which have no HTTP side. */
+import { metricsSource } from '../../../broker/main/metrics-source.ts';
+import { nodeMetrics } from '../../../broker/main/node-metrics.ts';
+import type { MetricsRegistry } from '../../../broker/metrics/registry.ts';
+import type { World } from '../world.ts';
+import type { SimNode } from './sim-node.ts';
+
+/** Gives the value of a sample, named with its labels. Changes are counted from the first scrape of a process on. */
+export function scraperOf({
+  time,
+}: World): (node: SimNode, name: string) => Promise<number | undefined> {
+  const registries = new Map<SimNode['running'], MetricsRegistry>();
+  return async ({ id, running }, name) => {
+    const registry =
+      registries.get(running) ??
+      nodeMetrics(metricsSource(id, running?.broker, running?.controller, time));
+    registries.set(running, registry);
+    const lines = (await time.complete(registry.text(), 5_000)).split('\n');
+    const line = lines.find((one) => one.startsWith(`highwater_${name} `));
+    return line === undefined ? undefined : Number(line.split(' ')[1]);
+  };
+}
