@@ -1,6 +1,6 @@
 /**
  * Logs at rest whose folder is gone. Their files are not looked at by a start, and whoever asks is told what
- * the record says: such a replica would lead, or count as in sync, with nothing.
+ * the record says: such a replica would lead, or count as in sync, with nothing (rule B3.18).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { DataDirectory } from './data-directory.ts';

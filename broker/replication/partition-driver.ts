@@ -244,7 +244,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
 
   #append(effect: AppendProduced): void {
     const batch = this.#requests.takeBatch(effect.token);
-    stampBatch(batch, 0, effect);
+    stampBatch(batch, 0, effect); // Here alone, whatever the producer wrote there (rule B2.10).
     this.log.append([batch]);
     this.#touchFollowers();
   }

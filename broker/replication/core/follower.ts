@@ -4,9 +4,9 @@
  * It opens a stream with its last epoch and end; the leader answers where the logs part; the follower
  * cuts and asks again until they agree (rule B2.3). Only then are batches taken.
  *
- * Invariants: (1) everything taken came through a stream of the present epoch whose opening agreed;
- * (2) it never cuts below its own watermark, except after a committed unclean election (rule B2.7);
- * (3) it reports nothing stored until its verified epoch is durable.
+ * Invariants: (1) everything taken came through a stream of the present epoch whose opening agreed,
+ * watermarks too (rule B2.5); (2) it never cuts below its own watermark, except after a committed unclean
+ * election (rule B2.7); (3) it reports nothing stored until its verified epoch is durable.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
@@ -128,7 +128,7 @@ export function onLeaderReachable(
   openStream(state, role, effects);
 }
 
-/** Tells the leader the start and both ends; the stored one only where it counts. */
+/** Tells the leader the start and both ends; the stored one only where it counts (rule B2.1). */
 export function report(state: PartitionState, role: Follower, effects: Effect[]): void {
   const { log, rules } = state;
   const isVerified = state.verifiedEpoch >= role.epoch && log.stored >= (role.epochStart ?? 0);

@@ -8,6 +8,7 @@
 import type { Effect } from './effects.ts';
 import { maybeFinishHandOver } from './hand-over.ts';
 import type { Ticked } from './inputs.ts';
+import { awaitJoiners } from './joining.ts';
 import { updateLag } from './lag.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose, onProposalTick } from './proposals.ts';
@@ -31,6 +32,7 @@ export function becomeLeader(
     servedMs: 0,
     followers: new Map(),
     droppedUntil: metadata.partitionEpoch,
+    awaited: undefined,
     committed: {
       partitionEpoch: metadata.partitionEpoch,
       isr: metadata.isr,
@@ -97,6 +99,7 @@ export function onTick(state: PartitionState, tick: Ticked, effects: Effect[]): 
   }
   expireWaiters(state, leader, effects);
   updateLag(state, leader);
+  if (awaitJoiners(state, leader)) advance(state, leader, effects);
   onProposalTick(state, leader, effects);
   maybePropose(state, leader, effects);
 }
@@ -111,9 +114,9 @@ export function onLeaseChanged(state: PartitionState, isHeld: boolean, effects: 
 /** Whether ticks can change anything: false for an idle replica, which then costs nothing. */
 export function needsTicks(state: PartitionState): boolean {
   if (state.role.kind !== 'leader') return false;
-  const { waiting, pending, committed, followers, handOver } = state.role;
+  const { waiting, pending, committed, followers, handOver, awaited } = state.role;
   if (waiting.leader.length + waiting.semiSync.length + waiting.all.length > 0) return true;
-  if (pending !== undefined || handOver !== undefined) return true;
+  if (pending !== undefined || handOver !== undefined || awaited !== undefined) return true;
   if (committed.semiSyncMembers.length > 0) return true;
   // Who is out may join while it has a stream. Until it opens one, however long it is away, nothing is due.
   for (const [node, { phase }] of followers)

@@ -45,6 +45,7 @@ export function onFollowerOpened(
     caughtUpMs: before?.caughtUpMs ?? role.servedMs,
     mark: before?.mark ?? state.log.end,
     markMs: before?.markMs ?? role.servedMs,
+    chase: undefined,
   });
   effects.push({ kind: 'answer-open', follower, stream, leaderEpoch, answer });
 }

@@ -9,6 +9,7 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
 import type { Effect, IsrProposal } from './effects.ts';
+import { joiners } from './joining.ts';
 import { lagMs } from './lag.ts';
 import { semiSyncNeed } from './semi-sync.ts';
 import type { Leader, PartitionState, PendingIsr } from './state.ts';
@@ -20,7 +21,8 @@ const pauseMs = 100;
 export function maybePropose(state: PartitionState, leader: Leader, effects: Effect[]): void {
   if (leader.pending !== undefined || leader.nowMs < leader.proposeAfterMs) return;
   const { isr } = leader.committed;
-  const added = joiners(state, leader);
+  // Asked at every report: mostly everybody is in.
+  const added = isr.length < (state.metadata?.replicas.length ?? 0) ? joiners(state, leader) : [];
   if (added.length > 0) {
     const { watermark } = state;
     effects.push({ kind: 'event', event: { event: 'isr-expand-proposed', added, watermark } });
@@ -66,38 +68,6 @@ export function reaffirm(state: PartitionState, leader: Leader, effects: Effect[
 /** No proposal for a moment: the last one was refused, or nobody answered. */
 export function pauseProposals(leader: Leader): void {
   leader.proposeAfterMs = leader.nowMs + pauseMs;
-}
-
-/**
- * Followers that may join: started in this epoch, eligible, and with everything stored that is below
- * the watermark and the epoch's start (rule B3.4), or was acknowledged at `semi-sync` before their
- * stream opened. Joining ends a suspicion, and a former holder that was emptied and let in at a low
- * watermark would be taken for a holder again by the next election.
- *
- * They have also deleted what is deleted here: as the next leader one would bring it back.
- *
- * While the watermark rests below the minimum, a follower that hangs stays above it: one that lags does
- * not join, or it would leave and join for ever.
- */
-function joiners(state: PartitionState, leader: Leader): NodeId[] {
-  const replicas = state.metadata?.replicas ?? [];
-  const { isr } = leader.committed;
-  if (isr.length >= replicas.length) return [];
-  const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
-  const joining: NodeId[] = [];
-  for (const { nodeId, isEligible } of replicas) {
-    if (!isEligible || nodeId === state.self || isr.includes(nodeId)) continue;
-    const progress = leader.followers.get(nodeId);
-    if (progress?.phase !== 'started' || progress.storedEnd === undefined) continue;
-    const { storedEnd, joinsAt, logStart } = progress;
-    const least = Math.max(state.watermark, leader.epochStart);
-    if (storedEnd < least && state.rules.joinsAtWatermark) continue;
-    if (storedEnd < joinsAt && state.rules.joinsWithAcknowledged) continue;
-    if (logStart < state.log.start) continue;
-    if (lagMs(state, leader, nodeId) > lagMax) continue;
-    joining.push(nodeId);
-  }
-  return joining;
 }
 
 interface Change {

@@ -89,6 +89,8 @@ export interface Leader {
   readonly followers: Map<NodeId, Progress>;
   /** No replica was moved away in a later partition epoch. Who has not applied it may yet delete its log. */
   droppedUntil: PartitionEpoch;
+  /** No member yet, and counted for the watermark until a served time (rule B1.4). */
+  awaited: { readonly node: NodeId; readonly untilMs: number } | undefined;
   /** What the controllers committed, as far as known here. */
   committed: CommittedIsr;
   /** What was proposed and is not decided. */
@@ -132,6 +134,8 @@ export interface Progress {
   /** The leader's end at `markMs`; reaching it moves `caughtUpMs` there. */
   mark: Offset;
   markMs: number;
+  /** Outside the in-sync set: the watermark of a moment in served time, until it has stored that much. */
+  chase: { readonly end: Offset; readonly sinceMs: number } | undefined;
 }
 
 /** The committed in-sync set and semi-sync members, under the partition epoch that compares and sets. */

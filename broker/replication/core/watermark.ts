@@ -24,7 +24,10 @@ export function advanceWatermark(state: PartitionState, leader: Leader, effects:
     if (end === undefined) return; // Not heard from in this epoch: it may lack anything.
     if (lowest === undefined || end < lowest) lowest = end;
   }
-  if (lowest !== undefined) raiseWatermark(state, lowest, effects);
+  if (lowest === undefined) return;
+  const joining = leader.awaited && countedEnd(state, leader, leader.awaited.node);
+  if (joining !== undefined && joining <= state.watermark) return; // Rule B1.4.
+  raiseWatermark(state, joining !== undefined && joining < lowest ? joining : lowest, effects);
 }
 
 /** Raises the watermark to at most the log's end. A lower offer is late and changes nothing. */

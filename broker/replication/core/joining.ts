@@ -1,0 +1,65 @@
+/**
+ * Who may join the in-sync set, and the wait for a follower that nearly may.
+ *
+ * Under writes that never pause, a follower that is a moment slower than the members is always just below the
+ * watermark. So one that has shown that it keeps up is waited for as if it were a member (rule B1.4).
+ *
+ * Invariant: the watermark waits for one such follower at a time, and for one that has stopped only once.
+ */
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { lagMs } from './lag.ts';
+import type { Leader, PartitionState, Progress } from './state.ts';
+
+/** Who stores within so long what was below the watermark keeps up; and so long it is waited for. */
+export const nearMs = 1_000;
+
+/** Followers that may join: those that have stored everything below the watermark and the epoch's start (rule B3.4). */
+export function joiners(state: PartitionState, leader: Leader): NodeId[] {
+  const least = state.rules.joinsAtWatermark ? Math.max(state.watermark, leader.epochStart) : 0;
+  return candidates(state, leader)
+    .filter(([, { storedEnd = -1 }]) => storedEnd >= least)
+    .map(([node]) => node);
+}
+
+/** On a tick. True if a wait has ended: the watermark may move. */
+export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
+  const { servedMs } = leader;
+  const hasEnded = leader.awaited !== undefined && leader.awaited.untilMs <= servedMs;
+  if (hasEnded) leader.awaited = undefined;
+  for (const [node, progress] of candidates(state, leader)) {
+    const { chase, storedEnd = -1 } = progress;
+    if (chase !== undefined && storedEnd < chase.end) continue;
+    progress.chase = { end: state.watermark, sinceMs: servedMs };
+    const keepsUp = chase !== undefined && servedMs - chase.sinceMs < nearMs;
+    if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + nearMs };
+  }
+  return hasEnded;
+}
+
+/**
+ * Followers outside the set that lack nothing but to reach the watermark: started in this epoch, eligible, and with
+ * everything stored that was acknowledged at `semi-sync` before their stream opened. Joining ends a suspicion, and a
+ * former holder that was emptied and let in at a low watermark would be taken for a holder again by the next election.
+ *
+ * They have also deleted what is deleted here: as the next leader one would bring it back.
+ *
+ * While the watermark rests below the minimum, a follower that hangs stays above it: one that lags does
+ * not join, or it would leave and join for ever.
+ */
+function candidates(state: PartitionState, leader: Leader): (readonly [NodeId, Progress])[] {
+  const replicas = state.metadata?.replicas ?? [];
+  const { isr } = leader.committed;
+  const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
+  const found: (readonly [NodeId, Progress])[] = [];
+  for (const { nodeId, isEligible } of replicas) {
+    if (!isEligible || nodeId === state.self || isr.includes(nodeId)) continue;
+    const progress = leader.followers.get(nodeId);
+    if (progress?.phase !== 'started' || progress.storedEnd === undefined) continue;
+    const { storedEnd, joinsAt, logStart } = progress;
+    if (storedEnd < joinsAt && state.rules.joinsWithAcknowledged) continue;
+    if (logStart < state.log.start) continue;
+    if (lagMs(state, leader, nodeId) > lagMax) continue;
+    found.push([nodeId, progress]);
+  }
+  return found;
+}
