@@ -24,6 +24,7 @@ import { moveRules } from '../replication/move-pace.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicationStreams } from '../replication/replication-streams.ts';
 import { type BrokerMemory, readBrokerMemory, writeBrokerMemory } from './broker-state.ts';
+import { CatchingUp } from './catching-up.ts';
 import { serveClients } from './client-services.ts';
 import { ImageSource } from './image-source.ts';
 import { tellFenced, tellLease } from './incident-log.ts';
@@ -70,7 +71,8 @@ export class BrokerRole {
   #groups: GroupCoordinator | undefined;
   readonly #registration: OwnRegistration;
   readonly #voters: FollowedVoters;
-  #isStarting = false;
+  /** From when replicas are being opened. */
+  #catchingUp: CatchingUp | undefined;
   #isReady = false;
 
   constructor(options: BrokerRoleOptions) {
@@ -119,7 +121,7 @@ export class BrokerRole {
       clock,
       logger,
       lookup: (topicId, partition) => this.table?.find(topicId, partition),
-      addressOf: (node) => this.#addressOf(node),
+      addressOf: (node) => this.source.peerAddressOf(node),
       moves: moveRules(options.moveBytesPerSecond, () => this.#metadata.image),
     });
     this.#surroundings = new ReplicaSurroundings({
@@ -127,6 +129,7 @@ export class BrokerRole {
       logger,
       streams: this.#streams,
       conversation: this.#conversation,
+      nameOf: (topicId) => this.image.topics.get(topicId)?.name,
       judgeLease: () => this.#membership.judgeLease(),
       onFailure: (error) => options.onFailure(error),
     });
@@ -170,7 +173,7 @@ export class BrokerRole {
     if (this.#membership.isFenced) return ['fenced: the controllers have not let it serve yet'];
     // Not its lease: it goes on with reads and with writes at `all`, and a balancer that drops every broker at
     // once would make an outage of a lost quorum.
-    return [];
+    return this.#catchingUp?.reasons() ?? [];
   }
 
   /** Without a lease it learns of no change: what it knows of the cluster stands still. */
@@ -254,6 +257,7 @@ export class BrokerRole {
     this.source.took(image, by);
     this.#registration.follow(image);
     this.#voters.follow(image);
+    this.#catchingUp?.follow(image);
     if (this.#isReady) this.table?.apply(image);
     else this.#maybeStart(image);
     this.source.changed();
@@ -262,9 +266,10 @@ export class BrokerRole {
   /** Nothing is replicated before the metadata up to the registration is applied (rule B3.12). */
   #maybeStart(image: MetadataImage): void {
     const brokerEpoch = this.#membership.brokerEpoch;
-    if (this.#isStarting || brokerEpoch === undefined || !this.#registration.isIn(image)) return;
-    this.#isStarting = true;
+    if (this.table !== undefined || brokerEpoch === undefined || !this.#registration.isIn(image))
+      return;
     const { nodeId, logs, machine } = this.#options;
+    this.#catchingUp = new CatchingUp(nodeId, image);
     const table = new PartitionTable({
       nodeId,
       brokerEpoch,
@@ -289,11 +294,5 @@ export class BrokerRole {
     tellLease(this.#options.machine.logger, isHeld);
     this.table?.leaseChanged(isHeld);
     this.source.changed();
-  }
-
-  #addressOf(node: NodeId): PeerAddress | undefined {
-    const broker = this.#metadata.image.brokers.get(node);
-    if (broker === undefined) return undefined;
-    return { nodeId: node, host: broker.peerHost, port: broker.peerPort };
   }
 }

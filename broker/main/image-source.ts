@@ -3,6 +3,7 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { RecentImages } from '../../proto/metadata/recent-images.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
+import type { PeerAddress } from '../../proto/ports/link.ts';
 import type { MembershipDriver } from '../membership/membership-driver.ts';
 import type { ImageChange } from '../membership/metadata-follower.ts';
 import type { MetadataSource } from '../services/metadata-source.ts';
@@ -41,6 +42,13 @@ export class ImageSource implements MetadataSource {
 
   imageAt(revision: Revision): MetadataImage | undefined {
     return this.#recent.at(revision);
+  }
+
+  /** Where a broker listens for other nodes. */
+  peerAddressOf(node: NodeId): PeerAddress | undefined {
+    const broker = this.image.brokers.get(node);
+    if (broker === undefined) return undefined;
+    return { nodeId: node, host: broker.peerHost, port: broker.peerPort };
   }
 
   watch(callback: () => void): () => void {

@@ -3,8 +3,9 @@
  * what their events are told as. Ticks go only to replicas that asked for them, so idle partitions
  * cost nothing.
  */
+import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { LogFields, Logger } from '../../proto/ports/logger.ts';
 import type { LogFailure } from '../log/partition-log.ts';
 import type { ControllerConversation } from '../replication/controller-conversation.ts';
 import type { PartitionEvent } from '../replication/core/events.ts';
@@ -18,6 +19,8 @@ export interface ReplicaSurroundingsOptions {
   readonly logger: Logger;
   readonly streams: ReplicaNode['streams'];
   readonly conversation: Omit<ControllerConversation, 'activeChanged'>;
+  /** Whoever searches a log knows a topic by its name. */
+  nameOf(topicId: TopicId): string | undefined;
   judgeLease(): void;
   onFailure(error: unknown): void;
 }
@@ -56,7 +59,7 @@ export class ReplicaSurroundings implements ReplicaNode {
 
   record(replica: PartitionDriver, event: PartitionEvent): void {
     const { event: name, ...evidence } = event;
-    const fields = { topicId: replica.topicId, partition: replica.partition, ...evidence };
+    const fields = { ...this.#placeOf(replica), ...evidence };
     if (name === 'became-leader') replica.ledSinceMs = this.clock.now();
     if (name === 'halted')
       this.#options.logger.error(name, 'A replica stopped rather than break a rule.', fields);
@@ -64,9 +67,8 @@ export class ReplicaSurroundings implements ReplicaNode {
   }
 
   logFailed(replica: PartitionDriver, failure: LogFailure): void {
-    const { topicId, partition } = replica;
     const { code, logEndOffset, cause } = failure;
-    const facts = { topicId, partition, code, logEndOffset };
+    const facts = { ...this.#placeOf(replica), code, logEndOffset };
     // A full disk is told for each partition: where in the code that was noticed explains nothing.
     const isFull = code === 'DISK_FULL';
     this.#options.logger.error(
@@ -94,6 +96,10 @@ export class ReplicaSurroundings implements ReplicaNode {
     this.#waitMs = tickMs;
     this.#lastTickMs = this.clock.now();
     this.#arm();
+  }
+
+  #placeOf({ topicId, partition }: PartitionDriver): LogFields {
+    return { topic: this.#options.nameOf(topicId), topicId, partition };
   }
 
   #arm(): void {

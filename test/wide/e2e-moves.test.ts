@@ -3,6 +3,7 @@
  * Method: a producer writes all the time while nodes restart, drain, and replicas move.
  */
 import { expect, test } from 'vitest';
+import { clusterRemoveVerb } from '../../client/cli/verbs/remove-verb.ts';
 import { clusterSpreadVerb } from '../../client/cli/verbs/spread-verb.ts';
 import { runOn } from '../client/cli/verbs/run-on.ts';
 import { leaderWithIsr, partitionInfo, until } from '../support/cluster-view.ts';
@@ -17,8 +18,7 @@ test('all nodes restart one after the other without a failed send', () =>
     for (const node of cluster.nodes) {
       expect(await node.kill('SIGTERM')).toBe(0);
       node.start();
-      await node.ready();
-      await leaderWithIsr(client, place, 3);
+      await node.ready(); // As an orchestrator does: that alone has to be enough.
     }
     await writer.acknowledges(100);
     await writer.stop();
@@ -67,6 +67,27 @@ test('replicas move to another broker while records are written', () =>
     await writer.stop();
     expect([...writer.failures]).toEqual([]);
     await expectKept(client, place, { history: writer.history, replicas: target });
+  }));
+
+test('a topic gets partitions and a broker is removed while records are written', () =>
+  withCluster({ nodes: 4 }, async ({ cluster, client, place }) => {
+    const { topic } = place;
+    const writers = [new SteadyWriter(client, { topic })];
+    const write = () => Promise.all(writers.map((writer) => writer.acknowledges(100)));
+    await write();
+    await client.admin.addPartitions(topic, 2);
+    writers.push(new SteadyWriter(client, { topic, partition: 1 }));
+    await write();
+    const removed = await leaderWithIsr(client, place, 3);
+    const { code, err } = await runOn(cluster.brokers, clusterRemoveVerb, String(removed));
+    expect(code, err).toBe(0);
+    await write();
+    await Promise.all(writers.map((writer) => writer.stop()));
+    const replicas = [1, 2, 3, 4].filter((node) => node !== removed);
+    for (const [partition, { history, failures }] of writers.entries()) {
+      expect([...failures]).toEqual([]);
+      await expectKept(client, { topic, partition }, { history, replicas });
+    }
   }));
 
 test('a fourth broker takes its share of everything while records are written to each partition', () =>

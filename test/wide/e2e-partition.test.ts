@@ -14,6 +14,15 @@ function othersThan(id: number): number[] {
   return [1, 2, 3].filter((other) => other !== id);
 }
 
+/** What a node has logged of a topic, in its order. */
+function eventsOf(log: readonly string[], topic: string): string[] {
+  const lines = log
+    .join('')
+    .split('\n')
+    .filter((line) => line.includes(`"topic":"${topic}"`));
+  return lines.map((line) => /"event":"([^"]+)"/.exec(line)?.[1] ?? '');
+}
+
 async function steadyLeader({ client, place }: Stage, writer: SteadyWriter): Promise<number> {
   await writer.acknowledges(100);
   return leaderWithIsr(client, place, 3);
@@ -26,14 +35,12 @@ test('a leader that is cut off is replaced, fenced, and cut back once the partit
     const leader = await steadyLeader(stage, writer);
     // A client that speaks to the old leader alone goes on to write there.
     const cutOff = await connect({ brokers: [cluster.node(leader).grpc] });
+    const stubborn = cutOff.producer({ deliveryTimeoutMs: 1_000, acks: 'all', idempotent: false });
     cluster.network.isolate(leader, othersThan(leader));
-    const alone = cutOff
-      .producer({ deliveryTimeoutMs: 1_000, acks: 'all' })
-      .send({ ...place, value: 'alone' })
-      .then(
-        () => 'acknowledged',
-        () => 'failed',
-      );
+    const alone = stubborn.send({ ...place, value: 'alone' }).then(
+      () => 'acknowledged',
+      () => 'failed',
+    );
     await until(
       () => leaderWithIsr(client, place, 2),
       (next) => next !== leader,
@@ -46,7 +53,9 @@ test('a leader that is cut off is replaced, fenced, and cut back once the partit
     await writer.acknowledges(100);
     await writer.stop();
     await cutOff.close();
-    expect(cluster.node(leader).log.join('')).toContain('stepped-down');
+    // Its own log at `info` tells the story, under the name of the topic.
+    const story = eventsOf(cluster.node(leader).log, place.topic).join(' ');
+    expect(story).toMatch(/became-leader .*stepped-down .*following .*truncated/);
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
   }));
 

@@ -26,6 +26,7 @@ it('very many replicas that need ticks leave the node most of its time', async (
     logger: silentLogger,
     streams: node.streams,
     conversation: node.conversation,
+    nameOf: () => undefined,
     judgeLease: () => undefined,
     onFailure: (error) => {
       throw error;

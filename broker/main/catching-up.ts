@@ -1,0 +1,45 @@
+/**
+ * The replicas that a broker found out of sync at its start, until each has been let in once. Whoever restarts one
+ * node after the other by `/readyz` must not take the next one away before that.
+ *
+ * Not waited for: a partition without a leader, which may need the nodes that are started after this one; and a
+ * replica that is only moving here or away, which nobody counts on.
+ */
+import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
+import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { LogKey } from '../log/log-key.ts';
+import { keyOfHosted } from '../partitions/partition-facts.ts';
+
+export class CatchingUp {
+  readonly #self: NodeId;
+  #behind: readonly LogKey[];
+
+  /** With the image at the broker's registration, or a later one. */
+  constructor(self: NodeId, image: MetadataImage) {
+    this.#self = self;
+    this.#behind = Array.from(partitionsOn(image, self), keyOfHosted);
+    this.follow(image);
+  }
+
+  follow({ topics }: MetadataImage): void {
+    this.#behind = this.#behind.filter(({ topicId, partition }) => {
+      const state = topics.get(topicId)?.partitions.get(partition);
+      return state !== undefined && isAwaited(state, this.#self);
+    });
+  }
+
+  /** Why the broker is not ready; empty once all are in. */
+  reasons(): string[] {
+    const { length } = this.#behind;
+    return length === 0 ? [] : [`catching up: ${length} of its replicas are not in sync yet`];
+  }
+}
+
+function isAwaited(
+  { leader, replicas, isr, adding, removing }: PartitionState,
+  self: NodeId,
+): boolean {
+  const isMoving = adding.includes(self) || (adding.length === 0 && removing.includes(self));
+  return leader !== undefined && replicas.includes(self) && !isr.includes(self) && !isMoving;
+}

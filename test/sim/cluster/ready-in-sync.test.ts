@@ -1,0 +1,45 @@
+/** When a broker that was started again says that it is ready. */
+import { expect, it } from 'vitest';
+import { calmCluster, clientOf } from './calm-cluster.ts';
+import type { SimNode } from './sim-node.ts';
+
+const readinessOf = (node: SimNode) => node.running?.broker?.readiness();
+
+/** A topic that node 2 leads and node 3 follows, which is down. */
+async function withDeadFollower() {
+  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { time, network } = world;
+  for (const node of cluster.nodes) node.start();
+  await time.advance(2_000);
+  const client = await time.complete(clientOf(cluster), 30_000);
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3]] }), 30_000);
+  const [leader, follower] = cluster.brokers as [SimNode, SimNode];
+  follower.kill();
+  await time.advance(2_000);
+  return { time, network, leader, follower, isr: () => cluster.partitions()[0]?.state.isr };
+}
+
+it('not before its replicas are in sync, and from then on whatever becomes of them', async () => {
+  const { time, network, leader, follower, isr } = await withDeadFollower();
+  network.cutBoth(leader.id, follower.id);
+  follower.start();
+  await time.advance(2_000);
+  expect(readinessOf(follower)).toEqual(['catching up: 1 of its replicas are not in sync yet']);
+  network.healAll();
+  await time.runUntil(() => readinessOf(follower)?.length === 0, 20_000);
+  expect(isr()).toEqual([2, 3]);
+  network.cutBoth(leader.id, follower.id);
+  await time.runUntil(() => isr()?.length === 1, 20_000);
+  await time.advance(500);
+  expect([isr(), readinessOf(follower)]).toEqual([[2], []]);
+});
+
+it('also where a partition has no leader: that may be the node which is started next', async () => {
+  const { time, leader, follower } = await withDeadFollower();
+  leader.kill();
+  follower.loseDisk();
+  await time.advance(2_000);
+  follower.start();
+  await time.advance(2_000);
+  expect(readinessOf(follower)).toEqual([]);
+});
