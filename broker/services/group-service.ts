@@ -41,22 +41,19 @@ export interface GroupServiceOptions {
 export function registerGroups(registry: RpcRegistry, options: GroupServiceOptions): void {
   const { coordinator, authorizer } = options;
   const allowed = (context: RpcCallContext, operation: Operation, group: string): void => {
+    const principal = authorizer.principalOf(context);
     checkClientName('group name', group, 1);
-    authorizer.authorize(authorizer.principalOf(context), operation, {
-      kind: 'group',
-      name: group,
-    });
+    authorizer.authorize(principal, operation, { kind: 'group', name: group });
   };
   registry.unary(groupService.findCoordinator, async ({ group }, context) => {
     allowed(context, 'read', group);
     return coordinator.find(group);
   });
-  registry.stream(
-    groupService.join,
-    (stream, context) =>
-      new MemberStream(stream, { ...options, allow: (group) => allowed(context, 'consume', group) })
-        .handlers,
-  );
+  registry.stream(groupService.join, (stream, context) => {
+    authorizer.principalOf(context); // A stranger keeps no stream by not naming a group.
+    const allow = (group: string): void => allowed(context, 'consume', group);
+    return new MemberStream(stream, { ...options, allow }).handlers;
+  });
   registry.unary(groupService.commitOffsets, async (request, context) => {
     allowed(context, 'consume', request.group);
     await knowsPlaces(options, request, context.deadlineMs);

@@ -7,6 +7,15 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ConnectOptions, connect } from '../../client/index.ts';
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
+import { groupService } from '../../proto/generated/highwater/v1/group.ts';
+import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
+import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import type { RpcChannel, StreamMethod, UnaryMethod } from '../../proto/ports/rpc.ts';
+import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'highwater-tls-'));
@@ -84,6 +93,45 @@ it('a wrong authority, no TLS, no token and a wrong token are refused', async ()
   await expect(client({ token: 'guessed' })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
 });
 
+it('no method of any service answers a stranger', async () => {
+  const tls = () => ({ authority: readFileSync(at('authority.pem')) });
+  const channel = new GrpcConnector({ clock: nodeClock, tls }).connect(
+    cluster.node(1).grpc,
+    'test',
+  );
+  const services = [adminService, groupService, produceService, metadataService, fetchService];
+  const codes = new Map<string, string | undefined>();
+  for (const method of services.flatMap((service) => Object.values(service) as AnyMethod[]))
+    codes.set(method.path, await refusalOf(channel, method));
+  await channel.close();
+  expect(codes.size).toBeGreaterThan(25);
+  expect([...codes].filter(([, code]) => code !== 'UNAUTHENTICATED')).toEqual([]);
+});
+
+it('a client with a certificate is who the tokens file says of its subject', async () => {
+  makeCertificate('both', 'authority', 'serverAuth,clientAuth');
+  for (const name of ['anna', 'stranger']) makeCertificate(name, 'authority', 'clientAuth');
+  writeFileSync(at('subjects'), 'cert:CN=anna anna read\n');
+  const files = { 'tls-cert': at('both.pem'), 'tls-key': at('both.key') };
+  const settings = { ...files, 'tls-ca': at('authority.pem'), 'tokens-file': at('subjects') };
+  const mutual = await ProcessCluster.start({ nodes: 1, settings });
+  const as = (name: string) => {
+    const [authority, certificate, key] = ['authority.pem', `${name}.pem`, `${name}.key`].map(
+      (file) => readFileSync(at(file)),
+    ) as [Buffer, Buffer, Buffer];
+    return client({ brokers: mutual.brokers, tls: { authority, certificate, key } });
+  };
+  try {
+    await using anna = await as('anna');
+    expect(await anna.admin.listTopics()).toEqual([]);
+    const creating = anna.admin.createTopic({ name: 'orders', partitions: 1 });
+    await expect(creating).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+    await expect(as('stranger')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+  } finally {
+    await mutual.stop();
+  }
+});
+
 it('renewed certificates are shown on both ports without a restart, and the cluster goes on', async () => {
   const ports = cluster.nodes.flatMap((node) => [node.grpc, node.peer]);
   const before = await Promise.all(ports.map(shownAt));
@@ -103,6 +151,23 @@ it('renewed certificates are shown on both ports without a restart, and the clus
   const { storedBy } = await shop.producer({ acks: 'all' }).send({ topic: 'orders', value: 'pen' });
   expect(storedBy.length).toBeGreaterThanOrEqual(2);
 });
+
+type AnyMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown, unknown>;
+
+/** How a request without any field is refused; undefined if it is answered. */
+function refusalOf(channel: RpcChannel, method: AnyMethod): Promise<string | undefined> {
+  const request = method.request.decode(Buffer.alloc(0));
+  if (method.kind === 'unary') {
+    return channel.unary(method, request, { deadlineMs: 10_000 }).then(
+      () => undefined,
+      (caught: unknown) => HighwaterError.from(caught).code,
+    );
+  }
+  return new Promise((resolve) => {
+    const onMessage = () => resolve(undefined);
+    channel.stream(method, { onMessage, onClose: (error) => resolve(error?.code) }).send(request);
+  });
+}
 
 /** The certificate that is shown at an address, whether it lets strangers in or not. */
 function shownAt(address: string): Promise<string> {
@@ -127,12 +192,13 @@ function makeAuthority(name: string): void {
   );
 }
 
-function makeCertificate(name: string, authority: string): void {
+function makeCertificate(name: string, authority: string, uses?: string): void {
   openssl(
     ...['req', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'],
     ...['-subj', `/CN=${name}`, '-keyout', at(`${name}.key`), '-out', at(`${name}.csr`)],
   );
-  writeFileSync(at('names'), 'subjectAltName=IP:127.0.0.1,DNS:localhost\n');
+  const usage = uses === undefined ? '' : `extendedKeyUsage=${uses}\n`;
+  writeFileSync(at('names'), `subjectAltName=IP:127.0.0.1,DNS:localhost\n${usage}`);
   openssl(
     ...['x509', '-req', '-in', at(`${name}.csr`), '-days', '2', '-CAcreateserial'],
     ...['-CA', at(`${authority}.pem`), '-CAkey', at(`${authority}.key`)],
