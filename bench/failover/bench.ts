@@ -21,6 +21,7 @@ export const failoverBench: Bench = {
     },
     { key: 'pause_gap_p99_ms', goal: { atMost: 2500 }, meaning: 'SIGSTOP, session 2 s' },
     { key: 'handover_gap_p99_ms', goal: { atMost: 100 }, meaning: 'planned move of the leader' },
+    { key: 'handover_failed_sends', goal: { atMost: 0 }, meaning: 'during the planned moves' },
     {
       key: 'rolling_failed_sends',
       goal: { atMost: 0 },
@@ -59,6 +60,7 @@ async function measure(
   const { isQuick } = context;
   const kill = await repeat(isQuick ? 6 : 21, (round) => killTrial(scene, round % 3 === 0));
   const pause = await repeat(isQuick ? 6 : 20, () => pauseTrial(scene));
+  const failedInFaults = writer.failed;
   const handOver = await repeat(isQuick ? 10 : 30, () => handOverTrial(scene));
   const failedBefore = writer.failed;
   const rolling = await repeat(isQuick ? 1 : 20, () => restartAll(scene));
@@ -72,6 +74,7 @@ async function measure(
       ...percentiles('pause_gap', pause),
       ...percentiles('handover_gap', handOver),
       ...percentiles('rolling_gap', rolling),
+      handover_failed_sends: failedBefore - failedInFaults,
       rolling_failed_sends: rollingFailed,
       failed_sends: writer.failed,
       ...checked,

@@ -20,11 +20,27 @@ export interface PipelineRound {
 
 export interface PipelineResult {
   readonly megabytesPerSecond: number;
-  /** CPU seconds per GB acknowledged: the producer; the leader and both followers together. */
+  /** CPU seconds per GB acknowledged: the producer; the leader and both followers together; the leader. */
   readonly producerCpuPerGB: number;
   readonly nodesCpuPerGB: number;
+  readonly leaderCpuPerGB: number;
   /** What was not as it should be; empty for a valid round. */
   readonly faults: readonly string[];
+}
+
+/** CPU seconds from now on, of a producer and of nodes, the first of which leads; the result gives them for so many bytes. */
+export function cpuFromNow(
+  producer: { readonly pid: number },
+  nodes: readonly { readonly pid: number }[],
+): (bytes: number) => Pick<PipelineResult, `${'producer' | 'nodes' | 'leader'}CpuPerGB`> {
+  const before = [producer, ...nodes].map(({ pid }) => ({ pid, seconds: cpuSecondsOf(pid) }));
+  return (bytes) => {
+    const [producerCpuPerGB = 0, ...each] = before.map(
+      ({ pid, seconds }) => (cpuSecondsOf(pid) - seconds) / (bytes / 1e9),
+    );
+    const nodesCpuPerGB = each.reduce((sum, one) => sum + one, 0);
+    return { producerCpuPerGB, nodesCpuPerGB, leaderCpuPerGB: each[0] ?? 0 };
+  };
 }
 
 export class BarePipeline {
@@ -68,18 +84,17 @@ export class BarePipeline {
       );
     await each((path) => ({ kind: 'begin', path, flush }));
     await warmMemory(this.#directory, 3 * count * batchBytes);
-    const before = this.#cpu();
+    const cpuFor = cpuFromNow(this.#producer, this.#hops);
     const sent = await this.#producer.ask({ grpcPort: this.#grpcPort, batchBytes, count });
-    const after = this.#cpu();
+    const bytes = count * batchBytes;
+    const cpu = cpuFor(bytes);
     const found = await each<VerifyAnswer>((path) => ({ kind: 'verify', path }));
     await Promise.all(paths.map((path) => rm(path)));
-    const bytes = count * batchBytes;
     const isWhole = (file: VerifyAnswer): boolean =>
       file.batches === count && file.bytes === bytes && file.damaged === 0;
     return {
       megabytesPerSecond: bytes / 1e6 / sent.seconds,
-      producerCpuPerGB: (after.producer - before.producer) / (bytes / 1e9),
-      nodesCpuPerGB: (after.nodes - before.nodes) / (bytes / 1e9),
+      ...cpu,
       faults: found
         .filter((file) => !isWhole(file))
         .map((file) => `bare: ${file.batches} of ${count} batches, ${file.damaged} damaged`),
@@ -88,11 +103,5 @@ export class BarePipeline {
 
   async close(): Promise<void> {
     await Promise.all([this.#producer, ...this.#hops].map((worker) => worker.close()));
-  }
-
-  #cpu(): { readonly producer: number; readonly nodes: number } {
-    let nodes = 0;
-    for (const hop of this.#hops) nodes += cpuSecondsOf(hop.pid);
-    return { producer: cpuSecondsOf(this.#producer.pid), nodes };
   }
 }

@@ -57,6 +57,13 @@ export const replicateBench: Bench = {
 type Side = { run(round: Parameters<BarePipeline['run']>[0]): Promise<PipelineResult> };
 type Sides = { readonly bare: Side; readonly ours: Side };
 
+const figuresOfRound: Readonly<Record<string, (result: PipelineResult) => number>> = {
+  MB_per_s: (result) => result.megabytesPerSecond,
+  cpu_s_per_GB: (result) => result.nodesCpuPerGB,
+  cpu_s_per_GB_leader: (result) => result.leaderCpuPerGB,
+  cpu_s_per_GB_follower: (result) => (result.nodesCpuPerGB - result.leaderCpuPerGB) / 2,
+};
+
 async function measureRounds(context: BenchContext, sides: Sides): Promise<BenchOutcome> {
   const figures: Record<string, number> = {};
   const samples: Record<string, readonly number[]> = {};
@@ -68,13 +75,13 @@ async function measureRounds(context: BenchContext, sides: Sides): Promise<Bench
       const key = `all_${flush}_${name}`;
       context.progress(key);
       const count = Math.floor(bytes / batchBytes);
-      const cpu: Record<'ours' | 'bare', number[]> = { ours: [], bare: [] };
+      const results: Record<'ours' | 'bare', PipelineResult[]> = { ours: [], bare: [] };
       const measured = (['ours', 'bare'] as const).map((side) => ({
         name: side,
         measure: async (): Promise<number> => {
           const result = await sides[side].run({ flush, batchBytes, count });
           for (const fault of result.faults) context.invalid(`${key}: ${fault}`);
-          cpu[side].push(result.nodesCpuPerGB);
+          results[side].push(result);
           return result.megabytesPerSecond;
         },
       }));
@@ -82,10 +89,11 @@ async function measureRounds(context: BenchContext, sides: Sides): Promise<Bench
       samples[`${key}_vs_bare`] = ratios(rounds.ours, rounds.bare);
       figures[`${key}_vs_bare`] = median(samples[`${key}_vs_bare`] ?? []);
       for (const side of ['ours', 'bare'] as const) {
-        samples[`${key}_${side}_MB_per_s`] = rounds[side];
-        figures[`${key}_${side}_MB_per_s`] = median(rounds[side]);
-        samples[`${key}_${side}_cpu_s_per_GB`] = cpu[side];
-        figures[`${key}_${side}_cpu_s_per_GB`] = median(cpu[side]);
+        for (const [figure, pick] of Object.entries(figuresOfRound)) {
+          const values = results[side].map(pick);
+          samples[`${key}_${side}_${figure}`] = values;
+          figures[`${key}_${side}_${figure}`] = median(values);
+        }
       }
     }
   }

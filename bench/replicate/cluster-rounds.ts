@@ -2,13 +2,12 @@
 import { type Client, connect } from '../../client/index.ts';
 import { leaderWithIsr } from '../../test/support/cluster-view.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
-import { cpuSecondsOf } from '../harness/process-usage.ts';
 import { filesGone } from '../harness/removed-files.ts';
 import { warmMemory } from '../harness/warm-memory.ts';
 import type { Worker } from '../harness/worker.ts';
 import { logFolders } from '../load/load-cluster.ts';
 import { createWholeTopic } from '../load/whole-topic.ts';
-import type { PipelineResult, PipelineRound } from '../pipeline/bare-pipeline.ts';
+import { cpuFromNow, type PipelineResult, type PipelineRound } from '../pipeline/bare-pipeline.ts';
 import type { ClientAnswer, ClientRequest } from './raw-client.ts';
 import { startRawClient } from './raw-client-process.ts';
 
@@ -46,14 +45,16 @@ export class ClusterRounds {
     });
     const leader = await leaderWithIsr(this.client, { topic, partition: 0 }, 3);
     await warmMemory(this.cluster.directory, 3 * count * batchBytes);
-    const before = this.#cpu();
+    const followers = this.cluster.nodes.filter(({ id }) => id !== leader);
+    const cpuFor = cpuFromNow(this.#producer, [this.cluster.node(leader), ...followers]);
     const job = { topicId, batchBytes, count };
     const sent = await this.#producer.ask({
       kind: 'send',
       address: this.cluster.node(leader).grpc,
       ...job,
     });
-    const after = this.#cpu();
+    const bytes = count * batchBytes;
+    const cpu = cpuFor(bytes);
     const faults = [...sent.faults];
     for (const { grpc } of this.cluster.nodes) {
       const found = await this.#producer.ask({ kind: 'verify', address: grpc, ...job });
@@ -62,11 +63,9 @@ export class ClusterRounds {
     }
     await admin.deleteTopic(topic);
     await filesGone(logFolders(this.cluster), topicId);
-    const bytes = count * batchBytes;
     return {
       megabytesPerSecond: bytes / 1e6 / sent.seconds,
-      producerCpuPerGB: (after.producer - before.producer) / (bytes / 1e9),
-      nodesCpuPerGB: (after.nodes - before.nodes) / (bytes / 1e9),
+      ...cpu,
       faults,
     };
   }
@@ -75,11 +74,5 @@ export class ClusterRounds {
     await this.#producer.close();
     await this.client.close();
     await this.cluster.stop();
-  }
-
-  #cpu(): { readonly producer: number; readonly nodes: number } {
-    let nodes = 0;
-    for (const node of this.cluster.nodes) nodes += cpuSecondsOf(node.pid);
-    return { producer: cpuSecondsOf(this.#producer.pid), nodes };
   }
 }

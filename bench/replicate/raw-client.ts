@@ -34,7 +34,9 @@ export type ClientRequest =
       readonly batchBytes: number;
       readonly count: number;
     }
-  | { readonly kind: 'stall'; readonly address: string; readonly topicId: string };
+  | { readonly kind: 'stall'; readonly address: string; readonly topicId: string }
+  /** Those that were to stall read again: each has to get something. */
+  | { readonly kind: 'go-on' };
 
 export interface ClientAnswer {
   readonly seconds: number;
@@ -206,12 +208,31 @@ function startReading(
   return stream;
 }
 
+/** For each stalled consumer: lets it go on, and resolves to what is wrong with it. */
+const stalled: (() => Promise<string[]>)[] = [];
+
 /** A consumer that grants a lot and takes nothing. */
 function stall(address: string, topicId: string): ClientAnswer {
-  const stream = startReading(address, topicId, { onMessage() {}, onClose() {} });
-  stream.pause();
-  stream.send({ ...nothing, creditBytes: 2 ** 30 });
+  const verdict = new Promise<string[]>((resolve) => {
+    const stream = startReading(address, topicId, {
+      onMessage(message) {
+        if (message.batches.some(({ length }) => length > 0)) resolve([]);
+      },
+      onClose: (error) => resolve([`a stalled consumer was let go: ${error?.message ?? ''}`]),
+    });
+    stream.pause();
+    stream.send({ ...nothing, creditBytes: 2 ** 30 });
+    stalled.push(() => {
+      stream.resume();
+      return verdict.finally(() => stream.cancel());
+    });
+  });
   return { seconds: 0, batches: 0, faults: [] };
+}
+
+async function goOn(): Promise<ClientAnswer> {
+  const faults = await Promise.all(stalled.splice(0).map((resume) => resume()));
+  return { seconds: 0, batches: 0, faults: faults.flat() };
 }
 
 serveWorker((request: ClientRequest) => {
@@ -222,5 +243,7 @@ serveWorker((request: ClientRequest) => {
       return verify(request);
     case 'stall':
       return stall(request.address, request.topicId);
+    case 'go-on':
+      return goOn();
   }
 });

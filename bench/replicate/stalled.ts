@@ -49,7 +49,7 @@ export async function measureStalled(
     const sent = await sending;
     clearInterval(sampling);
     stopped.resume();
-    const faults = [...sent.faults];
+    const faults = [...sent.faults, ...(await consumer.ask({ kind: 'go-on' })).faults];
     for (const { grpc } of cluster.nodes)
       faults.push(...(await producer.ask({ kind: 'verify', address: grpc, ...job })).faults);
     return { megabytes, faults };
