@@ -3,6 +3,8 @@
  * Method: the leader is cut off from both followers, goes on for a moment, and is killed with what
  * was on its way. What it had alone is gone; what was acknowledged must not be, except at `leader`.
  */
+import { readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Acks } from '../../client/index.ts';
 import { leaderWithIsr, readReplica, until } from '../support/cluster-view.ts';
@@ -71,6 +73,38 @@ test.each(['semi-sync', 'all'] as const)(
       await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
     }),
 );
+
+test('a record that was written and not acknowledged is retried at the next leader, and is there once', () =>
+  withCluster({ hasProxies: true }, async (stage) => {
+    const { cluster, client, place } = stage;
+    const producer = client.producer({ acks: 'all' });
+    await producer.send({ ...place, value: 'before' });
+    const leader = await leaderWithIsr(client, place, 3);
+    const followers = cluster.nodes.filter(({ id }) => id !== leader);
+    const bytesAt = () => Promise.all(followers.map(({ data }) => logBytesIn(data)));
+    const [before = 0] = await bytesAt();
+    // The followers get it, and the leader does not hear that they have.
+    for (const { id } of followers) cluster.network.hold(id, leader);
+    const sending = producer.send({ ...place, value: 'once' });
+    await until(bytesAt, (all) => all.every((bytes) => bytes > before), 'the followers have it');
+    await cluster.node(leader).kill('SIGKILL');
+    cluster.network.drop(leader);
+    cluster.network.heal();
+    expect(await sending).toMatchObject({ offset: 1n, isDuplicate: true });
+    for (const { id } of followers) {
+      const texts = async () =>
+        (await readReplica(client, place, id)).map(({ value }) => value.toString());
+      await expect.poll(texts).toEqual(['before', 'once']);
+    }
+  }));
+
+/** Of the segments of a node. */
+async function logBytesIn(data: string): Promise<number> {
+  const names = await readdir(join(data, 'logs'), { recursive: true });
+  const segments = names.filter((name) => name.endsWith('.log'));
+  const found = await Promise.all(segments.map((name) => stat(join(data, 'logs', name))));
+  return found.reduce((sum, { size }) => sum + size, 0);
+}
 
 test('a leader that hangs is replaced, and cuts what nobody else has when it goes on', () =>
   withCluster({}, async ({ cluster, client, place }) => {

@@ -12,19 +12,22 @@ import { withCluster } from '../support/with-cluster.ts';
 
 const orders = [
   [1, 2, 3],
-  [3, 2, 1],
+  [1, 3, 2],
+  [2, 1, 3],
   [2, 3, 1],
+  [3, 1, 2],
+  [3, 2, 1],
 ];
 
-function killAllAndRestart(disk: 'lossy' | undefined, acks: Acks): Promise<void> {
-  return withCluster(disk === undefined ? {} : { disk }, async ({ cluster, client, place }) => {
+function killAllAndRestart(how: Parameters<typeof withCluster>[0], acks: Acks): Promise<void> {
+  return withCluster(how, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic, acks });
     for (const order of orders) {
       await writer.acknowledges(300);
       await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
       for (const id of order) {
         cluster.node(id).start();
-        // The first one is alone for a while: it must not lead by itself.
+        // So that they do start in this order.
         await new Promise((resolve) => setTimeout(resolve, 300));
       }
       await Promise.all(cluster.nodes.map((node) => node.ready()));
@@ -37,10 +40,13 @@ function killAllAndRestart(disk: 'lossy' | undefined, acks: Acks): Promise<void>
 }
 
 test('records acknowledged at all survive SIGKILL of every node', () =>
-  killAllAndRestart(undefined, 'all'));
+  killAllAndRestart({}, 'all'));
+
+test('records acknowledged at all survive SIGKILL of every node with flush=os: the kernel has them', () =>
+  killAllAndRestart({ topic: { flush: 'os' } }, 'all'));
 
 test('records acknowledged at all survive SIGKILL of every node and the loss of unflushed bytes', () =>
-  killAllAndRestart('lossy', 'all'));
+  killAllAndRestart({ disk: 'lossy' }, 'all'));
 
 test('records acknowledged at semi-sync survive SIGKILL of every node and the loss of unflushed bytes', () =>
-  killAllAndRestart('lossy', 'semi-sync'));
+  killAllAndRestart({ disk: 'lossy' }, 'semi-sync'));
