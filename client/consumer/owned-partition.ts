@@ -111,7 +111,9 @@ export class OwnedPartition {
     const { committed = start.offset } = this;
     const least = committed > this.#skippedTo ? committed : this.#skippedTo;
     const place = least > start.offset ? { offset: least, epoch: undefined } : start;
-    this.#goOnAt(place, OffsetTracker.behind(this.tracker.handled));
+    // Without an epoch no broker could tell that what was handled before the place is cut off.
+    const epoch = place.epoch ?? this.next.epoch;
+    this.#goOnAt({ ...place, epoch }, OffsetTracker.behind(this.tracker.handled));
   }
 
   /** Goes on behind what the user says is handled: none of it is handed out again. */

@@ -1,0 +1,24 @@
+/** Records that a member has handled are cut off, and others are written in their place. */
+import { afterEach, expect, it } from 'vitest';
+import { withRecords, write } from '../reader/written-records.ts';
+import { FakeCluster } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/next-record.ts';
+import { rejection } from '../support/rejection.ts';
+
+let cluster: FakeCluster;
+afterEach(() => cluster.close());
+
+it('the next loop is told of it where the one before was left in the middle of a record', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 30);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  const left = consumer[Symbol.asyncIterator]();
+  for (let taken = 0; taken <= 25; taken++) await cluster.run(nextRecord(left));
+  const topic = cluster.topics.get('orders');
+  if (topic !== undefined) cluster.elect(topic, 0, 2, 1);
+  await write({ cluster, hw }, 100, 120);
+  await left.return?.();
+  const error = await cluster.run(rejection(consumer[Symbol.asyncIterator]().next()));
+  expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '20' } });
+  expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('100');
+});
