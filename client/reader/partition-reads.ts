@@ -102,7 +102,8 @@ export class PartitionReads {
   }
 
   #assign(cursor: PartitionCursor): void {
-    if (this.#isClosed) return;
+    // Started where it stands, one that moves would be told again that this is not kept, and move twice.
+    if (this.#isClosed || cursor.isMoving) return;
     // It may begin behind all that it should read, or go on there.
     if (cursor.to !== undefined && cursor.next >= cursor.to) cursor.isDone = true;
     if (cursor.isDone || this.#endsIfDeleted(cursor)) return;
@@ -232,7 +233,6 @@ export class PartitionReads {
   #reassign(): void {
     const { view } = this.#options.parts.metadata;
     for (const cursor of [...this.#cursors]) {
-      // Started where it stands, one that moves would be told again that this is not kept.
       if (cursor.isDone || cursor.isMoving || this.#endsIfDeleted(cursor)) continue;
       const { connection } = cursor;
       if (connection === undefined) {
