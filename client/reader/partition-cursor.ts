@@ -21,6 +21,8 @@ export interface PartitionCursor {
   sinceMs?: number | undefined;
   /** Names the last start; answers to earlier ones are passed over. */
   tag?: number;
+  /** Of the token that the last start carried. */
+  tokenEpoch?: LeaderEpoch | undefined;
   /** Who is asked at present. */
   connection: FetchConnection | undefined;
   /** Something came since the last start there. */

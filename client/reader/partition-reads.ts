@@ -118,7 +118,9 @@ export class PartitionReads {
     this.#started.delete(cursor.tag);
     cursor.tag = ++this.#starts;
     this.#started.set(cursor.tag, cursor);
-    connection.start(readOf(cursor, this.#options.session));
+    const read = readOf(cursor, this.#options.session);
+    cursor.tokenEpoch = read.token?.leaderEpoch;
+    connection.start(read);
     this.#replenishSoon();
   }
 
@@ -175,7 +177,7 @@ export class PartitionReads {
   /** One attempt failed: another broker, or the same one after a pause; or the end of reading. */
   #failed(cursor: PartitionCursor, error: HighwaterError): void {
     if (this.#isClosed) return;
-    const { parts, session } = this.#options;
+    const { parts } = this.#options;
     const { clock, random } = parts.machine;
     const nowMs = clock.now();
     const isKept = mayBeKeptElsewhere(cursor, error, this.#options);
@@ -188,9 +190,6 @@ export class PartitionReads {
       return;
     }
     if (!isKept && !isBearable(cursor, error, nowMs)) {
-      const keptTo = Number(error.facts['divergedAt'] ?? 0);
-      if (error.code === 'POSITION_LOST')
-        session.forget(cursor.topic.topicId, cursor.partition, keptTo);
       cursor.isDone = true;
       this.#giveUp(cursor, withPlace(error, cursor));
       return;

@@ -1,6 +1,7 @@
 /** Which failures of a read another attempt may mend, and how the others are told. */
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
+import type { Session } from '../session/session.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import type { PartitionReadsOptions } from './partition-reads-options.ts';
 
@@ -37,6 +38,24 @@ export function withPlace(error: HighwaterError, cursor: PartitionCursor): Highw
     outcome: error.outcome,
     facts: { ...error.facts, topic: topic.name, partition },
   });
+}
+
+/**
+ * The user is told of a cut: later reads of the session start without what was lost. Not before, since lost
+ * records may still be handed out, or the loop be left. What the session has of a later epoch is not lost with it.
+ */
+export function forgetLost(
+  session: Session,
+  cursors: readonly PartitionCursor[],
+  { code, facts }: HighwaterError,
+): void {
+  const cursor = cursors.find(({ partition }) => String(partition) === facts['partition']);
+  if (code !== 'POSITION_LOST' || cursor === undefined) return;
+  const { topic, partition, epoch = 0, tokenEpoch = 0 } = cursor;
+  const keptTo = Number(facts['divergedAt'] ?? 0);
+  const known = session.positionOf(topic.topicId, partition);
+  if (known !== undefined && known.leaderEpoch <= Math.max(epoch, tokenEpoch))
+    session.forget(topic.topicId, partition, keptTo);
 }
 
 /** The topic is gone, and what was read of it with it. */

@@ -21,6 +21,7 @@ import type { OffsetLevel } from './offset-questions.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import { PartitionReads } from './partition-reads.ts';
 import type { ReadChunk } from './read-chunk.ts';
+import { forgetLost } from './read-failure.ts';
 import { readRange } from './read-range.ts';
 import { ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, readerSettings } from './reader-options.ts';
@@ -109,7 +110,9 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       // What was asked for ended there.
       if (!this.#isClosed) this.#catchUp.reached();
     } catch (caught) {
-      this.#catchUp.fail(HighwaterError.from(caught));
+      const error = HighwaterError.from(caught);
+      forgetLost(this.#session, this.#cursors, error);
+      this.#catchUp.fail(error);
       throw caught;
     } finally {
       await this.close();
