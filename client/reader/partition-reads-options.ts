@@ -18,3 +18,11 @@ export interface PartitionReadsOptions {
   /** Partitions come and go, and the failure of one is no end of the others: it is queued behind what came of it. */
   readonly isOpenEnded?: boolean;
 }
+
+/** Who is asked: some levels are the leader's to serve, whatever replica is wished for. */
+export function askedOf({
+  level,
+  readFrom,
+}: Pick<PartitionReadsOptions, 'level' | 'readFrom'>): ReadFrom {
+  return level === 'leader' || level === 'linearizable' ? 'leader' : readFrom;
+}

@@ -15,9 +15,9 @@ import { chooseReplica } from './core/replica-choice.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import { FetchConnections } from './fetch-connections.ts';
 import { isLagging, type PartitionCursor, readOf, received } from './partition-cursor.ts';
-import type { PartitionReadsOptions } from './partition-reads-options.ts';
+import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 import { ChunkQueue, endOf, scanBatches, shareOf } from './read-chunk.ts';
-import { deletedTopic, isBearable, mayBeKeptElsewhere, withPlace } from './read-failure.ts';
+import { isBearable, mayBeKeptElsewhere, whyGone, withPlace } from './read-failure.ts';
 import { type AddressedReplica, candidatesFor, knownOf, mayStay } from './replica-candidates.ts';
 import type { StartPlace } from './start-offsets.ts';
 
@@ -106,7 +106,7 @@ export class PartitionReads {
     if (this.#isClosed || cursor.isMoving) return;
     // It may begin behind all that it should read, or go on there.
     if (cursor.to !== undefined && cursor.next >= cursor.to) cursor.isDone = true;
-    if (cursor.isDone || this.#endsIfDeleted(cursor)) return;
+    if (cursor.isDone || this.#endsIfGone(cursor)) return;
     const { clock } = this.#options.parts.machine;
     const chosen = this.#choose(cursor);
     cursor.failedUnder = undefined;
@@ -125,11 +125,10 @@ export class PartitionReads {
   }
 
   #choose(cursor: PartitionCursor): AddressedReplica | undefined {
-    const { parts, rack, readFrom, level } = this.#options;
+    const { parts, rack } = this.#options;
     const candidates = candidatesFor(cursor, parts.metadata.view, parts.machine.clock.now());
-    const needsLeader = level === 'leader' || level === 'linearizable';
-    const from = needsLeader ? 'leader' : readFrom;
-    const chosen = chooseReplica(candidates, { readFrom: from, rack, drawn: cursor.drawn });
+    const readFrom = askedOf(this.#options);
+    const chosen = chooseReplica(candidates, { readFrom, rack, drawn: cursor.drawn });
     return candidates.find((one) => one.nodeId === chosen?.nodeId);
   }
 
@@ -232,7 +231,7 @@ export class PartitionReads {
   #reassign(): void {
     const { view } = this.#options.parts.metadata;
     for (const cursor of [...this.#cursors]) {
-      if (cursor.isDone || cursor.isMoving || this.#endsIfDeleted(cursor)) continue;
+      if (cursor.isDone || cursor.isMoving || this.#endsIfGone(cursor)) continue;
       const { connection } = cursor;
       if (connection === undefined) {
         // After a failure news of other partitions are no reason to skip the pause.
@@ -249,10 +248,11 @@ export class PartitionReads {
   }
 
   /** The metadata tells it once: who was still asking where to begin finds out when it knows. True if so. */
-  #endsIfDeleted(cursor: PartitionCursor): boolean {
-    if (this.#options.parts.metadata.view.topicsById.has(cursor.topic.topicId)) return false;
+  #endsIfGone(cursor: PartitionCursor): boolean {
+    const error = whyGone(cursor, this.#options);
+    if (error === undefined) return false;
     cursor.isDone = true;
-    this.#giveUp(cursor, deletedTopic(cursor));
+    this.#giveUp(cursor, error);
     return true;
   }
 

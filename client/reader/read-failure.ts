@@ -1,9 +1,11 @@
 /** Which failures of a read another attempt may mend, and how the others are told. */
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
-import { leaderOf } from '../metadata/cluster-view.ts';
+import { invalidRequest } from '../connection/checked-input.ts';
+import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session/session.ts';
+import type { ReadFrom } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
-import type { PartitionReadsOptions } from './partition-reads-options.ts';
+import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 
 /** A partition that no broker hosts, though the metadata says so, is given up after this. */
 const unknownMsMax = 10_000;
@@ -58,7 +60,25 @@ export function forgetLost(
     session.forget(topic.topicId, partition, keptTo);
 }
 
-/** The topic is gone, and what was read of it with it. */
-export function deletedTopic({ topic }: PartitionCursor): HighwaterError {
-  return new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`);
+/** Why there is nobody to ask any more: the topic is gone, or the replica that was named. */
+export function whyGone(
+  { topic, partition }: PartitionCursor,
+  options: Pick<PartitionReadsOptions, 'readFrom' | 'level' | 'parts'>,
+): HighwaterError | undefined {
+  const known = options.parts.metadata.view.topicsById.get(topic.topicId);
+  if (known === undefined) return new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`);
+  return missingReplica(known, partition, askedOf(options));
+}
+
+/** A node that holds no replica would be waited for without end. */
+export function missingReplica(
+  topic: TopicView,
+  partition: number,
+  readFrom: ReadFrom,
+): HighwaterError | undefined {
+  const replicas = topic.partitions[partition]?.replicas ?? [];
+  if (typeof readFrom !== 'number' || replicas.includes(readFrom)) return undefined;
+  return invalidRequest(
+    `${topic.name}/${partition} has no replica on node ${readFrom}; it has them on ${replicas.join(', ')}`,
+  );
 }

@@ -4,7 +4,7 @@
  * a loop that stops reading stops the brokers.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { nodeId, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/wire/compression/codecs.ts';
@@ -17,11 +17,12 @@ import { cancelledBefore } from '../connection/waiting.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session/session.ts';
 import { CatchUp } from './catch-up.ts';
+import type { ReadFrom } from './core/replica-choice.ts';
 import type { OffsetLevel } from './offset-questions.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import { PartitionReads } from './partition-reads.ts';
 import type { ReadChunk } from './read-chunk.ts';
-import { forgetLost } from './read-failure.ts';
+import { forgetLost, missingReplica } from './read-failure.ts';
 import { readRange } from './read-range.ts';
 import { ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, readerSettings } from './reader-options.ts';
@@ -31,6 +32,7 @@ import { numbersOf, type ReadStart, resolveStart, type StartPlace } from './star
 export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   readonly #parts: ClientParts;
   readonly #options: ReaderOptions;
+  readonly #readFrom: ReadFrom;
   readonly #session: Session;
   readonly #reads: PartitionReads;
   readonly #stop = new AbortController();
@@ -49,6 +51,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { readFrom, level, onOutOfRange, prefetchBytesMax } = readerSettings(options);
     this.#parts = parts;
     this.#options = options;
+    this.#readFrom = readFrom;
     this.#onClosed = onClosed;
     this.#session = options.session ?? parts.session;
     this.#reads = new PartitionReads({
@@ -153,7 +156,10 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const topic = this.#parts.metadata.view.topicsByName.get(name);
     if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${name}`);
     const numbers = numbersOf(topic, partition);
-    for (const number of numbers) this.#checkReplica(topic, number);
+    for (const number of numbers) {
+      const missing = missingReplica(topic, number, this.#readFrom);
+      if (missing !== undefined) throw missing;
+    }
     this.#taken = topic.partitions.length;
     const { from = 'earliest' } = this.#options;
     const begun = await Promise.all(numbers.map((number) => this.#cursor(topic, number, from)));
@@ -194,16 +200,6 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { topic, partition } = cursor;
     const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal };
     return resolveStart(target, place);
-  }
-
-  /** A node that holds no replica would be waited for without end. */
-  #checkReplica(topic: TopicView, number: number): void {
-    const { readFrom } = this.#options;
-    const replicas = topic.partitions[number]?.replicas ?? [];
-    if (typeof readFrom !== 'number' || replicas.includes(nodeId(readFrom))) return;
-    throw invalidRequest(
-      `${topic.name}/${number} has no replica on node ${readFrom}; it has them on ${replicas.join(', ')}`,
-    );
   }
 
   async #cursor(topic: TopicView, number: number, from: ReadStart): Promise<PartitionCursor> {
