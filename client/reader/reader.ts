@@ -152,7 +152,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   async #start(): Promise<void> {
     const { topic: name, partition } = this.#options;
-    await awaitTopic(this.#parts, name, { partition, signal: this.#stop.signal });
+    await this.#awaitPartitions();
     const topic = this.#parts.metadata.view.topicsByName.get(name);
     if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${name}`);
     const numbers = numbersOf(topic, partition);
@@ -170,6 +170,17 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     if (partition !== undefined || begun.some((cursor) => cursor.to !== undefined)) return;
     this.#stopWatching = this.#parts.metadata.onChange(() => this.#pickUp(topic.topicId));
     this.#pickUp(topic.topicId);
+  }
+
+  /** The view may not show a partition yet that has records which the level promises. */
+  async #awaitPartitions(): Promise<void> {
+    const { topic: name, partition, level } = this.#options;
+    const { signal } = this.#stop;
+    await awaitTopic(this.#parts, name, { partition, signal });
+    const topic = this.#parts.metadata.view.topicsByName.get(name);
+    if (topic === undefined || partition !== undefined || level === 'any') return;
+    const isBehind = this.#session.lastPartitionOf(topic.topicId) >= topic.partitions.length;
+    if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
   }
 
   /** Partitions that the topic was given since are read from their beginning. */

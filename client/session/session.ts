@@ -72,6 +72,14 @@ export class Session {
     return this.#topics.get(topicId)?.partitions.get(partition);
   }
 
+  /** The highest partition of a topic that this session has written or seen; the first if there is none. */
+  lastPartitionOf(topicId: TopicId): number {
+    let last = 0;
+    for (const partition of this.#topics.get(topicId)?.partitions.keys() ?? [])
+      last = Math.max(last, partition);
+    return last;
+  }
+
   /** After the loss was told of all behind a place: later reads of the partition start without it. */
   forget(topicId: TopicId, partition: PartitionNumber, keptTo = 0): void {
     const partitions = this.#topics.get(topicId)?.partitions;

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
+import { all } from '../reader/written-records.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
 import { FakePartition } from '../support/fake-partition.ts';
 import { nextRecord } from '../support/next-record.ts';
@@ -46,6 +47,19 @@ it('a reader and a reset of a group find a partition that was just added', async
   expect(await cluster.run(reset)).toHaveLength(1);
   await cluster.run(hw.producer().send({ ...place, value: 'a' }));
   expect((await cluster.run(read)).text()).toBe('a');
+});
+
+it.each([
+  ['that is linearizable', () => ({ level: 'linearizable' as const })],
+  ['with the token of the write', (token: string) => ({ session: hw.session(token) })],
+])('a read of the topic %s misses no partition that was just added', async (_, optionsOf) => {
+  addUnheard();
+  const other = await cluster.connect();
+  const receipt = await cluster.run(other.producer().send({ ...place, value: 'a' }));
+  const read = all(hw, { topic: 'orders', follow: false, ...optionsOf(receipt.sessionToken) });
+  await cluster.time.advance(10);
+  cluster.changed();
+  expect((await cluster.run(read)).map((record) => record.text())).toEqual(['a']);
 });
 
 it('a partition that there is not is refused once the metadata was asked', async () => {
