@@ -235,7 +235,8 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       failingSinceMs: undefined,
       avoided: new Map(),
       drawn: machine.random.below(1024),
-      isCaughtUp: false,
+      // No broker will say so of a partition that has nothing to read.
+      isCaughtUp: to !== undefined && start.offset >= to,
       isMoving: false,
       isDone: false,
     };

@@ -55,6 +55,18 @@ it('who waits for a reader to catch up hears what ended it before', async () => 
   expect(await cluster.run(rejection(closed.caughtUp()))).toMatchObject({ code: 'CLOSED' });
 });
 
+it('a read that has come to its end has caught up, also where a partition had nothing', async () => {
+  const hw = await open();
+  const topic = cluster.topics.get('orders');
+  if (topic !== undefined) cluster.grow(topic, 2);
+  await cluster.time.advance(10);
+  const reader = hw.reader({ topic: 'orders', follow: false });
+  const records = reader[Symbol.asyncIterator]();
+  while ((await cluster.run(records.next())).done !== true);
+  expect(reader.isCaughtUp).toBe(true);
+  await cluster.run(reader.caughtUp());
+});
+
 it('a read up to the end that begins behind it does what it was told to do out of range', async () => {
   const hw = await open();
   const read = async (onOutOfRange: 'fail' | 'earliest' | 'latest'): Promise<string[]> => {
