@@ -13,6 +13,8 @@ export interface PartitionCursor {
   readonly to: Offset | undefined;
   /** Had begun when that was told to be the end; undefined where nobody said. */
   readonly toEpoch?: LeaderEpoch | undefined;
+  /** The end is given as a token too: a replica serves nothing before it has reached it. */
+  readonly isEndAwaited?: boolean;
   /** The next offset to be received; behind what is queued. */
   next: Offset;
   /** Epoch of the record before it, where it is known. */
@@ -88,9 +90,9 @@ export function readOf(cursor: PartitionCursor, session: Session): PartitionRead
  * epoch of the end, would wait in vain for one that was cut off.
  */
 function tokenOf(cursor: PartitionCursor, session: Session): SessionPosition | undefined {
-  const { topic, partition, to, toEpoch } = cursor;
+  const { topic, partition, to, toEpoch, isEndAwaited } = cursor;
   const seen = session.positionOf(topic.topicId, partition);
-  if (to === undefined || toEpoch === undefined) return seen;
+  if (to === undefined || toEpoch === undefined || isEndAwaited !== true) return seen;
   // The end says nothing of what this session has seen in an earlier epoch, which may be lost.
   const saysMore = seen !== undefined && (seen.offset >= to || seen.leaderEpoch < toEpoch);
   return saysMore ? seen : { offset: to, leaderEpoch: toEpoch };

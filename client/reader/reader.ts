@@ -223,8 +223,9 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       topic,
       partition,
       to,
+      toEpoch,
       // Who names a node wants what it has by now, and not to wait until it has everything.
-      toEpoch: typeof this.#options.readFrom === 'number' ? undefined : toEpoch,
+      isEndAwaited: typeof this.#readFrom !== 'number',
       next: start.offset,
       epoch: start.epoch,
       sinceMs: start.sinceMs,
