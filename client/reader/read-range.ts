@@ -21,6 +21,8 @@ export interface ReadRange {
   readonly to: Offset | undefined;
   /** Of what was the end then, where that bounds it. */
   readonly toEpoch: LeaderEpoch | undefined;
+  /** It ends before that: its last record may be of an earlier epoch, and only a token names one exactly. */
+  readonly isWithin?: boolean;
 }
 
 export async function readRange(
@@ -43,7 +45,7 @@ export async function readRange(
   if (to === undefined || to === 'latest') return { start, to: latest?.offset, toEpoch };
   const end = checkedOffset(to.offset);
   const isWithin = latest === undefined || end < latest.offset;
-  return { start, to: isWithin ? end : latest.offset, toEpoch };
+  return { start, to: isWithin ? end : latest.offset, toEpoch, isWithin };
 }
 
 /** Behind what the session wrote, though the watermark may not be there yet. */

@@ -218,14 +218,15 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const partition = partitionNumber(number);
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';
     const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal, level };
-    const { start, to, toEpoch } = await readRange(target, from, this.#options, this.#session);
+    const range = await readRange(target, from, this.#options, this.#session);
+    const { start, to, toEpoch, isWithin = false } = range;
     return {
       topic,
       partition,
       to,
       toEpoch,
       // Who names a node wants what it has by now, and not to wait until it has everything.
-      isEndAwaited: typeof this.#readFrom !== 'number',
+      isEndAwaited: typeof this.#readFrom !== 'number' && !isWithin,
       next: start.offset,
       epoch: start.epoch,
       sinceMs: start.sinceMs,

@@ -50,6 +50,10 @@ async function readOverCut(optionsOf: (survivor: number) => Partial<ReaderOption
   }
 }
 
+it('a read that ends below the cut has lost nothing', async () => {
+  expect(await readOverCut(() => ({ to: { offset: 4n } }))).toEqual({ count: 4 });
+});
+
 it('a read from a named node does not wait for an end that was cut off', async () => {
   expect(await readOverCut((readFrom) => ({ readFrom }))).toMatchObject({ code: 'POSITION_LOST' });
 });
