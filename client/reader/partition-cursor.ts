@@ -1,7 +1,9 @@
 /** Where a reader stands in one partition, and which broker it asks. */
 import type { PartitionBatches, PartitionRead } from '../../proto/generated/highwater/v1/fetch.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session/session.ts';
 import type { FetchConnection } from './fetch-connection.ts';
@@ -19,6 +21,8 @@ export interface PartitionCursor {
   next: Offset;
   /** Epoch of the record before it, where it is known. */
   epoch: LeaderEpoch | undefined;
+  /** The epoch of the last batch that was received, and the first offset that was received of it. */
+  stretch?: { readonly epoch: number; readonly from: number } | undefined;
   /** Records before the first one of the time that was asked for are passed over. */
   sinceMs?: number | undefined;
   /** Names the last start; answers to earlier ones are passed over. */
@@ -48,6 +52,22 @@ export interface PartitionCursor {
 
 /** A replica that has told nothing by then lags behind the session: the leader does not. */
 const laggingMs = 1_000;
+
+/**
+ * Epochs rise along a log. Where an older one follows, a replica leads that has never heard of the later one,
+ * which is lost as a whole. Its broker cannot tell: a position may name a later epoch than that of its record.
+ */
+export function checkEpochs(cursor: PartitionCursor, headers: readonly BatchHeader[]): void {
+  for (const { leaderEpoch: epoch, baseOffset } of headers) {
+    const { stretch } = cursor;
+    if (stretch === undefined || epoch > stretch.epoch)
+      cursor.stretch = { epoch, from: Math.max(baseOffset, cursor.next) };
+    else if (epoch < stretch.epoch)
+      throw new HighwaterError('POSITION_LOST', `the records of epoch ${stretch.epoch} are lost`, {
+        facts: { divergedAt: stretch.from },
+      });
+  }
+}
 
 /** What was received is whole: the cursor goes on behind it. */
 export function received(cursor: PartitionCursor, part: PartitionBatches, bytes: number): void {

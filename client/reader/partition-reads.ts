@@ -14,7 +14,13 @@ import { errorOfFailure } from '../connection/failure.ts';
 import { chooseReplica } from './core/replica-choice.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import { FetchConnections } from './fetch-connections.ts';
-import { isLagging, type PartitionCursor, readOf, received } from './partition-cursor.ts';
+import {
+  checkEpochs,
+  isLagging,
+  type PartitionCursor,
+  readOf,
+  received,
+} from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 import { ChunkQueue, endOf, scanBatches, shareOf } from './read-chunk.ts';
 import { isBearable, mayBeKeptElsewhere, whyGone, withPlace } from './read-failure.ts';
@@ -150,13 +156,9 @@ export class PartitionReads {
     try {
       if (part.failure !== undefined) throw errorOfFailure(part.failure);
       const headers = scanBatches(bytes);
-      const place = {
-        topicId: cursor.topic.topicId,
-        topic: cursor.topic.name,
-        partition: cursor.partition,
-        from: cursor.next,
-        to: cursor.to,
-      };
+      checkEpochs(cursor, headers);
+      const { topic, partition, next: from, to } = cursor;
+      const place = { topicId: topic.topicId, topic: topic.name, partition, from, to };
       received(cursor, part, bytes.length);
       this.queue.push({ cursor, place, bytes, headers, isCaughtUp: part.caughtUp });
     } catch (caught) {
@@ -182,6 +184,7 @@ export class PartitionReads {
     const isKept = mayBeKeptElsewhere(cursor, error, this.#options);
     const { connection } = cursor;
     cursor.connection = undefined;
+    connection?.stop({ topicId: cursor.topic.topicId, partition: cursor.partition });
     const { restart } = this.#options;
     if (!isKept && error.code === 'OFFSET_OUT_OF_RANGE' && restart !== undefined) {
       cursor.isMoving = true;
@@ -196,10 +199,7 @@ export class PartitionReads {
     cursor.failures++;
     cursor.failingSinceMs ??= nowMs;
     cursor.failedUnder = knownOf(cursor, parts.metadata.view);
-    if (connection !== undefined) {
-      cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
-      connection.stop({ topicId: cursor.topic.topicId, partition: cursor.partition });
-    }
+    if (connection !== undefined) cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
     parts.metadata.suspect();
     const timer = clock.after(drawBackoff(random, cursor.failures, backoff), () => {
       this.#timers.delete(timer);
@@ -219,6 +219,7 @@ export class PartitionReads {
       const isKept = place.offset >= keptFrom;
       cursor.next = isKept ? place.offset : offset(keptFrom);
       cursor.epoch = isKept ? place.epoch : undefined;
+      cursor.stretch = undefined;
       cursor.isMoving = false;
       this.#assign(cursor);
       this.#finishIfDone();
