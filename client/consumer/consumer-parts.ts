@@ -176,8 +176,9 @@ export class ConsumerParts {
   #retry(owned: OwnedPartition, { facts }: HighwaterError): void {
     if (owned.isClosed || owned.isPaused || owned.cursor !== undefined) return;
     const divergedAt = Number(facts['divergedAt']);
+    // The epoch ends there: with it a further cut is noticed also before anything is read.
     if (divergedAt < owned.next.offset)
-      owned.moveTo({ offset: offset(divergedAt), epoch: undefined });
+      owned.moveTo({ offset: offset(divergedAt), epoch: owned.next.epoch });
     this.holder.read(owned);
   }
 

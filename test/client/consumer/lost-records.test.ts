@@ -43,3 +43,20 @@ it('it is told where older records lie in the place of all that it read of an ep
   expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
   expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
 });
+
+it('it is told of a second cut while it waits at the place of the first', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 30);
+  const topic = cluster.topics.get('orders');
+  if (topic === undefined) throw new Error('there is a topic');
+  const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+  const consumer = hw.consumer({ ...options, onOutOfRange: 'latest' });
+  const records = consumer[Symbol.asyncIterator]();
+  for (let taken = 0; taken < 30; taken++) await cluster.run(nextRecord(records));
+  cluster.elect(topic, 0, 2, 1);
+  expect((await cluster.run(rejection(records.next()))).facts).toMatchObject({ divergedAt: '20' });
+  const second = rejection(consumer[Symbol.asyncIterator]().next());
+  await cluster.time.advance(50);
+  cluster.elect(topic, 0, 3, 1);
+  expect((await cluster.run(second, 10_000)).facts).toMatchObject({ divergedAt: '10' });
+});
