@@ -1,9 +1,9 @@
 /** An unclean election while a bounded read is under way, judged by real brokers. */
 import { expect, it } from 'vitest';
-import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
-import { Session } from '../../../client/session/session.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import type { ReaderOptions } from '../../client/reader/reader-options.ts';
+import { Session } from '../../client/session/session.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
 
 /**
  * Five records are on both replicas, and five of a later epoch on one alone, which is lost once the read has
