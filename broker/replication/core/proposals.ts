@@ -37,10 +37,11 @@ export function onProposalTick(state: PartitionState, leader: Leader, effects: E
   const { pending } = leader;
   if (pending !== undefined) {
     if (pending.outcome !== 'unknown' || leader.nowMs < leader.proposeAfterMs) return;
-    // The same incarnations as before: a member that has restarted since was never judged.
-    const members = pending.proposal.isr;
+    // The same incarnations and k as before: a member that has restarted since was never judged, nor
+    // whether as many as a k that was raised since have all that is acknowledged.
+    const { isr: members, semiSyncReplicas } = pending.proposal;
     const isr = members.map(({ nodeId }) => nodeId);
-    return propose(state, leader, { kind: pending.kind, isr, members }, effects);
+    return propose(state, leader, { kind: pending.kind, isr, members, semiSyncReplicas }, effects);
   }
   if (leader.nowMs < leader.proposeAfterMs) return;
   const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
@@ -75,6 +76,8 @@ interface Change {
   readonly isr: readonly NodeId[];
   /** The members with the incarnations of an earlier attempt. */
   readonly members?: IsrProposal['isr'];
+  /** The k of an earlier attempt. */
+  readonly semiSyncReplicas?: number;
 }
 
 function propose(state: PartitionState, leader: Leader, change: Change, effects: Effect[]): void {
@@ -89,7 +92,7 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
       change.members ??
       change.isr.map((nodeId) => ({ nodeId, brokerEpoch: judged(state, leader, nodeId) })),
     semiSync: isSemiSyncChange(change.kind) ? change.kind : 'keep',
-    semiSyncReplicas: state.metadata?.settings.semiSyncReplicas ?? 0,
+    semiSyncReplicas: change.semiSyncReplicas ?? state.metadata?.settings.semiSyncReplicas ?? 0,
   };
   // Undecided sets stay in the union: any of them may be the one that is committed.
   const before = pending?.maximalIsr ?? committed.isr;

@@ -109,6 +109,23 @@ describe('semi-sync', () => {
     });
   });
 
+  test('a settling that is asked again names the k that was judged, not one raised since', () => {
+    const sets = { semiSyncMembers: nodes(1, 2, 3) };
+    const withK = (semiSyncReplicas: number) =>
+      committed(1, { ...sets, settings: { ...metadata().settings, semiSyncReplicas } });
+    const state = leader(sets);
+    produce(state, { acks: 'semi-sync' });
+    stored(state, 1);
+    expect(replies(report(state, 2, 1))).toEqual(['1 acked']);
+    take(state, withK(1));
+    take(state, { kind: 'proposal-answered', proposal: 1, answer: { kind: 'unknown' } });
+    // Two have the record: with a k of three an election would do without both.
+    take(state, withK(3));
+    expect(only(tick(state, 200), 'propose')).toMatchObject([
+      { proposal: { semiSync: 'settle', semiSyncReplicas: 1 } },
+    ]);
+  });
+
   test.each([
     ['all are in sync', nodes(1, 2, 3)],
     ['fewer are left than the earlier one', nodes(1)],
