@@ -49,6 +49,8 @@ export class Metadata implements Checker {
   readonly #moved = new Set<string>();
   /** The same: the last revision at which it is known to be elsewhere. */
   readonly #elsewhere = new Map<string, number>();
+  /** The same, as a partition epoch. */
+  readonly #elsewhereInEpoch = new Map<string, number>();
   /** The revision at which a topic was first seen. */
   readonly #topics = new Map<TopicId, number>();
   readonly #deleted = new Set<string>();
@@ -72,6 +74,11 @@ export class Metadata implements Checker {
   wasTaken(place: string, node: number, since: number): boolean {
     const [topicId = ''] = place.split('/');
     return this.#deleted.has(topicId) || (this.#elsewhere.get(`${place}@${node}`) ?? -1) >= since;
+  }
+
+  /** Whether the node had no such replica in some partition epoch after this one. */
+  wasMovedAfter(place: string, node: number, partitionEpoch: number): boolean {
+    return (this.#elsewhereInEpoch.get(`${place}@${node}`) ?? -1) > partitionEpoch;
   }
 
   check(): void {
@@ -136,6 +143,7 @@ export class Metadata implements Checker {
       if (!state.replicas.includes(id)) {
         this.#moved.add(`${place}@${id}`);
         this.#elsewhere.set(`${place}@${id}`, revision);
+        this.#elsewhereInEpoch.set(`${place}@${id}`, state.partitionEpoch);
       }
     const { isr, elr, replicas, leader, suspects, leaderEpoch } = state;
     const fail = (what: string): never => {

@@ -176,6 +176,21 @@ describe('S8: the watermark', () => {
     const rises = change(seen(1, { role, watermark: 6, end: 7 }), { before: { ...before, role } });
     expect(() => checker.changed(rises)).toThrow('node 3 stored 5');
   });
+
+  it('may rest on a deleted log only while the leader has not heard of the move', () => {
+    const role = leading();
+    const rise = (wasMoved: boolean, hadStored: number) => () => {
+      const anew = seen(3, { end: 0 });
+      const latest = (_: string, node: number) => (node === 3 ? anew : seen(node, { end: 7 }));
+      const checker = new Watermark({ latest }, () => wasMoved);
+      checker.changed(change(anew, { earlier: seen(3, { end: hadStored }) }));
+      const leader = seen(1, { role, watermark: 6, end: 7 });
+      checker.changed(change(leader, { before: { ...before, role } }));
+    };
+    expect(rise(true, 6)).not.toThrow();
+    expect(rise(true, 5)).toThrow('node 3 stored 0');
+    expect(rise(false, 6)).toThrow('node 3 stored 0');
+  });
 });
 
 describe('S3, S6 and S7: one batch at a place', () => {

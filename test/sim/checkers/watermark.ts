@@ -1,20 +1,29 @@
 /**
  * S8: the watermark of a leader never goes back within its epoch, lies within its log, and is nowhere
- * above what a member of the maximal ISR has stored, the ones that are down included.
+ * above what a member of the maximal ISR has stored, the ones that are down included. A leader that has
+ * not heard yet that a member was moved away may count on what that one had stored before it deleted its log.
  */
 import type { ReplicaChange, ReplicaChecker, ReplicaWatch } from '../cluster/replica-watch.ts';
 import { Violation } from '../world.ts';
 import { maximalIsr } from './maximal-isr.ts';
 
+type WasMovedAfter = (place: string, node: number, partitionEpoch: number) => boolean;
+
 export class Watermark implements ReplicaChecker {
   readonly #watch: Pick<ReplicaWatch, 'latest'>;
+  readonly #wasMovedAfter: WasMovedAfter;
+  /** By `place@node`: the most that its earlier logs had stored. */
+  readonly #storedEarlier = new Map<string, number>();
 
-  constructor(watch: Pick<ReplicaWatch, 'latest'>) {
+  constructor(watch: Pick<ReplicaWatch, 'latest'>, wasMovedAfter: WasMovedAfter = () => false) {
     this.#watch = watch;
+    this.#wasMovedAfter = wasMovedAfter;
   }
 
-  changed({ replica, before }: ReplicaChange): void {
+  changed({ replica, before, earlier }: ReplicaChange): void {
     const { driver, watermark, end, node, place } = replica;
+    if (earlier !== undefined && earlier.stored > this.#hadStored(place, node))
+      this.#storedEarlier.set(`${place}@${node}`, earlier.stored);
     const who = `node ${node} ${place}`;
     if (watermark > end)
       throw new Violation('watermark', `${who}: ${watermark} above the log's end ${end}`);
@@ -27,8 +36,14 @@ export class Watermark implements ReplicaChecker {
     for (const member of maximalIsr(replica)) {
       const other = this.#watch.latest(place, member);
       if (other === undefined || other.driver.state.log.stored >= watermark) continue;
+      const wasMoved = this.#wasMovedAfter(place, member, role.committed.partitionEpoch);
+      if (wasMoved && this.#hadStored(place, member) >= watermark) continue;
       const { stored } = other.driver.state.log;
       throw new Violation('watermark', `${who}: ${watermark}, but node ${member} stored ${stored}`);
     }
+  }
+
+  #hadStored(place: string, node: number): number {
+    return this.#storedEarlier.get(`${place}@${node}`) ?? 0;
   }
 }

@@ -55,7 +55,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
     cluster,
     (self) => [
       new OneLeader(world),
-      new Watermark(self),
+      new Watermark(self, (...replica) => metadata.wasMovedAfter(...replica)),
       new MaximalIsr(partitions),
       new Candidates(partitions, {
         latest: (place, node) => self.latest(place, node),
