@@ -48,11 +48,16 @@ export async function converge(
     writers.every((writer) => writer.isConnected),
   );
   for (const writer of writers) writer.stop();
-  if (cluster.partitions().some(({ state }) => cluster.hasHalted(state))) {
+  const hasHalted = (): boolean =>
+    cluster.partitions().some(({ state }) => cluster.hasHalted(state));
+  // A round that has only just begun looks the same; once it is decided, all that follows has to hold.
+  await expectWithin(
+    cluster,
+    'somebody says that a partition waits',
+    () => !hasHalted() || world.reached.has('round-waiting'),
+  );
+  if (hasHalted()) {
     world.reach(halted);
-    await expectWithin(cluster, 'somebody says that a partition waits', () =>
-      world.reached.has('round-waiting'),
-    );
     await expectWithin(cluster, 'what has not halted is level', () => isLevel(cluster));
     return;
   }
