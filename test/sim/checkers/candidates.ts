@@ -24,9 +24,13 @@ export class Candidates implements ReplicaChecker {
     this.#replicas = replicas;
   }
 
-  changed({ replica }: ReplicaChange): void {
-    const { place, watermark } = replica;
-    if (watermark <= (this.#watermarks.get(place) ?? 0)) return;
+  changed({ replica, earlier }: ReplicaChange): void {
+    const { place } = replica;
+    const known = this.#watermarks.get(place) ?? 0;
+    // A process that makes a replica anew has deleted the log, and nobody suspects it for that.
+    const isMadeAnew = earlier?.start === replica.start;
+    if (replica.watermark <= known && !isMadeAnew) return;
+    const watermark = Math.max(known, replica.watermark);
     this.#watermarks.set(place, watermark);
     const committed = this.#partitions(place);
     if (committed === undefined) return;

@@ -94,6 +94,18 @@ describe('S2: whoever may be elected has all that was committed', () => {
     expect(() => candidates(4, true).changed(rises)).toThrow('node 2 may be elected');
   });
 
+  it('is violated by a member that makes its log anew, though nothing more is committed', () => {
+    let stored = 5;
+    const checker = new Candidates(() => everybody, {
+      latest: (_, node) => seen(node, { end: node === 2 ? stored : 9 }),
+      isRegistered: () => true,
+    });
+    checker.changed(rises);
+    stored = 0;
+    const anew = change(seen(2, { end: 0 }), { earlier: seen(2, { end: 5 }) });
+    expect(() => checker.changed(anew)).toThrow('node 2 may be elected');
+  });
+
   it('does not ask a process that the controllers do not know yet', () => {
     expect(() => candidates(0, false).changed(rises)).not.toThrow();
   });
