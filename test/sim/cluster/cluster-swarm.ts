@@ -134,6 +134,10 @@ export function drawClusterSwarm(random: SeededRandom): ClusterSwarm {
   const isUnflushed = topics.some(({ config }) => config['flush'] === 'os');
   const some: readonly ClusterFaultKind[] =
     random.fork('full disk').below(5) > 0 ? [] : ['full-disk', 'full-disk'];
+  const extra = drawExtraPlans(random, roles);
+  // Moves are hardest on a broker that hears of them late, and is heard all the while.
+  const late: readonly ClusterFaultKind[] =
+    extra.moving === undefined ? [] : Array<'cut-one-way'>(4).fill('cut-one-way');
   return {
     roles,
     faults: [
@@ -141,6 +145,7 @@ export function drawClusterSwarm(random: SeededRandom): ClusterSwarm {
         (kind) => random.below(4) > 0 && !(isUnflushed && lossOfUnflushed.has(kind)),
       ),
       ...some,
+      ...late,
     ],
     faultEveryMs: pick(200, 500, 1_000),
     flushMs: pick(0, 1, 1, 8),
@@ -160,10 +165,12 @@ export function drawClusterSwarm(random: SeededRandom): ClusterSwarm {
       [1 + random.below(roles.length)],
     ),
     topics,
-    survivesLostDisk: topics.every(
-      ({ replicationFactor, config }) =>
-        replicationFactor > 1 && config['min.insync.replicas'] !== '1',
-    ),
+    survivesLostDisk:
+      extra.moving?.goesDownToOne !== true &&
+      topics.every(
+        ({ replicationFactor, config }) =>
+          replicationFactor > 1 && config['min.insync.replicas'] !== '1',
+      ),
     writers: Array.from({ length: pick(1, 2, 3) }, () => ({
       levels: pick(...levels),
       everyMs: pick(15, 40, 80),
@@ -175,7 +182,7 @@ export function drawClusterSwarm(random: SeededRandom): ClusterSwarm {
       lifeMs: pick(1_000, 4_000),
     })),
     isOverBudget: false,
-    ...drawExtraPlans(random, roles),
+    ...extra,
   };
 }
 

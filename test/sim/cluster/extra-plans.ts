@@ -37,6 +37,14 @@ export interface ReshapingPlan {
   readonly everyMs: number;
 }
 
+/** The operator is restless: moves are cancelled, replaced and undone, and change the number of replicas. */
+export interface MovingPlan {
+  /** Mean time between two requests. */
+  readonly everyMs: number;
+  /** Replicas, k and the minimum go down to one, so no disk is lost. */
+  readonly goesDownToOne: boolean;
+}
+
 /** Bounds of the logs at which something else happens than usual, so small that they are reached. */
 export type BoundsPlan = Partial<LogLimits>;
 
@@ -46,6 +54,7 @@ export interface ExtraPlans {
   readonly compacted?: CompactedPlan | undefined;
   readonly bounds?: BoundsPlan | undefined;
   readonly reshaping?: ReshapingPlan | undefined;
+  readonly moving?: MovingPlan | undefined;
 }
 
 /** The roles of the nodes, as in the swarm. */
@@ -60,6 +69,7 @@ export function drawExtraPlans(random: SeededRandom, roles: Roles): ExtraPlans {
     compacted: drawCompacted(random.fork('compacted'), brokers),
     bounds: drawBounds(random.fork('bounds')),
     reshaping: drawReshaping(random.fork('reshaping')),
+    moving: brokers < 2 ? undefined : drawMoving(random.fork('moving')),
   };
 }
 
@@ -115,6 +125,11 @@ function drawVoters(random: SeededRandom): VotersPlan | undefined {
 
 function drawReshaping(random: SeededRandom): ReshapingPlan | undefined {
   return random.below(5) > 0 ? undefined : { everyMs: 50 + random.below(500) };
+}
+
+function drawMoving(random: SeededRandom): MovingPlan | undefined {
+  if (random.below(4) > 0) return undefined;
+  return { everyMs: 20 + random.below(200), goesDownToOne: random.below(2) === 0 };
 }
 
 function drawChurn(random: SeededRandom, brokers: number): ChurnPlan | undefined {

@@ -12,6 +12,7 @@ export const reducibleParts = [
   'voters',
   'bounds',
   'reshaping',
+  'moving',
   'readers',
   'groups',
   'writers',
@@ -42,7 +43,7 @@ export function reduceSwarm(swarm: ClusterSwarm, { leftOut }: Reduction): Cluste
 function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm> {
   switch (part) {
     case 'operator':
-      return { operatorEveryMs: 0 };
+      return { operatorEveryMs: 0, moving: undefined };
     case 'churn':
       return { churn: undefined };
     case 'compacted':
@@ -53,6 +54,8 @@ function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm
       return { bounds: undefined };
     case 'reshaping':
       return { reshaping: undefined };
+    case 'moving':
+      return { moving: undefined };
     case 'readers':
       return { readers: [] };
     case 'groups':

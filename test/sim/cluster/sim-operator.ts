@@ -4,12 +4,18 @@
  * record, and what was begun has to come to its end once everything works.
  */
 import { type Client, openClient } from '../../../client/client.ts';
+import { stayingReplicas } from '../../../controller/cluster/core/reassignment.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { ClusterSwarm, TopicPlan } from './cluster-swarm.ts';
-import type { SimCluster } from './sim-cluster.ts';
+import type { PlacedPartition, SimCluster } from './sim-cluster.ts';
 
 const limits = { timeoutMs: 5_000 };
+
+interface Target {
+  readonly topic: string;
+  readonly partition: number;
+}
 
 export class SimOperator {
   readonly #cluster: SimCluster;
@@ -26,14 +32,15 @@ export class SimOperator {
   }
 
   async run(): Promise<void> {
-    if (this.#swarm.operatorEveryMs === 0) return;
+    const everyMs = this.#swarm.moving?.everyMs ?? this.#swarm.operatorEveryMs;
+    if (everyMs === 0) return;
     const { world } = this.#cluster;
     this.#client = await openClient(this.#cluster.clientMachine('operator'), {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: 120_000,
     });
     while (!this.#isOver) {
-      await world.sleep(1 + this.#random.below(2 * this.#swarm.operatorEveryMs));
+      await world.sleep(1 + this.#random.below(2 * everyMs));
       if (!this.#isOver) await this.#act();
     }
     for (const node of this.#drained) await this.#undoDrain(node);
@@ -55,6 +62,8 @@ export class SimOperator {
       return this.#ask('delete records', () =>
         admin?.deleteRecords({ ...target, before: this.#deletable(target) }, limits),
       );
+    if (this.#swarm.moving !== undefined && this.#random.below(5) > 0)
+      return this.#move(target, brokers);
     switch (this.#random.below(6)) {
       case 0:
         return this.#ask('elect', () => admin?.elect(target, { leader: node, ...limits }));
@@ -77,11 +86,55 @@ export class SimOperator {
     }
   }
 
-  /** Up to the highest watermark of any replica, or anywhere below. */
-  #deletable({ topic, partition }: { readonly topic: string; readonly partition: number }): bigint {
-    const found = this.#cluster
+  /** Whatever runs is cancelled or replaced; the replicas stay as many as the faults of this run need. */
+  async #move(target: Target, brokers: readonly number[]): Promise<unknown> {
+    const admin = this.#client?.admin;
+    const to = (what: string, replicas: readonly number[]): Promise<boolean> =>
+      this.#ask(what, () => admin?.reassign(target, replicas, limits));
+    const state = this.#find(target)?.state;
+    if (state === undefined) return undefined;
+    const staying = stayingReplicas(state);
+    if (state.adding.length > 0 && this.#random.below(2) === 0) return to('cancel', []);
+    switch (this.#random.below(4)) {
+      case 0: {
+        // Low ones are likelier: a topic keeps as many replicas as it asks for.
+        const count = String(this.#count(this.#count(staying.length)));
+        const name = this.#one(['semi.sync.replicas', 'min.insync.replicas']);
+        return this.#ask('alter', () => admin?.alterTopic(target.topic, { [name]: count }, limits));
+      }
+      case 1: {
+        const replicas = this.#some(brokers, this.#count(brokers.length));
+        return to(state.removing.length > 0 ? 'replace a move' : 'resize', replicas);
+      }
+      default: {
+        // One that is out of sync is dropped at once, and may be the last to hear of it.
+        const away = staying.find((node) => !state.isr.includes(node)) ?? this.#one(staying);
+        const others = staying.filter((node) => node !== away);
+        if (others.length < this.#least || !(await to('move away', others))) return undefined;
+        await this.#cluster.world.sleep(1 + this.#random.below(100));
+        return to('move back', staying);
+      }
+    }
+  }
+
+  /** Of replicas, k and the minimum, for the promises to cover the faults of this run. */
+  get #least(): number {
+    return this.#swarm.survivesLostDisk ? 2 : 1;
+  }
+
+  #count(most: number): number {
+    return this.#least + this.#random.below(Math.max(1, most - this.#least + 1));
+  }
+
+  #find({ topic, partition }: Target): PlacedPartition | undefined {
+    return this.#cluster
       .partitions()
       .find((one) => one.topic.name === topic && one.state.partition === partition);
+  }
+
+  /** Up to the highest watermark of any replica, or anywhere below. */
+  #deletable(target: Target): bigint {
+    const found = this.#find(target);
     const { topicId } = found?.topic ?? {};
     if (found === undefined || topicId === undefined) return 0n;
     const marks = found.state.replicas.map(
@@ -103,9 +156,7 @@ export class SimOperator {
 
   /** Settings under which the promises cover the faults of this run. */
   #config({ replicationFactor }: TopicPlan): Record<string, string> {
-    const least = this.#swarm.survivesLostDisk ? 2 : 1;
-    const count = (): string =>
-      String(least + this.#random.below(Math.max(1, replicationFactor - least + 1)));
+    const count = (): string => String(this.#count(replicationFactor));
     if (this.#swarm.goesBack === true && this.#random.below(2) === 0)
       return { flush: this.#random.below(2) === 0 ? 'ack' : 'os' };
     return this.#random.below(2) === 0
