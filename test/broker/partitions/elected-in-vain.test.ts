@@ -1,37 +1,12 @@
 /** A replica that can lead no more when its promise has it elected: nobody else leads until it resigns. */
 import { expect, it } from 'vitest';
-import { record } from '../../../proto/metadata/records.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { offset } from '../../../proto/model/offset.ts';
 import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
-import {
-  after,
-  clusterOf,
-  nodes,
-  state,
-  theTopic,
-  topicWith,
-} from '../../proto/metadata/metadata-builders.ts';
 import { batch } from '../log/batches.ts';
+import { created, electedWith, opened } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
-const inEpoch2 = (change: number, over: Parameters<typeof state>[1]) => ({
-  topicId: theTopic,
-  state: state([1, 2, 3], {
-    leaderEpoch: leaderEpoch(2),
-    partitionEpoch: partitionEpoch(change),
-    ...over,
-  }),
-});
-const created = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3])));
-const opened = after(
-  created,
-  record('roundOpened', inEpoch2(2, { leader: undefined, roundPurpose: 'leader-lost' })),
-);
-const elected = after(
-  opened,
-  record('partitionElected', inEpoch2(3, { leader: nodeId(2), isr: nodes(2, 3) })),
-);
+const elected = electedWith(2, [2, 3]);
 
 /** It has promised, and the last batch of the former leader is not written yet. */
 async function promised() {

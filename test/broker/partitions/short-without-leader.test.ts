@@ -1,39 +1,13 @@
 /** A replica that a write has stopped at the missing end of its log, and whose repair cannot begin at once. */
 import { expect, it } from 'vitest';
 import { logName } from '../../../broker/log/log-key.ts';
-import { record } from '../../../proto/metadata/records.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
 import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
 import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
-import {
-  after,
-  clusterOf,
-  nodes,
-  state,
-  theTopic,
-  topicWith,
-} from '../../proto/metadata/metadata-builders.ts';
 import { batch } from '../log/batches.ts';
+import { created, electedWith, opened } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
-const inEpoch2 = (change: number, over: Parameters<typeof state>[1]) => ({
-  topicId: theTopic,
-  state: state([1, 2, 3], {
-    leaderEpoch: leaderEpoch(2),
-    partitionEpoch: partitionEpoch(change),
-    ...over,
-  }),
-});
-const created = after(clusterOf(1, 2, 3), topicWith(state([1, 2, 3])));
-const opened = after(
-  created,
-  record('roundOpened', inEpoch2(2, { leader: undefined, roundPurpose: 'leader-lost' })),
-);
-const elected = after(
-  opened,
-  record('partitionElected', inEpoch2(3, { leader: nodeId(3), isr: nodes(3) })),
-);
+const elected = electedWith(3, [3]);
 
 async function stopped() {
   const { world, table } = await tableOfNode2({ reserveBytes: 0 });
