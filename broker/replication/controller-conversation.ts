@@ -14,7 +14,7 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { type BrokerEpoch, type LeaderEpoch } from '../../proto/model/offset.ts';
+import type { BrokerEpoch, LeaderEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';

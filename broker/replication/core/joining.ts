@@ -13,12 +13,17 @@ import type { Leader, PartitionState, Progress } from './state.ts';
 /** Who stores within so long what was below the watermark keeps up; and so long it is waited for. */
 export const nearMs = 1_000;
 
+type Candidate = readonly [NodeId, Progress];
+
+const nobody: readonly Candidate[] = [];
+
 /** Followers that may join: those that have stored everything below the watermark and the epoch's start (rule B3.4). */
 export function joiners(state: PartitionState, leader: Leader): NodeId[] {
   const least = state.rules.joinsAtWatermark ? Math.max(state.watermark, leader.epochStart) : 0;
-  return candidates(state, leader)
-    .filter(([, { storedEnd = -1 }]) => storedEnd >= least)
-    .map(([node]) => node);
+  const joining: NodeId[] = [];
+  for (const [node, { storedEnd = -1 }] of candidates(state, leader))
+    if (storedEnd >= least) joining.push(node);
+  return joining;
 }
 
 /** On a tick. True if a wait has ended: the watermark may move. */
@@ -46,11 +51,12 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
  * While the watermark rests below the minimum, a follower that hangs stays above it: one that lags does
  * not join, or it would leave and join for ever.
  */
-function candidates(state: PartitionState, leader: Leader): (readonly [NodeId, Progress])[] {
+function candidates(state: PartitionState, leader: Leader): readonly Candidate[] {
   const replicas = state.metadata?.replicas ?? [];
   const { isr } = leader.committed;
+  if (isr.length >= replicas.length) return nobody; // Asked at every report and tick: mostly all are in.
   const lagMax = state.metadata?.settings.lagTimeMaxMs ?? Infinity;
-  const found: (readonly [NodeId, Progress])[] = [];
+  const found: Candidate[] = [];
   for (const { nodeId, isEligible } of replicas) {
     if (!isEligible || nodeId === state.self || isr.includes(nodeId)) continue;
     const progress = leader.followers.get(nodeId);

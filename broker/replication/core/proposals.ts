@@ -21,8 +21,7 @@ const pauseMs = 100;
 export function maybePropose(state: PartitionState, leader: Leader, effects: Effect[]): void {
   if (leader.pending !== undefined || leader.nowMs < leader.proposeAfterMs) return;
   const { isr } = leader.committed;
-  // Asked at every report: mostly everybody is in.
-  const added = isr.length < (state.metadata?.replicas.length ?? 0) ? joiners(state, leader) : [];
+  const added = joiners(state, leader);
   if (added.length > 0) {
     const { watermark } = state;
     effects.push({ kind: 'event', event: { event: 'isr-expand-proposed', added, watermark } });
