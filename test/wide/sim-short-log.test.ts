@@ -1,7 +1,7 @@
 /** The end of a log leaves the disk under a node that runs. */
 import { describe, expect, it } from 'vitest';
 import { cutFile } from '../../proto/ports/memory/disk-damage.ts';
-import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
+import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 
 /** Two full segments, and one with room for another. */
 const records = 8;
@@ -9,11 +9,11 @@ const valueBytes = 1_200;
 
 /** Three replicas, of which one is to lose something. */
 async function withRecords(role: 'leader' | 'follower') {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    3_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(3_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   const producer = client.producer({ acks: 'all' });
   const value = Buffer.alloc(valueBytes);
   const send = () => time.complete(producer.send({ topic: 't', value }), 30_000);

@@ -28,3 +28,14 @@ export function clientOf(cluster: SimCluster): Promise<Client> {
     connectTimeoutMs: 20_000,
   });
 }
+
+/** The same with every node started so long ago, and a client. */
+export async function runningCluster(
+  roles: ClusterSwarm['roles'],
+  sinceMs: number,
+): Promise<ReturnType<typeof calmCluster> & { readonly client: Client }> {
+  const { world, cluster } = calmCluster(roles);
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(sinceMs);
+  return { world, cluster, client: await world.time.complete(clientOf(cluster), 30_000) };
+}

@@ -1,16 +1,16 @@
 /** A replica that has found bad bytes in its log, and whose partition has lost all others before it was filled again. */
 import { expect, it } from 'vitest';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { runningCluster } from './calm-cluster.ts';
 
 const records = 5;
 
 it('it leads nothing by itself, and an operator may have it lead with what it has', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker'],
+    3_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(3_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   const producer = client.producer({ acks: 'all' });
   const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
   const config = { 'min.insync.replicas': '1' };

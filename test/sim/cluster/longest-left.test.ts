@@ -1,15 +1,15 @@
 /** What is left of a partition that goes on by itself with the longest log (`unclean.recovery=longest`). */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { runningCluster } from './calm-cluster.ts';
 
 const records = 5;
 
 it('a replica that has led last and lost its files does not win over one that has records', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker'],
+    3_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(3_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   const producer = client.producer({ acks: 'all' });
   const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' };
   for (const name of ['t', 'other']) {
@@ -39,11 +39,11 @@ it('a replica that has led last and lost its files does not win over one that ha
 });
 
 it('nor does one whose files went while it ran', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    3_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(3_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   const producer = client.producer({ acks: 'all' });
   const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
   const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' };

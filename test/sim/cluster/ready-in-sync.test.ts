@@ -1,17 +1,17 @@
 /** When a broker that was started again says that it is ready. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
 const readinessOf = (node: SimNode) => node.running?.broker?.readiness();
 
 /** A topic that node 2 leads and node 3 follows, which is down. */
 async function withDeadFollower() {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker'],
+    2_000,
+  );
   const { time, network } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3]] }), 30_000);
   const [leader, follower] = cluster.brokers as [SimNode, SimNode];
   follower.kill();

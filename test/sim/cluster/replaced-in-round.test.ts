@@ -1,15 +1,15 @@
 /** The active controller dies between the promise and the election. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
 it('its successor has the answers too, and ends the round that is open, with every record', async () => {
   const controllers = ['controller', 'controller', 'controller'] as const;
-  const { world, cluster } = calmCluster([...controllers, 'broker', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    [...controllers, 'broker', 'broker', 'broker'],
+    2_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[4, 5, 6]] }), 30_000);
   const producer = client.producer({ acks: 'semi-sync' });
   const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);

@@ -1,14 +1,14 @@
 /** A follower that keeps up and is always a little behind the others, under writes that never pause. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
 it('is let into the in-sync set again', async () => {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
   const isr = () => cluster.partitions()[0]?.state.isr;
   const slower = cluster.node(4) as SimNode;

@@ -1,6 +1,6 @@
 /** What nodes tell their watchers during an incident. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { calmCluster, clientOf, runningCluster } from './calm-cluster.ts';
 import { scraperOf } from './scraper.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -67,11 +67,11 @@ it('a leader that died is told as a follower that lags, until it is back', async
 
 /** A topic whose leader is node 2, with node 3 and 4 as followers. */
 async function withTopic() {
-  const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
   const { time } = world;
-  for (const node of cluster.nodes) node.start();
-  await time.advance(2_000);
-  const client = await time.complete(clientOf(cluster), 30_000);
   const topic = { name: 't', assignment: [[2, 3, 4]] };
   await time.complete(client.admin.createTopic(topic), 30_000);
   const [leader, follower] = cluster.brokers as [SimNode, SimNode];
