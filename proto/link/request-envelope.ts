@@ -14,7 +14,7 @@ import { type ErrorOutcome, HighwaterError, isErrorCode } from '../model/errors.
 
 export const envelopeKind = { call: 1, reply: 2, error: 3, notice: 4 } as const;
 export const envelopeBytes = 12;
-const messageCharsMax = 4096;
+const textCharsMax = 4096;
 
 export interface Envelope {
   readonly kind: number;
@@ -48,9 +48,13 @@ export function decodeEnvelope(header: Buffer): Envelope & { readonly message: B
   };
 }
 
+/** Message and facts may repeat what a client sent: they are cut, so that every error fits into a frame. */
 export function encodeError(error: HighwaterError): Buffer {
-  const { code, facts, outcome } = error;
-  const message = error.message.slice(0, messageCharsMax);
+  const { code, outcome } = error;
+  const message = error.message.slice(0, textCharsMax);
+  const facts = Object.fromEntries(
+    Object.entries(error.facts).map(([key, fact]) => [key, fact.slice(0, textCharsMax)]),
+  );
   return Buffer.from(JSON.stringify({ code, message, facts, outcome }));
 }
 

@@ -122,6 +122,13 @@ describe('requests over a stream of the link', () => {
     expect(await failure(answered)).toMatchObject({ ...expected, outcome: 'maybe-written' });
   });
 
+  test('an error arrives with its code, however long its facts are', async () => {
+    const facts = { name: 'x'.repeat(limits.linkHeaderBytesMax) };
+    const refuse = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
+    const requests = await pair({ calls: new Map([[1, refuse]]) });
+    expect((await failure(requests.call(1, text(''), 1_000))).code).toBe('INVALID_CONFIG');
+  });
+
   test('a method that is not known is UNSUPPORTED_VERSION', async () => {
     const requests = await pair({});
     expect((await failure(requests.call(9, text(''), 1_000))).code).toBe('UNSUPPORTED_VERSION');
