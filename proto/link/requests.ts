@@ -194,13 +194,15 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   }
 
   #settle(envelope: Envelope, message: LinkMessage): void {
+    // Read first: what cannot be read ends the link, which fails the call only while that still waits.
+    const error = envelope.kind === envelopeKind.error ? decodeError(message.header) : undefined;
     const call = this.#waiting.get(envelope.callId);
     this.#waiting.delete(envelope.callId);
     this.stream?.consumed(message.payload.length);
     if (call === undefined) return; // It came after the deadline.
     call.timer.cancel();
-    if (envelope.kind === envelopeKind.reply) call.resolve(message);
-    else call.reject(decodeError(message.header));
+    if (error === undefined) call.resolve(message);
+    else call.reject(error);
   }
 
   #answer(envelope: Envelope, message: LinkMessage): void {

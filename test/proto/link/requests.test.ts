@@ -1,5 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
+  decodeEnvelope,
+  encodeEnvelope,
+  envelopeKind,
+} from '../../../proto/link/request-envelope.ts';
+import {
   acceptRequests,
   type LinkRequests,
   type LinkService,
@@ -127,6 +132,21 @@ describe('requests over a stream of the link', () => {
     const refuse = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
     const requests = await pair({ calls: new Map([[1, refuse]]) });
     expect((await failure(requests.call(1, text(''), 1_000))).code).toBe('INVALID_CONFIG');
+  });
+
+  test('a call ends that is answered with an error which cannot be read', async () => {
+    const [a, b] = [await world.node(1), await world.node(2)];
+    b.endpoint.accept('control', (stream) => ({
+      onFrame(header) {
+        const envelope = { ...decodeEnvelope(header), kind: envelopeKind.error };
+        stream.send(encodeEnvelope(envelope, Buffer.from('no JSON')));
+      },
+      onClose() {},
+    }));
+    const options = { clock: world.time.clock, logger: silentLogger };
+    const requests = openRequests(a.endpoint, { to: b.address, kind: 'control' }, {}, options);
+    const error = await failure(requests.call(1, text(''), 1_000));
+    expect([error.code, error.outcome]).toEqual(['CONNECTION_LOST', 'maybe-written']);
   });
 
   test('a method that is not known is UNSUPPORTED_VERSION', async () => {
