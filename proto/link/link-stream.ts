@@ -92,7 +92,7 @@ export class LinkStreamEnd implements LinkStream {
     if (this.#owed >= creditPortion) this.#carrier.creditDue(this);
   }
 
-  /** Frames that have credit still leave, those that wait for credit are dropped. */
+  /** Frames that have credit still leave; the first that waits for credit is dropped with all behind it. */
   close(): void {
     this.closeWith('closed', 'local');
   }
@@ -165,16 +165,18 @@ export class LinkStreamEnd implements LinkStream {
 
   /** The next frame that may leave, or undefined. */
   takeFrame(): OutgoingFrame | undefined {
-    for (;;) {
-      const frame = this.#queue.at(0);
-      if (frame === undefined) return undefined;
-      const mayLeave = this.#mayLeave(frame);
-      if (!mayLeave && !this.#isClosed) return undefined;
+    const frame = this.#queue.at(0);
+    if (frame === undefined) return undefined;
+    if (this.#mayLeave(frame)) {
       this.#shift(frame);
-      if (!mayLeave) continue; // Closed on this side while out of credit: it will never leave.
       this.#credit -= frame.payloadBytes;
       return frame;
     }
+    if (!this.#isClosed) return undefined;
+    // Closed on this side while out of credit. Only the close frame leaves: any other would arrive behind a gap.
+    const close = this.#queue.at(this.#queue.length - 1);
+    this.cutOff();
+    return close;
   }
 
   /** Tells the user that there is room again, if it was told to wait. Never called from `send`. */

@@ -1,0 +1,28 @@
+/** Streams and links that end while frames wait. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { limits } from '../../../proto/model/limits.ts';
+import { acceptAll, recorder } from './link-world.ts';
+import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
+
+const wholeCredit = [Buffer.alloc(limits.linkStreamCreditBytes)];
+
+let world: MemoryWorld;
+beforeEach(() => {
+  world = createMemoryWorld();
+});
+afterEach(async () => {
+  await world.close();
+});
+
+test('a stream that is closed without credit delivers nothing behind a frame that it dropped', async () => {
+  const [a, b] = [await world.node(1), await world.node(2)];
+  const accepted = acceptAll(b, 'metadata', { consume: false });
+  const stream = a.endpoint.open(b.address, 'metadata', recorder());
+  stream.send(Buffer.from('first'), wholeCredit);
+  stream.send(Buffer.from('second'), [Buffer.of(1)]);
+  stream.send(Buffer.from('that was all'));
+  stream.close();
+  await world.until(() => accepted[0]?.seen.closed.length === 1);
+  expect(accepted[0]?.seen.frames.map(({ header }) => header)).toEqual(['first']);
+  expect(accepted[0]?.seen.closed).toEqual(['closed']);
+});
