@@ -102,7 +102,8 @@ export class Outbox {
     while (this.#wire !== undefined && this.#unsentBytes < batchBytesTarget) {
       const sent: (() => void)[] = [];
       const batch = this.#takeBatch(sent);
-      if (batch.length === 0) return;
+      // A user that was told of room meanwhile may have ended the link.
+      if (batch.length === 0 || this.#isStopped) return;
       let bytes = 0;
       for (const part of batch) bytes += part.length;
       this.#unsentBytes += bytes;

@@ -26,3 +26,18 @@ test('a stream that is closed without credit delivers nothing behind a frame tha
   expect(accepted[0]?.seen.frames.map(({ header }) => header)).toEqual(['first']);
   expect(accepted[0]?.seen.closed).toEqual(['closed']);
 });
+
+test('a user that sends too much when it is told of room loses the link, and the process goes on', async () => {
+  const [a, b] = [await world.node(1), await world.node(2)];
+  acceptAll(b, 'replication');
+  const seen = recorder();
+  const stream = a.endpoint.open(b.address, 'replication', {
+    ...seen,
+    onDrain() {
+      for (let count = 0; count < 5; count++) stream.send(Buffer.of(1), wholeCredit);
+    },
+  });
+  while (stream.send(Buffer.alloc(limits.linkHeaderBytesMax)));
+  await world.until(() => seen.closed.length === 1);
+  expect(seen.closed).toEqual(['local']);
+});
