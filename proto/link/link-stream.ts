@@ -157,6 +157,10 @@ export class LinkStreamEnd implements LinkStream {
     return this.#queuedBytes;
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** True if the next frame may leave. */
   get isReady(): boolean {
     const next = this.#queue.at(0);

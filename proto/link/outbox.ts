@@ -46,6 +46,11 @@ export class Outbox {
     return this.#writtenAtMs;
   }
 
+  /** Streams that this side has closed and whose close frame has not left. */
+  get closingStreams(): number {
+    return [...this.#turns].filter(({ isClosed }) => isClosed).length;
+  }
+
   /** From here on things leave. */
   start(wire: Wire): void {
     this.#wire = wire;

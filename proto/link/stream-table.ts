@@ -47,9 +47,13 @@ export class StreamTable implements StreamCarrier {
     this.#outbox = options.outbox;
   }
 
-  /** True if another stream may be opened from this side. */
+  /**
+   * True if another stream may be opened from this side. An open frame overtakes close frames that wait,
+   * so the peer would still count their streams, and end the link for one too many.
+   */
   get hasRoom(): boolean {
-    return this.#streams.size < limits.linkStreamsMax && this.#lastId < streamIdMax;
+    const open = this.#streams.size + this.#outbox.closingStreams;
+    return open < limits.linkStreamsMax && this.#lastId < streamIdMax;
   }
 
   /** Opens a stream from the side that dialled. */
@@ -154,7 +158,7 @@ export class StreamTable implements StreamCarrier {
     if (this.#options.isDialler) return 'a stream opened by the side that was dialled';
     if (kind === undefined) return 'a stream of an unknown kind';
     if (streamId !== this.#lastId + 1) return `stream ${streamId} after stream ${this.#lastId}`;
-    if (!this.hasRoom) return 'too many streams';
+    if (this.#streams.size >= limits.linkStreamsMax) return 'too many streams';
     this.#lastId = streamId;
     const peer = this.#peer;
     if (peer === undefined) return 'a stream before the hello';

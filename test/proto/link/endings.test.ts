@@ -41,3 +41,19 @@ test('a user that sends too much when it is told of room loses the link, and the
   await world.until(() => seen.closed.length === 1);
   expect(seen.closed).toEqual(['local']);
 });
+
+test('streams that come and go faster than their frames leave do not cost the others the link', async () => {
+  const [a, b] = [await world.node(1), await world.node(2)];
+  const accepted = acceptAll(b, 'raft');
+  acceptAll(b, 'control');
+  const seen = recorder();
+  const lasting = a.endpoint.open(b.address, 'raft', seen);
+  for (let count = 0; count < limits.linkStreamsMax; count++)
+    a.endpoint.open(b.address, 'control', recorder()).close();
+  await world.settle();
+  expect(seen.closed).toEqual([]);
+  lasting.send(Buffer.from('vote'));
+  const later = recorder();
+  a.endpoint.open(b.address, 'control', later);
+  await world.until(() => accepted[0]?.seen.frames.length === 1 && later.opened.length === 1);
+});
