@@ -48,7 +48,9 @@ export function campaign(turn: Turn, reason: 'timeout' | 'transfer'): void {
 
   const attempt = state.campaign + 1;
   const granted = new Set([state.self]);
-  patch(turn, { campaign: attempt, leader: undefined, role: { kind: 'pre-candidate', granted } });
+  const since = state.role.kind === 'pre-candidate' ? state.role.since : turn.now;
+  const role = { kind: 'pre-candidate', granted, since } as const;
+  patch(turn, { campaign: attempt, leader: undefined, role });
   tell(turn, {
     event: 'quorum-campaign',
     term: state.hard.term,
@@ -79,7 +81,7 @@ export function onPreVoteResponse(turn: Turn, message: Envelope, answer: PreVote
   if (role.kind !== 'pre-candidate' || answer.campaign !== turn.state.campaign) return;
   if (!answer.isGranted) return;
   const granted = new Set(role.granted).add(message.from);
-  patch(turn, { role: { kind: 'pre-candidate', granted } });
+  patch(turn, { role: { ...role, granted } });
   maybeStand(turn);
 }
 
@@ -131,8 +133,10 @@ function wouldVote(turn: Turn, from: VoterId, request: PreVoteRequest): boolean 
   if (isLeaderHeard(turn)) return false;
   if (!mayVoteFor(state, request.last)) return false;
   // Two that ask each other with equal logs would split the votes: the lower identity goes first.
-  const isEqual = isUpToDate(state.log.last, request.last);
-  const isRival = state.role.kind === 'pre-candidate' && isEqual;
+  // Not for ever: it may reach no majority, where the other does.
+  const { role, log, timing } = state;
+  const hasHope = role.kind === 'pre-candidate' && turn.now - role.since < timing.electionMs;
+  const isRival = hasHope && isUpToDate(log.last, request.last);
   return !isRival || from < state.self;
 }
 

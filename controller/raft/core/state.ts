@@ -87,7 +87,12 @@ export interface IncomingSnapshot {
 
 export type Role =
   | { readonly kind: 'follower' }
-  | { readonly kind: 'pre-candidate'; readonly granted: ReadonlySet<VoterId> }
+  | {
+      readonly kind: 'pre-candidate';
+      readonly granted: ReadonlySet<VoterId>;
+      /** When the first of the pre-votes in a row began. */
+      readonly since: number;
+    }
   | {
       readonly kind: 'candidate';
       readonly granted: ReadonlySet<VoterId>;
