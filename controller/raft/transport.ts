@@ -1,7 +1,8 @@
 /**
  * Quorum messages over the peer link: one stream to every voter, opened again whenever it closes.
  * Answers to a member whose address is not known (a leader that this node has no configuration of)
- * go back on the stream that it opened.
+ * go back on the stream that it opened. So do answers to a leader that is not reached: it may have
+ * moved, and this node learns where to only from the entries that its answers bring.
  *
  * Messages may be lost: the core repeats what matters. What is not sent because a peer takes nothing
  * is dropped, and the core is told that the stream began anew.
@@ -99,9 +100,12 @@ class LinkTransport implements QuorumTransport {
 
   send(message: Envelope): void {
     const outgoing = this.#outgoing.get(message.to);
+    const incoming = this.#incoming.get(message.to);
     const { header, payload } = encodeMessage(message);
-    if (outgoing === undefined) {
-      this.#incoming.get(message.to)?.send(header, payload);
+    const goesBack =
+      incoming !== undefined && outgoing?.openedMs === undefined && answersLeader(message);
+    if (outgoing === undefined || goesBack) {
+      incoming?.send(header, payload);
       return;
     }
     if (outgoing.stream === undefined || outgoing.isBlocked) return;
@@ -184,6 +188,11 @@ class LinkTransport implements QuorumTransport {
       },
     };
   }
+}
+
+/** Not votes: a voter that moved unannounced is not to be elected, since no broker would find it. */
+function answersLeader({ body: { kind } }: Envelope): boolean {
+  return kind === 'append-accepted' || kind === 'append-rejected' || kind === 'snapshot-progress';
 }
 
 function decoded(header: Buffer, payload: Buffer): Envelope | undefined {

@@ -61,6 +61,24 @@ describe('a quorum', () => {
     expect(quorum.status).toMatchObject({ isActive: true, term });
   });
 
+  it('has a voter back that was down while another moved, which leads by now', async () => {
+    const first = leaderOf(members)?.quorum;
+    await world.time.complete(first?.transferTo(nodeId(2)) ?? Promise.reject(), 1_000);
+    const leader = at(members, 2).quorum;
+    await world.until(() => leader.status.isActive);
+    await move([3], false);
+    await stopMember(world, at(nodes, 1), at(members, 1));
+    const { quorum: moved, voter } = at(members, 3);
+    await world.time.complete(leader.addVoter(voter), 1_000);
+    await world.time.complete(leader.transferTo(voter.nodeId), 1_000);
+    await world.until(() => moved.status.isActive);
+    const { storage } = at(members, 1);
+    const back = await startMember(world, await world.node(1), { storage });
+    members[0] = back;
+    await world.time.advance(5_000);
+    expect(back.quorum.status.voters).toContainEqual(voter);
+  });
+
   it('is led by a replaced node like by any other, though the address of its lost storage refuses', async () => {
     await stopMember(world, at(nodes, 3), at(members, 3));
     await world.until(() => leaderOf(members.slice(0, 2)) !== undefined);
