@@ -124,6 +124,8 @@ export class VoterChanges {
   async #answers(asked: readonly Voter[], least: number, otherwise: string): Promise<void> {
     const { quorum, clock, self } = this.#options;
     const sinceMs = clock.now();
+    // The next heartbeat may be further off than the wait is long. A lead that ends is seen below.
+    quorum.readIndex().catch(() => undefined);
     for (;;) {
       const { isActive, heardAt } = quorum.status;
       if (!isActive) throw notActive();

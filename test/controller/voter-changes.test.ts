@@ -43,6 +43,15 @@ it('a voter is not removed where the others could not go on without it', async (
   expect(active?.quorum.status).toMatchObject({ isActive: true, voters: { length: 2 } });
 });
 
+it('voters are not taken for silent where heartbeats are rarer than an operator waits', async () => {
+  for (const { node, member } of members) await stopMember(world, node, member);
+  members = await threeMembers(world, 60_000);
+  await world.settle();
+  const active = leader();
+  await remove(members.find(({ member }) => member !== active)?.member);
+  expect(active?.quorum.status.voters).toHaveLength(2);
+});
+
 it('a node that is just being added is not said to be removed', async () => {
   const silent = voterAt(await world.node(4));
   const added = leader()?.quorum.addVoter(silent);

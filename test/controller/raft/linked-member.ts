@@ -29,9 +29,13 @@ export function voterAt({ identity, address }: WorldNode): Voter {
 export async function startMember(
   world: MemoryWorld,
   node: WorldNode,
-  from: { readonly founders?: readonly Voter[]; readonly storage?: MemoryKeyValueStorage },
+  from: {
+    readonly founders?: readonly Voter[];
+    readonly storage?: MemoryKeyValueStorage;
+    readonly electionMs?: number;
+  },
 ): Promise<LinkedMember> {
-  const { founders = [], storage = new MemoryKeyValueStorage() } = from;
+  const { founders = [], storage = new MemoryKeyValueStorage(), electionMs = 1_000 } = from;
   const voter = voterAt(node);
   const clock = world.clocks.get(Number(node.address.host.slice('host-'.length)));
   invariant(clock !== undefined, 'a node of the world has a clock');
@@ -47,7 +51,7 @@ export async function startMember(
     clock,
     random: new SeededRandom(voter.nodeId),
     logger: silentLogger,
-    timing: raftTiming(1_000),
+    timing: raftTiming(electionMs),
     snapshotEveryBytes: 1024 * 1024,
     onFatal: (error) => {
       throw error;
@@ -63,12 +67,15 @@ export interface PlacedMember {
 }
 
 /** Founders of a quorum, one of which leads it by now. */
-export async function threeMembers(world: MemoryWorld): Promise<readonly PlacedMember[]> {
+export async function threeMembers(
+  world: MemoryWorld,
+  electionMs = 1_000,
+): Promise<readonly PlacedMember[]> {
   const nodes = [await world.node(1), await world.node(2), await world.node(3)];
   const founders = nodes.map(voterAt);
   const members: PlacedMember[] = [];
   for (const node of nodes)
-    members.push({ node, member: await startMember(world, node, { founders }) });
+    members.push({ node, member: await startMember(world, node, { founders, electionMs }) });
   await world.until(() => leaderOf(members.map(({ member }) => member)) !== undefined);
   return members;
 }
