@@ -2,8 +2,8 @@
  * The replicas that a broker found out of sync at its start, until each has been let in once. Whoever restarts one
  * node after the other by `/readyz` must not take the next one away before that.
  *
- * Not waited for: a partition without a leader, which may need the nodes that are started after this one; and a
- * replica that is only moving here or away, which nobody counts on.
+ * Not waited for: a partition whose election may need the nodes that are started after this one; and a replica
+ * that is only moving here or away, which nobody counts on.
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
@@ -36,10 +36,15 @@ export class CatchingUp {
   }
 }
 
-function isAwaited(
-  { leader, replicas, isr, adding, removing }: PartitionState,
-  self: NodeId,
-): boolean {
+function isAwaited(state: PartitionState, self: NodeId): boolean {
+  const { leader, replicas, isr, adding, removing } = state;
   const isMoving = adding.includes(self) || (adding.length === 0 && removing.includes(self));
-  return leader !== undefined && replicas.includes(self) && !isr.includes(self) && !isMoving;
+  const isLed = leader !== undefined || electsFromInSync(state);
+  return isLed && replicas.includes(self) && !isr.includes(self) && !isMoving;
+}
+
+/** Every change of leader passes through a moment without one. Those in sync run, and mostly suffice (rule 6.5). */
+function electsFromInSync({ isr, semiSyncMembers, semiSyncReplicas }: PartitionState): boolean {
+  const missing = semiSyncMembers.filter((node) => !isr.includes(node));
+  return isr.length > 0 && (missing.length === 0 || missing.length < semiSyncReplicas);
 }

@@ -43,3 +43,20 @@ it('also where a partition has no leader: that may be the node which is started 
   await time.advance(2_000);
   expect(readinessOf(follower)).toEqual([]);
 });
+
+it('not because a partition is between two leaders, where those in sync elect one', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time, network } = world;
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
+  const [first, second, behind] = cluster.brokers as [SimNode, SimNode, SimNode];
+  behind.kill();
+  await time.advance(2_000);
+  for (const { id } of [first, second]) network.cutBoth(id, behind.id);
+  behind.start();
+  await time.advance(2_000);
+  await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }), 30_000);
+  await time.advance(2_000);
+  expect(cluster.partitions()[0]?.state).toMatchObject({ leader: 3, isr: [2, 3] });
+  expect(readinessOf(behind)).toEqual(['catching up: 1 of its replicas are not in sync yet']);
+});
