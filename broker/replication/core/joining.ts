@@ -28,9 +28,14 @@ export function joiners(state: PartitionState, leader: Leader): NodeId[] {
 
 /** On a tick. True if a wait has ended: the watermark may move. */
 export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
-  const { servedMs } = leader;
-  const hasEnded = leader.awaited !== undefined && leader.awaited.untilMs <= servedMs;
-  if (hasEnded) leader.awaited = undefined;
+  const { servedMs, awaited } = leader;
+  if (awaited !== undefined && awaited.untilMs <= servedMs) {
+    leader.awaited = undefined;
+    // To have reached a watermark that stood still for it shows nothing: it is judged anew once that has moved.
+    const progress = leader.followers.get(awaited.node);
+    if (progress !== undefined) progress.chase = undefined;
+    return true;
+  }
   for (const [node, progress] of candidates(state, leader)) {
     const { chase, storedEnd = -1 } = progress;
     if (chase !== undefined && storedEnd < chase.end) continue;
@@ -38,7 +43,7 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
     const keepsUp = chase !== undefined && servedMs - chase.sinceMs < nearMs;
     if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + nearMs };
   }
-  return hasEnded;
+  return false;
 }
 
 /**

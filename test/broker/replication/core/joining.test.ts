@@ -50,3 +50,17 @@ test('one that stops is waited for once, and not for longer than it may lag to b
   write(state);
   expect(state.watermark).toBe(4);
 });
+
+test('also one that stops at the watermark, while another proposal keeps it from joining', () => {
+  const state = chasing(10);
+  expect(only(produce(state, { acks: 'semi-sync' }), 'propose')).toHaveLength(1);
+  write(state);
+  report(state, 3, 2);
+  tick(state, 10 + nearMs - 1, nearMs - 1);
+  expect(state.watermark).toBe(2);
+  tick(state, 10 + nearMs, 1);
+  expect(state.watermark).toBe(4);
+  tick(state, 20 + nearMs, 10);
+  write(state);
+  expect(state.watermark).toBe(5);
+});
