@@ -144,5 +144,6 @@ function compact(state: PartitionState): PartitionState {
     uncleanEpoch: state.uncleanEpoch,
     successor: state.successor,
     roundPurpose: state.roundPurpose,
+    formerReplicas: sharedList(state.formerReplicas),
   };
 }

@@ -20,7 +20,7 @@ import { type ClusterRules, everyClusterRule } from './rules.ts';
 
 /**
  * The state one partition epoch further. With the minimum in sync nobody else is eligible or waited for,
- * and a successor that is not in sync any more is forgotten.
+ * a successor that is not in sync any more is forgotten, and so are the replicas from before a move that has ended.
  */
 export function stepped(
   topic: Pick<TopicImage, 'settings'>,
@@ -37,6 +37,7 @@ export function stepped(
     next.elr = nobody;
     next.lastKnownElr = nobody;
   }
+  if (next.adding.length + next.removing.length === 0) next.formerReplicas = nobody;
   const { successor, leader } = next;
   if (leader !== undefined && successor !== undefined && !next.isr.includes(successor)) {
     next.successor = undefined;

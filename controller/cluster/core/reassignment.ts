@@ -9,7 +9,7 @@
  * member is dropped only after the leader has settled it (rule 6.5); (3) the leader is not dropped: it
  * hands over first.
  */
-import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
+import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
@@ -54,10 +54,12 @@ export function beginReassignment(
   const adding = without(target, standing(partition));
   const removing = without(partition.replicas, [...target, ...leftOver(partition, target, adding)]);
   const replicas = [...target, ...removing];
+  const { formerReplicas } = partition;
   const state = stepped(topic, partition, {
     replicas,
     adding,
     removing,
+    formerReplicas: formerReplicas.length > 0 ? formerReplicas : stayingReplicas(partition),
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
   const event = eventOf(hosted, state, 'reassignment-started', 'asked for');
@@ -156,15 +158,16 @@ export function takeBackReassignment(
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const { adding } = partition;
-  const back = [...partition.removing];
+  const surplus = surplusOf(hosted);
+  const back = [...without(partition.removing, surplus)];
   // Each of them gets the place of who was to come for it, that of the preferred leader too.
-  const wanted = stayingReplicas(partition).flatMap((node) =>
+  const wanted = without(stayingReplicas(partition), surplus).flatMap((node) =>
     adding.includes(node) ? back.splice(0, 1) : [node],
   );
   const state = stepped(topic, partition, {
-    replicas: [...wanted, ...back, ...adding],
+    replicas: [...wanted, ...back, ...surplus, ...adding],
     adding: [],
-    removing: adding,
+    removing: [...surplus, ...adding],
   });
   const event = eventOf(hosted, state, 'reassignment-cancelled', reason);
   const steps = reassignmentSteps(image, { topic, partition: state }, rules);
@@ -172,6 +175,24 @@ export function takeBackReassignment(
     [changed(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
   ];
+}
+
+/**
+ * Who goes at a cancel beside those that were to come: a reassignment that took the place of another one has
+ * the old and the new replicas of that. The old ones stay, but none of them in the place of one that has more.
+ */
+function surplusOf({ topic, partition }: HostedPartition): readonly NodeId[] {
+  const { replicas, adding, formerReplicas: former, isr, elr } = partition;
+  // A move that a controller of an earlier version has touched does not say where it began.
+  if (former.length === 0) return [];
+  const ranks = [former.filter((node) => isr.includes(node)), isr, elr, former, replicas];
+  const ranked = without(ranks.reduce(union), adding).filter((node) => replicas.includes(node));
+  return ranked.slice(Math.max(former.length, replicasAskedBy(topic)));
+}
+
+function replicasAskedBy({ settings }: TopicImage): number {
+  const { minInsyncReplicas = 1, semiSyncReplicas } = settings;
+  return Math.max(minInsyncReplicas, semiSyncReplicas === 'majority' ? 1 : semiSyncReplicas);
 }
 
 function targetFault(
@@ -195,11 +216,7 @@ function targetFault(
     if (isAdded && broker.intent === 'remove') return no(`broker ${node} is being removed`);
     if (isAdded && broker.state !== 'active') return no(`broker ${node} is ${broker.state}`);
   }
-  const { minInsyncReplicas, semiSyncReplicas } = topic.settings;
-  const least = Math.max(
-    minInsyncReplicas ?? 1,
-    semiSyncReplicas === 'majority' ? 1 : semiSyncReplicas,
-  );
+  const least = replicasAskedBy(topic);
   if (target.length < least) return no(`${target.length} replicas; the topic asks for ${least}`);
   const all = union(target, partition.replicas).length;
   if (all > limits.replicationFactorMax)
@@ -215,8 +232,8 @@ function standing(state: PartitionState): readonly NodeId[] {
 }
 
 /**
- * Of a reassignment that gives way: replicas that count for nothing any more. Kept, they would be taken for
- * wanted ones if the next reassignment is cancelled, and the partition would have more than it ever had.
+ * Of a reassignment that gives way: replicas that count for nothing any more. Kept, they would pile up with
+ * each one that gives way, and their brokers could not be removed before the last has ended.
  * No more go than are too many: the minimum is that of those who are not added, and a cancel leaves these.
  */
 function leftOver(

@@ -170,6 +170,7 @@ function freshPartition(
     semiSyncReplicas: 0,
     adding: [],
     removing: [],
+    formerReplicas: [],
     suspects: [],
     roundPurpose: 'unspecified',
   };

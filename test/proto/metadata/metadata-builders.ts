@@ -86,6 +86,7 @@ export function state(replicas: number[], change: Partial<PartitionState> = {}):
     semiSyncReplicas: 0,
     adding: [],
     removing: [],
+    formerReplicas: [],
     suspects: [],
     roundPurpose: 'unspecified',
     ...change,

@@ -813,6 +813,9 @@ export interface PartitionState {
   /** With a leader: whom it is asked to hand over to. In a round: the preferred winner. */
   readonly successor?: NodeId | undefined;
   readonly roundPurpose: RoundPurpose;
+  /** While replicas move: those from before the move, or before the first of several that took each other's
+   * place. Only a cancel reads it, and can do without. */
+  readonly formerReplicas: readonly NodeId[];
 }
 
 export const PartitionState = {
@@ -833,6 +836,7 @@ export const PartitionState = {
     if (message.uncleanEpoch !== undefined) writeWhole(writer.uint32(112), 'uint64', message.uncleanEpoch);
     if (message.successor !== undefined) writer.uint32(120).uint32(message.successor);
     if (message.roundPurpose !== 'unspecified') writer.uint32(128).int32(RoundPurpose.toWire(message.roundPurpose));
+    if (message.formerReplicas.length > 0) { writer.uint32(138).fork(); for (const item of message.formerReplicas) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: PartitionState): readonly Uint8Array[] {
@@ -855,6 +859,7 @@ export const PartitionState = {
     let uncleanEpoch_: LeaderEpoch | undefined = undefined;
     let successor_: NodeId | undefined = undefined;
     let roundPurpose_: RoundPurpose = 'unspecified';
+    const formerReplicas_: NodeId[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -882,11 +887,13 @@ export const PartitionState = {
         case 112: uncleanEpoch_ = branded(makeLeaderEpoch, whole(reader, 'uint64', 'unclean_epoch'), 'unclean_epoch'); break;
         case 120: successor_ = branded(makeNodeId, reader.uint32(), 'successor'); break;
         case 128: roundPurpose_ = RoundPurpose.fromWire(reader.int32()); break;
+        case 138: { const stop = nested(reader); while (reader.pos < stop) { bounded(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(branded(makeNodeId, reader.uint32(), 'former_replicas')); } arrived(reader, stop); break; }
+        case 136: bounded(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(branded(makeNodeId, reader.uint32(), 'former_replicas')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, roundPurpose: roundPurpose_ };
+    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, roundPurpose: roundPurpose_, formerReplicas: formerReplicas_ };
   },
   decode(bytes: Uint8Array): PartitionState {
     return guarded('PartitionState', bytes, (reader) => PartitionState.read(reader, reader.len));
