@@ -69,6 +69,7 @@ export const clusterElectVerb: Verb = {
       });
       const isPreview = input.has('dry-run') && before?.leader === undefined;
       if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
+      else if (input.has('dry-run')) await tellHandOver(client, input, target, { before, leader });
       else tellElection(input, target, before, leader);
       return exitCodes.done;
     }),
@@ -172,24 +173,56 @@ function tellCandidates(
   );
 }
 
-/** What an election of a partition does that has a leader: nobody loses anything. */
+/** What an election of a partition would do that has a leader: nobody loses anything. */
+async function tellHandOver(
+  client: Client,
+  { output, signal }: VerbInput,
+  target: PartitionRef,
+  asked: { readonly before: PartitionInfo | undefined; readonly leader: number | undefined },
+): Promise<void> {
+  const { leader, replicas = [], isr = [] } = asked.before ?? {};
+  const wanted = asked.leader ?? replicas[0];
+  const isInSync = wanted !== undefined && isr.includes(wanted);
+  const hindrance =
+    wanted === undefined || wanted === leader
+      ? undefined
+      : await whyNotLeader(client, target, wanted, signal);
+  const facts = { ...target, leader, wanted, isInSync };
+  output.value(hindrance === undefined ? facts : { ...facts, hindrance });
+  if (wanted === leader)
+    output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
+  else if (hindrance !== undefined)
+    output.say(`There is a leader, and it would not hand over: node ${wanted} ${hindrance}.`);
+  else if (isInSync) output.say('There is a leader: it hands over in order, and nothing is lost.');
+  else output.say('There is a leader, and this node is not in sync: it would be waited for.');
+}
+
+/** Why the controllers give a node no lead, in sync or not. */
+async function whyNotLeader(
+  { admin }: Client,
+  { topic, partition }: PartitionRef,
+  wanted: number,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const { brokers } = await admin.describeCluster({ signal });
+  const state = brokers.find(({ node }) => node === wanted)?.state ?? '';
+  if (state.endsWith('drain')) return 'is drained';
+  if (state.endsWith('remove')) return 'is being removed';
+  if (state === 'stopping') return 'is stopping';
+  const moves = await admin.reassignments({ signal });
+  const move = moves.find((one) => one.topic === topic && one.partition === partition);
+  const isDropped = move !== undefined && !move.isGrowing && !move.replicas.includes(wanted);
+  return isDropped ? 'is about to lose its replica' : undefined;
+}
+
 function tellElection(
-  { output, ...input }: VerbInput,
+  { output }: VerbInput,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   leader: number | undefined,
 ): void {
   const wanted = leader ?? before?.replicas[0];
-  const isLeading = wanted === before?.leader;
-  const isInSync = wanted !== undefined && before?.isr.includes(wanted) === true;
-  if (input.has('dry-run')) {
-    output.value({ topic, partition, leader: before?.leader, wanted, isInSync });
-    output.say(
-      isInSync
-        ? 'There is a leader: it hands over in order, and nothing is lost.'
-        : 'There is a leader, and this node is not in sync: it would be waited for.',
-    );
-  } else if (isLeading) output.say(`node ${wanted} leads ${topic}/${partition} already`);
+  if (wanted === before?.leader) output.say(`node ${wanted} leads ${topic}/${partition} already`);
   else output.say(`an election of ${topic}/${partition} has begun`);
 }
 

@@ -44,6 +44,20 @@ it('a dry run of an election says who has not answered, also where nobody has', 
   expect(one.err).toContain('node 2 has not answered');
 });
 
+it('a dry run of an election promises a hand-over only where there would be one', async () => {
+  const { time, cluster, admin, run, type } = await clusterWith([2, 3, 4]);
+  const dryRun = async (node: number) =>
+    (await type(clusterElectVerb, `t/0 --leader ${node} --dry-run`)).out;
+  expect(await dryRun(3)).toContain('it hands over in order');
+  await run(admin.drain(3));
+  expect(await dryRun(3)).toContain('it would not hand over: node 3 is drained');
+  expect(await dryRun(2)).toContain('node 2 leads t/0 already');
+  cluster.node(3)?.kill();
+  await time.advance(1_500);
+  await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+  expect(await dryRun(4)).toContain('it would not hand over: node 4 is about to lose its replica');
+});
+
 it('a move that is cancelled is not said to have begun', async () => {
   const { cluster, type } = await clusterWith([2]);
   cluster.world.network.cut(nodeId(2), nodeId(3));
