@@ -124,7 +124,10 @@ function moveAway(
   return beginReassignment(image, hosted, target);
 }
 
-/** With the broker gone, each of its partitions must still find as many brokers as it has replicas. */
+/**
+ * With the broker gone, each of its partitions must still find as many brokers as it has replicas. And one broker
+ * has to stay, if only a drained one: clients and operators reach the cluster through brokers alone.
+ */
 function removalFault(image: MetadataImage, nodeId: NodeId): Refused | undefined {
   const left = placeableBrokers(image).filter((broker) => broker.nodeId !== nodeId).length;
   const others = [...image.brokers.values()].filter((broker) => broker.nodeId !== nodeId);
@@ -139,5 +142,7 @@ function removalFault(image: MetadataImage, nodeId: NodeId): Refused | undefined
       { topic: topic.name, replicas: count, left },
     );
   }
-  return undefined;
+  if (others.some(({ intent }) => intent !== 'remove')) return undefined;
+  const text = `broker ${nodeId} is the last one, and nobody would serve clients; add another first`;
+  return refused('INVALID_REQUEST', text, { nodeId });
 }

@@ -104,6 +104,17 @@ describe('a removal', () => {
     expect(refusal(last).message).toContain('0 brokers would be left');
   });
 
+  it('of the last broker is refused though it holds nothing, also while the others only go', () => {
+    const world = new DecisionWorld([1, 2, 3]);
+    world.commit(decideIntent(world.image, nodeId(1), 'drain'));
+    for (const id of [2, 3]) world.commit(decideIntent(world.image, nodeId(id), 'remove'));
+    const last = () => refusal(decideIntent(world.image, nodeId(1), 'remove')).message;
+    expect(last()).toContain('broker 1 is the last one');
+    world.settle();
+    expect(world.image.brokers.keys()).toEqual([1]);
+    expect(last()).toContain('broker 1 is the last one');
+  });
+
   it('is refused with a word about brokers that are drained, where they would be enough', () => {
     const world = new DecisionWorld([1, 2, 3]);
     world.createTopic('orders', { assignment: [[nodeId(1), nodeId(3)]] });
