@@ -50,7 +50,8 @@ export interface Machine {
   readonly keyValue: KeyValueOpener;
   readonly logger: Logger;
   readonly network: WireNetwork;
-  createRpcServer(): RpcServer;
+  /** `isReady`: what it tells those who ask for its health. */
+  createRpcServer(isReady: () => boolean): RpcServer;
   createHttpServer(): HttpServer;
   /** Identity of the running kernel: another one means that the page cache is gone. */
   readonly bootId: string;
@@ -70,7 +71,7 @@ export interface Machine {
 
 /** The machine of a real process: its gRPC server can refuse connections, its certificates change. */
 export interface NodeMachine extends Machine {
-  createRpcServer(): GrpcServer;
+  createRpcServer(isReady: () => boolean): GrpcServer;
   /** Looks whether the files of the certificates are others; connections from here on use them. */
   renewCertificates(): void;
 }
@@ -104,7 +105,8 @@ export function createNodeMachine(
       clock,
       isSharedWithClients: isSharedWithClients(settings),
     }),
-    createRpcServer: () => createServer(certificates, asksClients, { logger: node, clock }),
+    createRpcServer: (isReady) =>
+      createServer(certificates, asksClients, { logger: node, clock, isReady }),
     certificates,
     renewCertificates: () => certificates?.renew(),
     createHttpServer: () => createHttpServer(node),
@@ -126,7 +128,7 @@ function logLevel(settings: NodeSettings): LogLevel {
 function createServer(
   certificates: NodeCertificates | undefined,
   asksClients: boolean,
-  environment: { readonly logger: Logger; readonly clock: Clock },
+  environment: { readonly logger: Logger; readonly clock: Clock; readonly isReady: () => boolean },
 ): GrpcServer {
   const common = { ...environment, schema: publicSchema() };
   if (certificates === undefined) return new GrpcServer(common);

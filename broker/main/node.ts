@@ -280,7 +280,7 @@ class NodeStart {
       onFailure: this.#fail,
     });
     const at = hostAndPort(this.#text('listen'));
-    this.#rpc = this.#machine.createRpcServer();
+    this.#rpc = this.#machine.createRpcServer(() => this.#broker?.readiness().length === 0);
     this.#broker.serve(this.#rpc);
     const port = await this.#rpc.listen(at.host, at.port);
     return advertised(this.#text('advertised-listen'), at, port);

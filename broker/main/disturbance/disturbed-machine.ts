@@ -41,8 +41,8 @@ export function disturbedMachine(settings: NodeSettings): {
   const machine: Machine = {
     ...base,
     network,
-    createRpcServer() {
-      const server = base.createRpcServer();
+    createRpcServer(isReady) {
+      const server = base.createRpcServer(isReady);
       servers.add(server);
       return gatedRpcServer(server, gate);
     },

@@ -1,6 +1,6 @@
 /**
- * `grpc.health.v1`: tells load balancers and people whether the server takes calls. The whole server
- * has one state; asking for a service that it does not have is told apart.
+ * `grpc.health.v1`: tells load balancers, probes of readiness and people whether the node is ready, as `/readyz`
+ * does. The whole server has one state; asking for a service that it does not have is told apart.
  *
  * | message | field |
  * |---|---|
@@ -9,6 +9,7 @@
  */
 import protobuf from 'protobufjs/minimal.js';
 import { HighwaterError } from '../../model/errors.ts';
+import type { Clock, Timer } from '../../ports/clock.ts';
 import type { RpcStream, StreamMethod, UnaryMethod } from '../../ports/rpc.ts';
 import type { HandlerTable } from '../handler-table.ts';
 
@@ -17,6 +18,9 @@ const { Reader, Writer } = protobuf;
 const serving = 1;
 const notServing = 2;
 const serviceUnknown = 3;
+
+/** Readiness has many causes and no event: while somebody watches, it is looked at so often. */
+const lookMs = 250;
 
 interface HealthRequest {
   readonly service: string;
@@ -75,11 +79,17 @@ export const healthWatch: StreamMethod<HealthRequest, HealthResponse> = {
 /** The health of one server. */
 export class HealthService {
   readonly #handlers: HandlerTable;
-  readonly #watchers = new Set<RpcStream<HealthResponse>>();
-  #isServing = true;
+  readonly #clock: Clock;
+  readonly #isReady: () => boolean;
+  /** What each was told last. */
+  readonly #watchers = new Map<RpcStream<HealthResponse>, number>();
+  #look: Timer | undefined;
+  #isStopped = false;
 
-  constructor(handlers: HandlerTable) {
+  constructor(handlers: HandlerTable, clock: Clock, isReady: () => boolean) {
     this.#handlers = handlers;
+    this.#clock = clock;
+    this.#isReady = isReady;
     // Both messages are read by the codec, so the handlers only see what is well-formed.
     handlers.unary(healthCheck, (request) => Promise.resolve(this.#check(request.service)));
     handlers.stream(healthWatch, (stream) => ({
@@ -93,9 +103,10 @@ export class HealthService {
 
   /** Tells all watchers NOT_SERVING and ends their streams: a watcher must not hold up a stop. */
   stop(): void {
-    this.#isServing = false;
-    for (const stream of this.#watchers) {
-      stream.send({ status: notServing });
+    this.#isStopped = true;
+    this.#look?.cancel();
+    for (const [stream, told] of this.#watchers) {
+      if (told !== notServing) stream.send({ status: notServing });
       stream.end();
     }
   }
@@ -104,16 +115,35 @@ export class HealthService {
     if (!this.#knows(service)) {
       throw new HighwaterError('UNKNOWN_SERVICE', `this server has no service ${service}`);
     }
-    return { status: this.#isServing ? serving : notServing };
+    return { status: this.#status() };
   }
 
   #watch(stream: RpcStream<HealthResponse>, service: string): void {
     if (this.#watchers.has(stream)) {
       throw new HighwaterError('INVALID_REQUEST', 'a watch of health asks once');
     }
-    this.#watchers.add(stream);
-    const known = this.#isServing ? serving : notServing;
-    stream.send({ status: this.#knows(service) ? known : serviceUnknown });
+    this.#tell(stream, this.#knows(service) ? this.#status() : serviceUnknown);
+    this.#lookLater();
+  }
+
+  #lookLater(): void {
+    if (this.#isStopped || this.#watchers.size === 0) return;
+    this.#look ??= this.#clock.after(lookMs, () => {
+      this.#look = undefined;
+      const status = this.#status();
+      for (const [stream, told] of this.#watchers)
+        if (told !== status && told !== serviceUnknown) this.#tell(stream, status);
+      this.#lookLater();
+    });
+  }
+
+  #tell(stream: RpcStream<HealthResponse>, status: number): void {
+    this.#watchers.set(stream, status);
+    stream.send({ status });
+  }
+
+  #status(): number {
+    return !this.#isStopped && this.#isReady() ? serving : notServing;
   }
 
   #knows(service: string): boolean {

@@ -44,6 +44,8 @@ export interface GrpcServerOptions {
   readonly tls?: ServerTls;
   /** What reflection serves. Absent: no reflection. */
   readonly schema?: SchemaFiles;
+  /** What health tells; calls are taken either way. Absent: ready until it stops. */
+  readonly isReady?: () => boolean;
   readonly bounds?: GrpcServerBounds;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
@@ -83,14 +85,14 @@ export class GrpcServer implements RpcServer {
     this.#options = options;
     this.#bounds = options.bounds ?? {};
     this.#logger = options.logger ?? silentLogger;
-    const { clock, onInvariantViolation } = options;
+    const { clock, onInvariantViolation, isReady = () => true } = options;
     this.#acceptor = new CallAcceptor({
       handlers: this.#handlers,
       clock,
       defects: { logger: this.#logger, onInvariantViolation },
       unaryDeadlineMsMax: this.#bounds.unaryDeadlineMsMax ?? limits.rpcUnaryDeadlineMsMax,
     });
-    this.#health = new HealthService(this.#handlers);
+    this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new Sessions();
     this.#received = new HeldBytes(
       this.#bounds.receiveBytesMax ?? limits.rpcReceiveBytesMax,

@@ -106,7 +106,7 @@ it('a node that renews its files before it serves clients shows them the renewed
   const machine = createNodeMachine(settingsWith({ 'log-level': 'silent' }));
   place('renewed-server', 'renewed-server');
   machine.renewCertificates();
-  const server = machine.createRpcServer();
+  const server = machine.createRpcServer(() => true);
   const port = await server.listen('127.0.0.1', 0);
   const shown = await new Promise((resolve, reject) => {
     const to = { host: '127.0.0.1', port, rejectUnauthorized: false, ALPNProtocols: ['h2'] };

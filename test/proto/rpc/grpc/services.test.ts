@@ -44,6 +44,29 @@ describe('the standard services of a gRPC server', () => {
     expect(await failure(bed, unknown)).toMatchObject({ code: 'UNKNOWN_SERVICE' });
   });
 
+  it('health says NOT_SERVING while its node is not ready, and tells a watcher of each change', async () => {
+    let isReady = false;
+    bed = new GrpcBed({ isReady: () => isReady });
+    bed.server.unary(echo, async (request) => request);
+    const channel = await bed.start();
+    for (const service of ['', 'test.v1.Raw']) {
+      expect(await channel.unary(healthCheck, { service }, { deadlineMs })).toEqual({ status: 2 });
+    }
+    const watch = (service: string): number[] => {
+      const seen: number[] = [];
+      const onMessage = ({ status }: { status: number }) => void seen.push(status);
+      channel.stream(healthWatch, { onMessage, onClose() {} }).send({ service });
+      return seen;
+    };
+    const [known, unknown] = [watch(''), watch('nope')];
+    const patience = { timeout: 10_000 };
+    await expect.poll(() => [known, unknown], patience).toEqual([[2], [3]]);
+    isReady = true;
+    await expect.poll(() => known, patience).toEqual([2, 1]);
+    isReady = false;
+    await expect.poll(() => [known, unknown], patience).toEqual([[2, 1, 2], [3]]);
+  });
+
   it('health tells a watcher NOT_SERVING before the server stops, and does not hold it up', async () => {
     bed = new GrpcBed();
     const channel = await bed.start();
