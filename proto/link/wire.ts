@@ -39,7 +39,7 @@ export interface Wire {
 
 export interface WireListener {
   readonly port: number;
-  /** Stops to listen; open wires stay. */
+  /** Stops to listen and ends what is no wire yet; open wires stay. */
   close(): Promise<void>;
 }
 

@@ -76,6 +76,7 @@ function listen(
     name: 'link',
     logger,
   });
+  const handshakes = unfinishedHandshakes(server);
   return new Promise((resolve, reject) => {
     server.once('error', (error) => {
       const text = `cannot listen on ${hostPort(at)}: ${error.message}`;
@@ -92,6 +93,7 @@ function listen(
       const port = typeof address === 'object' && address !== null ? address.port : at.port;
       const close = (): Promise<void> => {
         server.close();
+        for (const socket of handshakes.values()) socket.destroy();
         return new Promise((closed) => {
           clock.soon(closed);
         });
@@ -99,6 +101,23 @@ function listen(
       resolve({ port, close });
     });
   });
+}
+
+/** They are no wires yet, so nobody else would end them, and each keeps the process alive until its time is up. */
+function unfinishedHandshakes(server: net.Server): ReadonlyMap<string, net.Socket> {
+  const unfinished = new Map<string, net.Socket>();
+  if (!(server instanceof tls.Server)) return unfinished;
+  // A secured socket is another object than the one that was accepted: only its ends are the same.
+  const endsOf = (socket: net.Socket): string => `${socket.localAddress} ${remoteOf(socket)}`;
+  server.on('connection', (socket: net.Socket) => {
+    const ends = endsOf(socket);
+    unfinished.set(ends, socket);
+    socket.once('close', () => {
+      if (unfinished.get(ends) === socket) unfinished.delete(ends);
+    });
+  });
+  server.on('secureConnection', (socket) => unfinished.delete(endsOf(socket)));
+  return unfinished;
 }
 
 function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
@@ -128,7 +147,11 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
       else refuse(socket, 'the certificate does not say that it is for servers too');
     },
   );
-  server.on('tlsClientError', (error, socket) => refuse(socket, error.message));
+  server.on('tlsClientError', (error, socket) => {
+    // What ended with the listener was not refused.
+    if (server.listening) refuse(socket, error.message);
+    else socket.destroy();
+  });
   return server;
 }
 

@@ -159,6 +159,27 @@ describe('mutual TLS keeps strangers out', () => {
     await until(() => accepted[0]?.seen.frames.length === 1);
     for (const socket of idle) socket.destroy();
   });
+
+  test('an unfinished handshake ends with the listener, which leaves open wires alone', async () => {
+    const options = { clock: nodeClock, logger: recordingLogger([]) };
+    const network = createTcpNetwork({ ...options, credentials: credentials('node') });
+    const told: string[] = [];
+    const listener = await network.listen('127.0.0.1', 0, () => {
+      told.push('accepted');
+      const onClose = () => void told.push('closed');
+      return { onOpen() {}, onBytes() {}, space: () => undefined, onFilled() {}, onClose };
+    });
+    const at = { host: '127.0.0.1', port: listener.port };
+    const silent = net.connect(at).on('error', () => {});
+    await until(() => !silent.connecting);
+    const secured = tls.connect({ ...at, rejectUnauthorized: false, ...keyPair('node') });
+    await until(() => told.length === 1);
+    await listener.close();
+    await until(() => silent.closed);
+    // One that is left to run out of time is told as a refusal.
+    expect([told, secured.closed]).toEqual([['accepted'], false]);
+    secured.destroy();
+  });
 });
 
 function keyPair(name: 'node'): tls.SecureContextOptions {
