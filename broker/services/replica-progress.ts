@@ -3,19 +3,15 @@ import type { ReplicaProgress } from '../../proto/generated/highwater/v1/admin.t
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { lagMs } from '../replication/core/lag.ts';
+import { lagBytesOf } from '../replication/lag-bytes.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 /** The same with the bytes that each follower has not stored yet. */
-export function measuredProgressOf(replica: PartitionDriver): Promise<ReplicaProgress[]> {
-  const { end } = replica.state.log;
-  return Promise.all(
-    progressOf(replica).map(async (row) => {
-      if (row.nodeId === replica.state.self || row.storedEnd >= end) return row;
-      // A place that was just removed or is damaged has no size.
-      const lagBytes = await replica.log.bytesBetween(row.storedEnd, end).catch(() => 0);
-      return { ...row, lagBytes };
-    }),
-  );
+export async function measuredProgressOf(replica: PartitionDriver): Promise<ReplicaProgress[]> {
+  const rows = progressOf(replica);
+  const stored = new Map(rows.slice(1).map(({ nodeId, storedEnd }) => [nodeId, storedEnd]));
+  const bytes = await lagBytesOf(replica.log, stored);
+  return rows.map((row) => ({ ...row, lagBytes: bytes.get(row.nodeId) ?? 0 }));
 }
 
 /** The leader's row first, then one for each follower that it hears; bytes are not measured. */
