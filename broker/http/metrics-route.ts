@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { MetricsRegistry } from '../metrics/registry.ts';
 import { end, type HttpServer } from './http-server.ts';
+import { httpStatusOf } from './http-status.ts';
 
 /** Adds the route; `checkReader` throws for whoever may not read. */
 export function serveMetrics(
@@ -14,8 +15,8 @@ export function serveMetrics(
     try {
       checkReader(request.headers);
     } catch (caught) {
-      const { code, message } = HighwaterError.from(caught);
-      return end(response, code === 'UNAUTHENTICATED' ? 401 : 403, `${message}\n`);
+      const error = HighwaterError.from(caught);
+      return end(response, httpStatusOf(error), `${error.message}\n`);
     }
     const text = await registry.text();
     response

@@ -7,7 +7,6 @@
  * holds beyond loopback too, as in a container whose port is published on the loopback of its host.
  */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { isAddress } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import type { Authorizer, Principal } from '../../access/authorizer.ts';
@@ -74,12 +73,4 @@ export function checkReader(authorizer: Authorizer, headers: IncomingHttpHeaders
 /** The token that a browser sent, to be shown to brokers in its name. */
 export function tokenOf(headers: IncomingHttpHeaders): string | undefined {
   return bearerTokenIn(headers.authorization);
-}
-
-/** The status that says the same in HTTP. */
-export function httpStatusOf(error: HighwaterError): number {
-  if (error.code === 'UNAUTHENTICATED') return 401;
-  if (error.code === 'PERMISSION_DENIED') return 403;
-  if (error.code === 'UNKNOWN_TOPIC' || error.code === 'UNKNOWN_PARTITION') return 404;
-  return error.code.startsWith('INVALID') ? 400 : 503;
 }

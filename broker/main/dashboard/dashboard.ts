@@ -8,11 +8,11 @@ import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import type { Authorizer } from '../../access/authorizer.ts';
 import type { LiveFeed } from '../../dashboard/live-feed.ts';
 import { end, type HttpServer } from '../../http/http-server.ts';
+import { httpStatusOf } from '../../http/http-status.ts';
 import {
   checkReader,
   type DashboardAccess,
   dashboardAccess,
-  httpStatusOf,
   isKnownHost,
   isOwnHost,
   tokenOf,

@@ -9,7 +9,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { ControlsAnswer, NodeAction } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { httpStatusOf, isOwnHost } from '../dashboard/dashboard-access.ts';
+import { httpStatusOf } from '../../http/http-status.ts';
+import { isOwnHost } from '../dashboard/dashboard-access.ts';
 import { serveFile, serveJson } from '../dashboard/serve-static.ts';
 import type { ClusterControl } from './cluster-control.ts';
 import { NodeRelay } from './node-relay.ts';
