@@ -11,7 +11,7 @@ import { isAddress } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import type { Authorizer, Principal } from '../../access/authorizer.ts';
 import { bearerTokenIn } from '../../access/token-authorizer.ts';
-import { hostAndPort } from '../addresses.ts';
+import { hostAndPort, isLoopback } from '../addresses.ts';
 
 export type DashboardAccess =
   | { readonly kind: 'off'; readonly reason: string }
@@ -20,22 +20,22 @@ export type DashboardAccess =
 /** As the settings say. */
 export function dashboardAccess(settings: NodeSettings): DashboardAccess {
   const choice = settings.get('dashboard') ?? 'auto';
-  const { isLoopback } = hostAndPort(settings.get('http-listen') ?? '');
+  const at = hostAndPort(settings.get('http-listen') ?? '');
   const asksForToken = (settings.get('tokens-file') ?? '') !== '';
   if (choice === 'off') return { kind: 'off', reason: 'the setting dashboard is off' };
   // It has no TLS: tokens and records would cross the network in the clear, past any check of certificates.
   const mayBePlain = settings.get('insecure-listen') === 'true';
-  if (choice === 'auto' && !isLoopback && !(asksForToken && mayBePlain)) {
+  if (choice === 'auto' && !at.isLoopback && !(asksForToken && mayBePlain)) {
     const reason = 'it speaks plain HTTP: beyond loopback it needs the setting dashboard on';
     return { kind: 'off', reason };
   }
-  return { kind: 'on', asksForToken, isLoopback };
+  return { kind: 'on', asksForToken, isLoopback: at.isLoopback };
 }
 
 /** Whether the browser was led here under a name of this machine. */
 export function isOwnHost(host: string | undefined): boolean {
   const name = nameIn(host);
-  return name === 'localhost' || name === '[::1]' || /^127(\.\d{1,3}){3}$/.test(name);
+  return isLoopback(name === '[::1]' ? '::1' : name);
 }
 
 /** The same where it listens beyond loopback: also under any address, and the names that its settings give it. */

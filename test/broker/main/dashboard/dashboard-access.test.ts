@@ -33,9 +33,9 @@ describe('the dashboard', () => {
   });
 
   it('answers under the names of this machine only', () => {
-    for (const host of ['localhost:9094', '127.0.0.1:1', '[::1]:80', '127.1.2.3'])
+    for (const host of ['localhost:9094', '127.0.0.1:1', '[::1]:80', '127.1.2.3', '127.1:80'])
       expect(isOwnHost(host), host).toBe(true);
-    for (const host of [undefined, 'evil.test', '127.0.0.1.evil.test:9094', '10.0.0.1'])
+    for (const host of [undefined, 'evil.test', '127.0.0.1.evil.test:9094', '10.0.0.1', '[::2]'])
       expect(isOwnHost(host), host).toBe(false);
   });
 });
