@@ -39,8 +39,9 @@ export function addReplicationMetrics(registry: MetricsRegistry, source: NodeMet
 }
 
 function addLagGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
+  const all = registry.shared(() => followersAt(source));
   const samples = (unit: 'records' | 'ms'): readonly Sample[] => {
-    const lags = followersAt(source).flatMap((followers) => followers.lags);
+    const lags = all().flatMap((followers) => followers.lags);
     return greatest(
       lags.map((lag) => [lag.labels, lag[unit]]),
       lagRowsMax,
@@ -60,7 +61,7 @@ function addLagGauges(registry: MetricsRegistry, source: NodeMetricsSource): voi
   registry.gauge(
     'highwater_follower_lag_bytes',
     `Bytes that a follower has not stored, by partition led here; of partitions that lag, the ${measuredLogsMax} that lack the most records.`,
-    () => bytesBehind(followersAt(source), lagBytes),
+    () => bytesBehind(all(), lagBytes),
   );
 }
 

@@ -26,6 +26,8 @@ interface Metric {
 
 export class MetricsRegistry {
   readonly #metrics = new Map<string, Metric>();
+  /** Each forgets what the metrics of one scrape have shared. */
+  readonly #shared: (() => void)[] = [];
 
   total(name: string, meaning: string, read: () => number): void {
     this.#add({ name, kind: 'counter', meaning, lines: () => [`${name} ${read()}`] });
@@ -50,6 +52,18 @@ export class MetricsRegistry {
     });
   }
 
+  /** What several metrics are made of: read once in a scrape, by those that ask before they wait for anything. */
+  shared<Value extends object>(read: () => Value): () => Value {
+    let value: Value | undefined;
+    this.#shared.push(() => {
+      value = undefined;
+    });
+    return () => {
+      value ??= read();
+      return value;
+    };
+  }
+
   /** Everything, in the order of registration. */
   async text(): Promise<string> {
     const blocks = Array.from(this.#metrics.values(), async (metric) =>
@@ -59,6 +73,7 @@ export class MetricsRegistry {
         ...(await metric.lines()),
       ].join('\n'),
     );
+    for (const forget of this.#shared) forget();
     return `${(await Promise.all(blocks)).join('\n')}\n`;
   }
 

@@ -1,0 +1,22 @@
+import { expect, it } from 'vitest';
+import { metricsSource } from '../../../broker/main/metrics-source.ts';
+import { addReplicationMetrics } from '../../../broker/main/replication-metrics.ts';
+import { MetricsRegistry } from '../../../broker/metrics/registry.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+
+it('each scrape goes through the replicas once for all three lags, and once for the queues', async () => {
+  let passes = 0;
+  const registry = new MetricsRegistry();
+  addReplicationMetrics(registry, {
+    ...metricsSource(nodeId(1), undefined, undefined, { clock: nodeClock }),
+    replicas() {
+      passes++;
+      return [];
+    },
+  });
+  await registry.text();
+  expect(passes).toBe(2);
+  await Promise.all([registry.text(), registry.text()]);
+  expect(passes).toBe(6);
+});
