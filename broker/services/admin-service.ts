@@ -37,7 +37,7 @@ export interface AdminServiceOptions {
   readonly authorizer: Authorizer;
   readonly forward: ControllerForward;
   readonly clock: Clock;
-  readonly isDiskFull?: () => boolean;
+  readonly isDiskFull: () => boolean;
 }
 
 /** Registers every method of the admin service that a broker answers. */
@@ -91,7 +91,7 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
     adminService.describeCluster,
     answered((_request, context): DescribeClusterResponse => {
       authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
-      return describeCluster(options.source, options.isDiskFull?.());
+      return describeCluster(options.source, options.isDiskFull());
     }),
   );
 }

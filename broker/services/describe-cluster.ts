@@ -11,7 +11,7 @@ import type { MetadataSource } from './metadata-source.ts';
 /** Brokers, voters and the health of all partitions. */
 export function describeCluster(
   source: MetadataSource,
-  isDiskFull = false,
+  isDiskFull: boolean,
 ): DescribeClusterResponse {
   const { image, activeController } = source;
   return {

@@ -28,6 +28,7 @@ it.each([
       partitions: { find: () => elsewhere, leaderFacts: () => ({}) },
       authorizer: openAuthorizer,
       forward: undefined as never,
+      isDiskFull: () => false,
       clock: bed.serverClock,
     });
     const channel = await bed.start();
@@ -47,7 +48,7 @@ it('a partition that moves from one broker to another lacks nothing for that', (
   const source = new KnownMetadata();
   const sets = { isr: [nodeId(1)], adding: [nodeId(2)], removing: [nodeId(1)] };
   source.take(after(source.image, topicWith({ ...state([1, 2]), ...sets })));
-  expect(describeCluster(source)).toMatchObject({
+  expect(describeCluster(source, false)).toMatchObject({
     underReplicatedPartitions: 0,
     underMinIsrPartitions: 0,
   });
@@ -66,6 +67,7 @@ it('a broker that has just started denies no topic', async () => {
     ),
     authorizer: openAuthorizer,
     forward: undefined as never,
+    isDiskFull: () => false,
     clock: bed.serverClock,
   });
   const channel = await bed.start();
@@ -96,6 +98,7 @@ it('a partition without a leader tells how to see what its replicas have', async
     },
     authorizer: openAuthorizer,
     forward: undefined as never,
+    isDiskFull: () => false,
     clock: bed.serverClock,
   });
   const channel = await bed.start();

@@ -23,6 +23,7 @@ it('no client deletes what groups have committed', async () => {
     },
     authorizer: openAuthorizer,
     forward: undefined as never,
+    isDiskFull: () => false,
     clock: bed.serverClock,
   });
   const channel = await bed.start();

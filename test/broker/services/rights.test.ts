@@ -118,7 +118,7 @@ it.each(calls)('%s is refused to who has every other role', async (_, wrongRole,
   registerFetch(bed.server, { ...services, proof: undefined as never });
   registerAdmin(bed.server, {
     ...services,
-    ...{ source: new KnownMetadata(), forward: undefined as never },
+    ...{ source: new KnownMetadata(), forward: undefined as never, isDiskFull: () => false },
   });
   registerGroups(bed.server, {
     ...services,
