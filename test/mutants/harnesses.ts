@@ -12,6 +12,7 @@ import { walkLag } from '../scenario/replication/lag-walk.ts';
 import { parseTranscript, replay } from '../scenario/replication/transcript.ts';
 import { type WalkOptions, walk } from '../scenario/replication/walk.ts';
 import { brokenNodeRules } from '../sim/cluster/broken-rules.ts';
+import { moveAwayAndBack, records } from '../sim/cluster/moved-back.ts';
 import { simulateCluster } from '../sim/cluster/simulate-cluster.ts';
 import { simulate } from '../sim/simulate.ts';
 import { brokenOf, rulesFor } from './core-rules.ts';
@@ -98,13 +99,22 @@ export const harnesses: readonly Harness[] = [
   ...logHarnesses,
   stories(),
   {
+    // No walk of bare cores moves replicas.
+    name: 'story of a move',
+    cores: ['replica'],
+    seedsMax: 1,
+    run: async (mutant) => {
+      const { ends } = await moveAwayAndBack(nodeRulesOf(mutant));
+      if (ends.every((end) => end === records)) return undefined;
+      return `B3.16 ${records} records were acknowledged, and the logs end at ${ends.join(', ')}`;
+    },
+  },
+  {
     name: 'cluster simulator',
     cores: ['replica', 'round', 'quorum'],
     seedsMax: 5_000,
-    run: async (mutant, seed) => {
-      const rules = mutant === undefined ? undefined : brokenNodeRules(nameOf(mutant));
-      return (await simulateCluster(seed, { rules })).violation;
-    },
+    run: async (mutant, seed) =>
+      (await simulateCluster(seed, { rules: nodeRulesOf(mutant) })).violation,
   },
 ];
 
@@ -166,6 +176,10 @@ function whatBroke(run: () => unknown): string | undefined {
     if (error instanceof Error && error.name === 'Violation') return error.message;
     throw error;
   }
+}
+
+function nodeRulesOf(mutant: Mutant | undefined): ReturnType<typeof brokenNodeRules> | undefined {
+  return mutant === undefined ? undefined : brokenNodeRules(nameOf(mutant));
 }
 
 function partitionRule(mutant: Mutant | undefined): WalkOptions['broken'] {

@@ -130,7 +130,9 @@ function refusal(
   const replica = metadata?.replicas.find(({ nodeId }) => nodeId === opened.follower);
   if (replica === undefined) return 'UNKNOWN_LEADER_EPOCH'; // Assigned by a change not yet known here.
   if (opened.brokerEpoch < replica.brokerEpoch) return 'STALE_BROKER_EPOCH';
-  return mayYetDelete(role, opened) ? 'UNKNOWN_LEADER_EPOCH' : undefined;
+  return state.rules.refusesMovedAway && mayYetDelete(role, opened)
+    ? 'UNKNOWN_LEADER_EPOCH'
+    : undefined;
 }
 
 /**

@@ -38,6 +38,8 @@ export interface Rules {
   readonly comparesHistory: boolean;
   /** A follower joins with all that is below the watermark and the epoch's start (rule B3.4). */
   readonly joinsAtWatermark: boolean;
+  /** A follower that may not have heard yet that its replica was moved away gets no stream (rule B3.16). */
+  readonly refusesMovedAway: boolean;
   /** Waiters are failed at step-down, never judged under a later epoch (rule B1.11). */
   readonly failsWaitersAtStepDown: boolean;
   /** A replica that restarted or failed never leads again in the epoch it led (rule 6.3). */
@@ -91,6 +93,7 @@ export const everyRule: Rules = Object.freeze({
   countsAgreedStream: true,
   comparesHistory: true,
   joinsAtWatermark: true,
+  refusesMovedAway: true,
   failsWaitersAtStepDown: true,
   forfeitsEpoch: true,
   duplicatesWait: true,

@@ -1,4 +1,5 @@
 /** A cluster in which nothing happens but what a test does to it. */
+import type { NodeRules } from '../../../broker/main/machine.ts';
 import { type Client, openClient } from '../../../client/client.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { World } from '../world.ts';
@@ -6,19 +7,22 @@ import { type ClusterSwarm, drawClusterSwarm } from './cluster-swarm.ts';
 import { SimCluster } from './sim-cluster.ts';
 
 /** One node for each role; none is started yet. */
-export function calmCluster(roles: ClusterSwarm['roles']): {
+export function calmCluster(
+  roles: ClusterSwarm['roles'],
+  rules?: NodeRules,
+): {
   readonly world: World;
   readonly cluster: SimCluster;
 } {
   const world = new World(1);
-  const cluster = new SimCluster(world, {
+  const swarm: ClusterSwarm = {
     ...drawClusterSwarm(new SeededRandom(1)),
     roles,
     ...{ hasSkew: false, flushMs: 1, latencyMs: 1, jitterMs: 0, crashMode: 'prefix' },
     ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300 },
     ...{ bounds: undefined, compacted: undefined },
-  });
-  return { world, cluster };
+  };
+  return { world, cluster: new SimCluster(world, swarm, rules) };
 }
 
 /** A client of a cluster whose nodes may still be starting. */
