@@ -131,8 +131,9 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#stopWatching();
     this.#reads.close();
     this.#catchUp.fail(new HighwaterError('CLOSED', 'the reader is closed'));
-    this.#onClosed();
+    // One that is given up from the start is closed before the client has listed it.
     await Promise.resolve();
+    this.#onClosed();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -147,7 +148,8 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       this.#reads.queue.finish(error);
       this.#catchUp.fail(error);
     }
-    this.#reads.close();
+    // No loop may ever come to do it; one that does is still told why.
+    void this.close();
   };
 
   async #start(): Promise<void> {

@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { afterEach, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { batch } from '../../broker/log/batches.ts';
@@ -73,6 +76,33 @@ it('a reader whose signal is aborted hands out nothing more and leaves the broke
   await cluster.time.advance(1_000);
   expect(partition?.watchers.size).toBe(0);
   expect(await cluster.run(rejection(iterator.next()))).toMatchObject({ code: 'CANCELLED' });
+});
+
+it('a client lets go of a reader that is given up, though no loop comes to its end', async () => {
+  const { hw } = await open(1);
+  const stop = new AbortController();
+  const readerWith = (signal: AbortSignal) => new WeakRef(hw.reader({ topic: 'orders', signal }));
+  const readers = [AbortSignal.abort(), stop.signal, stop.signal].map(readerWith);
+  // In a function of its own: this one would hold on to the loop.
+  const readOnce = async () => void (await readers[2]?.deref()?.batches().next());
+  await cluster.run(readOnce());
+  stop.abort();
+  await cluster.time.advance(1_000);
+  // A fake broker keeps the streams that have ended, and the stack of their error leads to the reader.
+  for (const broker of cluster.brokers.values())
+    broker.endFetches(new HighwaterError('CLOSED', 'forgotten'));
+  // What was reached through a weak reference is kept until the turn ends.
+  await setImmediate();
+  setFlagsFromString('--expose-gc');
+  (runInNewContext('gc') as () => void)();
+  expect(readers.map((reader) => reader.deref() !== undefined)).toEqual([false, false, false]);
+});
+
+it('a loop over a reader that was given up before it began says why', async () => {
+  const { hw } = await open(1);
+  const reader = hw.reader({ topic: 'orders', signal: AbortSignal.abort('the reason') });
+  const asked = rejection(reader[Symbol.asyncIterator]().next());
+  expect(await cluster.run(asked)).toMatchObject({ code: 'CANCELLED', cause: 'the reason' });
 });
 
 it('who waits until a reader has caught up is told that it was given up, also where nobody reads', async () => {
