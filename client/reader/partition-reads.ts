@@ -94,8 +94,7 @@ export class PartitionReads {
 
   close(): void {
     this.#leaveBrokers();
-    this.queue.clear();
-    this.queue.finish();
+    this.queue.close();
   }
 
   /** Nothing more is received; what is queued stays. */

@@ -77,10 +77,12 @@ export class ChunkQueue {
     this.#wake?.();
   }
 
-  /** Drops what is queued. */
-  clear(): void {
+  /** Ends it and drops what is queued. An error takes the place of an orderly end: the loop has not come to that. */
+  close(error?: HighwaterError): void {
     this.#chunks.clear();
     this.#bytes = 0;
+    this.#end = { error: this.#end?.error ?? error };
+    this.#wake?.();
   }
 
   /** The next chunk, if there is one at once. The caller says `consumed` when it is done with it. */

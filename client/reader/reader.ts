@@ -145,7 +145,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#stop.abort(signal?.reason);
     if (signal !== undefined) {
       const error = cancelledBefore(signal);
-      this.#reads.queue.finish(error);
+      this.#reads.queue.close(error);
       this.#catchUp.fail(error);
     }
     // No loop may ever come to do it; one that does is still told why.

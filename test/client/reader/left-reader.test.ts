@@ -78,6 +78,17 @@ it('a reader whose signal is aborted hands out nothing more and leaves the broke
   expect(await cluster.run(rejection(iterator.next()))).toMatchObject({ code: 'CANCELLED' });
 });
 
+it('a bounded read that is given up when all of it has arrived does not look complete', async () => {
+  const { hw } = await open(10);
+  const stop = new AbortController();
+  const reader = hw.reader({ topic: 'orders', to: 'latest', signal: stop.signal });
+  const iterator = reader[Symbol.asyncIterator]();
+  await cluster.run(iterator.next());
+  await cluster.time.advance(1_000);
+  stop.abort();
+  expect(await cluster.run(rejection(iterator.next()))).toMatchObject({ code: 'CANCELLED' });
+});
+
 it('a client lets go of a reader that is given up, though no loop comes to its end', async () => {
   const { hw } = await open(1);
   const stop = new AbortController();
