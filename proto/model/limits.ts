@@ -80,6 +80,13 @@ export const limits = {
   replicationFactorMax: 32,
   /** Partitions of one topic. */
   topicPartitionsMax: 100_000,
+  /**
+   * Partitions and replicas of all topics together; more are refused. The fence of a broker is one change with a
+   * record for each of its partitions, which has to stay below `quorumPendingBytesMax`; the snapshot of a quorum
+   * has a bound too.
+   */
+  clusterPartitionsMax: 120_000,
+  clusterReplicasMax: 400_000,
   /** Partitions that one change may create: it is one entry of the quorum log. */
   changePartitionsMax: 10_000,
   /** Applied changes whose answers are remembered for a retry; the oldest is forgotten first. */

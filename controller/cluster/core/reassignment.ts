@@ -19,6 +19,7 @@ import { findPartition } from './lookup.ts';
 import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { successorFor } from './successor.ts';
+import { roomFault } from './topic-checks.ts';
 
 export interface Reassignment {
   readonly topic: string;
@@ -223,7 +224,8 @@ function targetFault(
     return no(`${all} replicas at once; wait for those that go`);
   const wanted = stayingReplicas(partition);
   const isSame = target.length === wanted.length && target.every((node, i) => node === wanted[i]);
-  return isSame ? no(`replicas are ${target.join(',')} already, or will be`) : undefined;
+  if (isSame) return no(`replicas are ${target.join(',')} already, or will be`);
+  return roomFault(image, { partitions: 0, replicas: target.length - wanted.length });
 }
 
 /** Who has not to catch up first to be one of the target: it was to stay, or is in sync. */

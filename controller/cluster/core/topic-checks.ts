@@ -49,6 +49,27 @@ export function countFault(count: number, from: number): Refused | undefined {
   });
 }
 
+/** So many more partitions and replicas than the cluster has room for. */
+export function roomFault(
+  image: MetadataImage,
+  more: { readonly partitions: number; readonly replicas: number },
+): Refused | undefined {
+  const no = (what: string, count: number, to: number): Refused =>
+    refused(
+      'INVALID_PARTITIONS',
+      `the cluster would have ${count} ${what}; expected up to ${to}: delete a topic first`,
+      { [what]: count, to },
+    );
+  const partitions = image.partitionCount + more.partitions;
+  if (more.partitions > 0 && partitions > limits.clusterPartitionsMax)
+    return no('partitions', partitions, limits.clusterPartitionsMax);
+  let replicas = more.replicas;
+  for (const hosting of image.hosting.values()) replicas += hosting.replicas;
+  if (more.replicas > 0 && replicas > limits.clusterReplicasMax)
+    return no('replicas', replicas, limits.clusterReplicasMax);
+  return undefined;
+}
+
 /** A replication factor that the brokers cannot hold. */
 export function factorFault(image: MetadataImage, factor: number): Refused | undefined {
   const brokers = lastingBrokers(image);

@@ -15,6 +15,7 @@ import {
   countFault,
   factorFault,
   nameFault,
+  roomFault,
 } from './topic-checks.ts';
 
 export interface CreateTopic {
@@ -51,7 +52,9 @@ export function decideCreateTopic(
   if (known !== undefined) return known;
   const shape = shapeOf(image, request);
   if ('code' in shape) return shape;
-  const fault = configFault(config, shape.replicationFactor);
+  // Groups are to work in a cluster that is full.
+  const full = isInternal ? undefined : roomFault(image, sizeOf(shape));
+  const fault = configFault(config, shape.replicationFactor) ?? full;
   if (fault !== undefined) return fault;
   if (request.validateOnly) return decided({ topicId });
   const placed =
@@ -91,11 +94,14 @@ export function decideAddPartitions(
   const present = topic.partitions.size;
   const first = topic.partitions.get(partitionNumber(0));
   const replicationFactor = first === undefined ? 1 : stayingReplicas(first).length;
-  const fault = countFault(request.total, present + 1) ?? factorFault(image, replicationFactor);
+  const shape = { partitions: request.total - present, replicationFactor };
+  const fault =
+    countFault(request.total, present + 1) ??
+    factorFault(image, replicationFactor) ??
+    roomFault(image, sizeOf(shape));
   if (fault !== undefined) return fault;
   const placed = placeReplicas(image, {
-    partitions: request.total - present,
-    replicationFactor,
+    ...shape,
     existing: topic.partitions.values(),
     random,
   });
@@ -116,6 +122,10 @@ export function decideAddPartitions(
 interface Shape {
   readonly partitions: number;
   readonly replicationFactor: number;
+}
+
+function sizeOf({ partitions, replicationFactor }: Shape) {
+  return { partitions, replicas: partitions * replicationFactor };
 }
 
 function shapeOf(image: MetadataImage, request: CreateTopic): Shape | Refused {
