@@ -9,7 +9,7 @@
 import { MetadataFrame, MetadataSubscribe } from '../proto/generated/highwater/peer/v1/metadata.ts';
 import { ChangeHistory } from '../proto/metadata/change-history.ts';
 import type { MetadataImage } from '../proto/metadata/image.ts';
-import { encodeRecords } from '../proto/metadata/records.ts';
+import { encodeRecords, type MetadataRecord } from '../proto/metadata/records.ts';
 import { snapshotRecords } from '../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
@@ -57,7 +57,7 @@ export class MetadataFeed implements MetadataWatcher {
   }
 
   #accept(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
-    const subscriber: Subscriber = { stream, at: undefined, hasCredit: true };
+    const subscriber: Subscriber = { stream, at: undefined, snapshot: undefined, hasCredit: true };
     this.#subscribers.add(subscriber);
     return {
       onFrame: (header) => {
@@ -84,10 +84,14 @@ export class MetadataFeed implements MetadataWatcher {
 
   #feed(subscriber: Subscriber): void {
     const { image } = this.#machine;
+    if (subscriber.snapshot !== undefined) sendSnapshot(subscriber, subscriber.snapshot);
     if (subscriber.at === undefined || !subscriber.hasCredit || subscriber.at >= image.revision)
       return;
     const missed = this.#history.since(subscriber.at);
-    if (missed === undefined) return sendSnapshot(subscriber, image);
+    if (missed === undefined) {
+      subscriber.snapshot = { revision: image.revision, rest: snapshotRecords(image) };
+      return sendSnapshot(subscriber, subscriber.snapshot);
+    }
     for (const change of missed) {
       if (!subscriber.hasCredit) return;
       const header = {
@@ -108,27 +112,35 @@ interface Subscriber {
   readonly stream: LinkStream;
   /** The last revision sent; undefined before it subscribed. */
   at: Revision | undefined;
+  /** Nothing else is sent before its end. */
+  snapshot: OpenSnapshot | undefined;
   hasCredit: boolean;
 }
 
-function sendSnapshot(subscriber: Subscriber, image: MetadataImage): void {
-  let parts: Uint8Array[] = [];
-  let bytes = 0;
-  const flush = (isLast: boolean): void => {
-    const header = { revision: image.revision, isSnapshot: true, isLast, records: 0 };
-    subscriber.hasCredit = subscriber.stream.send(
-      Buffer.concat(MetadataFrame.encode(header)),
-      parts,
-    );
-    parts = [];
-    bytes = 0;
-  };
-  for (const one of snapshotRecords(image)) {
-    const encoded = encodeRecords([one]);
-    parts.push(encoded);
-    bytes += encoded.length;
-    if (bytes >= snapshotFrameBytes) flush(false);
+/** A snapshot of which a part has left. Its image never changes, however long the rest takes. */
+interface OpenSnapshot {
+  readonly revision: Revision;
+  readonly rest: Iterator<MetadataRecord>;
+}
+
+/** As far as the credit goes: all at once may be more than a link holds. */
+function sendSnapshot(subscriber: Subscriber, { revision: at, rest }: OpenSnapshot): void {
+  let isLast = false;
+  while (subscriber.hasCredit && !isLast) {
+    const parts: Uint8Array[] = [];
+    for (let bytes = 0; bytes < snapshotFrameBytes && !isLast; ) {
+      const next = rest.next();
+      if (next.done === true) isLast = true;
+      else {
+        const encoded = encodeRecords([next.value]);
+        parts.push(encoded);
+        bytes += encoded.length;
+      }
+    }
+    const header = MetadataFrame.encode({ revision: at, isSnapshot: true, isLast, records: 0 });
+    subscriber.hasCredit = subscriber.stream.send(Buffer.concat(header), parts);
   }
-  flush(true);
-  subscriber.at = image.revision;
+  if (!isLast) return;
+  subscriber.snapshot = undefined;
+  subscriber.at = at;
 }

@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest';
+import { MetadataFollower } from '../../broker/membership/metadata-follower.ts';
+import { MetadataFeed } from '../../controller/metadata-feed.ts';
+import { encodeRecords, record } from '../../proto/metadata/records.ts';
+import { topicId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
+import { silentLogger } from '../../proto/ports/logger.ts';
+import { createMemoryWorld } from '../proto/link/memory-world.ts';
+import { state, uuid } from '../proto/metadata/metadata-builders.ts';
+import { loneController } from './lone-controller.ts';
+
+it('a snapshot of more than a link holds arrives, and then what was committed meanwhile', async () => {
+  const { machine, ground } = loneController();
+  // Few heavy topics in the place of a hundred thousand with long names and all settings.
+  const weight = 2 * 1024 * 1024;
+  const config = new Map([['weight', 'x'.repeat(weight)]]);
+  const topics = limits.linkBufferBytesMax / weight + 1;
+  const partitions = [state([1], { leader: undefined, isr: [], roundPurpose: 'leader-lost' })];
+  for (let i = 0; i < topics; i++) {
+    const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };
+    await ground.propose(encodeRecords([record('topicCreated', { ...topic, config, partitions })]));
+  }
+  const world = createMemoryWorld();
+  const [controller, broker] = [await world.node(1), await world.node(2)];
+  const feed = new MetadataFeed(machine, silentLogger);
+  feed.onRestored(machine.image);
+  feed.serve(controller.endpoint);
+  const seen: number[] = [];
+  const follower = new MetadataFollower({
+    endpoint: broker.endpoint,
+    controllers: [controller.address],
+    clock: world.time.clock,
+    logger: silentLogger,
+    onImage: (image) => seen.push(image.topics.size),
+    onUnreadable() {},
+  });
+  world.network.setDefaultDelay({ latencyMs: 10, jitterMs: 0 });
+  follower.start();
+  // The subscription has arrived by then, and the first credit is not back.
+  await world.time.advance(55);
+  await ground.propose(encodeRecords([record('topicDeleted', { topicId: topicId(uuid(100)) })]));
+  await world.time.advance(500);
+  expect(seen).toEqual([topics, topics - 1]);
+  follower.close();
+  await world.close();
+});
