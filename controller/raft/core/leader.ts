@@ -96,10 +96,14 @@ export function onLeaderTick(turn: Turn): void {
   checkTransfer(turn);
 }
 
-/** What waits for an answer that may have been lost is tried again; a chunk is large and waits longer. */
+/**
+ * What waits for an answer that may have been lost is tried again. A chunk is large: it waits longer, and until
+ * a heartbeat that left after it was answered. On a slow link its copies would only queue up behind it.
+ */
 function retried(turn: Turn, progress: Progress): Progress {
-  const chunkSentAt = progress.snapshot?.sentAt ?? Number.NEGATIVE_INFINITY;
+  const chunk = progress.mode === 'snapshot' ? progress.snapshot : undefined;
   const isPatient =
-    progress.mode === 'snapshot' && turn.now - chunkSentAt < turn.state.timing.electionMs;
+    chunk !== undefined &&
+    (turn.now - chunk.sentAt < turn.state.timing.electionMs || progress.ackedRound <= chunk.round);
   return progress.isWaiting && !isPatient ? { ...progress, isWaiting: false } : progress;
 }

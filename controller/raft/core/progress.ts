@@ -26,10 +26,16 @@ export interface Progress {
   readonly heardAt: number;
   /** The greatest round that it has answered. */
   readonly ackedRound: number;
-  /** How much of the snapshot it has, in mode `snapshot`. */
-  readonly snapshot:
-    | { readonly index: LogIndex; readonly offset: number; readonly sentAt: number }
-    | undefined;
+  /** In mode `snapshot`. */
+  readonly snapshot: SentSnapshot | undefined;
+}
+
+/** How much of the snapshot a member has, and when and in which round the last chunk left. */
+interface SentSnapshot {
+  readonly index: LogIndex;
+  readonly offset: number;
+  readonly sentAt: number;
+  readonly round: number;
 }
 
 export function startProgress(next: LogIndex, now: number): Progress {

@@ -24,7 +24,7 @@ export function sendChunk(turn: Turn, id: VoterId, progress: Progress): boolean 
     data: snapshot.data.subarray(offset, offset + timing.chunkBytes),
     round: role.round,
   });
-  const under = { index, offset, sentAt: turn.now };
+  const under = { index, offset, sentAt: turn.now, round: role.round };
   setProgress(turn, id, { ...progress, isWaiting: true, snapshot: under });
   return true;
 }
@@ -36,7 +36,9 @@ export function onSnapshotProgress(turn: Turn, from: VoterId, answer: SnapshotPr
   const { snapshot } = alive;
   const isAwaited = snapshot?.index === answer.index && alive.mode === 'snapshot';
   const bytes = turn.state.snapshot?.bytes ?? 0;
-  if (snapshot === undefined || !isAwaited || answer.offset > bytes) {
+  // A chunk that came twice is answered twice: a next one for each would keep two on the way to the end.
+  const isNews = answer.offset !== snapshot?.offset;
+  if (snapshot === undefined || !isAwaited || !isNews || answer.offset > bytes) {
     setProgress(turn, from, alive);
     return;
   }
