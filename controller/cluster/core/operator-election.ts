@@ -76,6 +76,13 @@ function planned(
   const { partition } = hosted;
   const wanted = request.leader ?? partition.replicas[0];
   if (wanted === undefined || wanted === partition.leader || request.dryRun) return decided([]);
+  const { intent } = image.brokers.get(wanted) ?? {};
+  // Clients wait out an ineligible replica; what an operator has decided does not pass by itself.
+  if (intent === 'drain' || intent === 'remove') {
+    const why = intent === 'drain' ? 'is drained; undo that first' : 'is being removed';
+    const text = `${subjectOf(hosted)}: broker ${wanted} ${why}`;
+    return refused('INVALID_REQUEST', text, { nodeId: wanted, intent });
+  }
   const isPossible = partition.isr.includes(wanted) && mayBePlannedLeader(image, partition, wanted);
   if (!isPossible) {
     const facts = { nodeId: wanted, isr: partition.isr.join(',') };

@@ -3,18 +3,34 @@ import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
+import { errorTable } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber, storageId } from '../../../proto/model/ids.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
-import { DecisionWorld, fourBrokers } from './decision-world.ts';
+import { DecisionWorld, fourBrokers, refusal } from './decision-world.ts';
 
 /** An operator wants another leader. */
 function elect(world: DecisionWorld, topic: string, leader: number): void {
+  world.commit(election(world, topic, leader));
+}
+
+function election(world: DecisionWorld, topic: string, leader: number) {
   const target = { topic, partition: partitionNumber(0), leader: nodeId(leader) };
   const how = { unclean: false, dryRun: false };
-  world.commit(decideElectLeader(world.image, world.upkeep.rounds, { ...target, ...how }));
+  return decideElectLeader(world.image, world.upkeep.rounds, { ...target, ...how });
 }
 
 describe('a planned move', () => {
+  it.each([
+    ['drain', 'broker 2 is drained'],
+    ['remove', 'broker 2 is being removed'],
+  ] as const)('to a broker to %s is refused with an error that nobody retries', (intent, why) => {
+    const world = fourBrokers();
+    world.commit(decideIntent(world.image, nodeId(2), intent));
+    const { code, message } = refusal(election(world, 'orders', 2));
+    expect(errorTable[code].retriable).toBe(false);
+    expect(message).toContain(why);
+  });
+
   it('is taken back when it is not done in time, and when the successor falls out of sync', () => {
     const world = fourBrokers();
     world.createTopic('other', { assignment: [[1, 4].map(nodeId)] });
