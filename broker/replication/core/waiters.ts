@@ -136,9 +136,11 @@ function degradeLate(state: PartitionState, leader: Leader, effects: Effect[]): 
 
 function expireQueue(queue: Waiter[], nowMs: number, code: ErrorCode, effects: Effect[]): void {
   if (!queue.some((waiter) => waiter.deadlineMs <= nowMs)) return;
-  const kept = queue.filter((waiter) => waiter.deadlineMs > nowMs);
-  for (const waiter of queue) if (waiter.deadlineMs <= nowMs) fail(waiter.token, code, effects);
-  queue.splice(0, queue.length, ...kept);
+  // One by one: more may wait than a call takes arguments.
+  for (const waiter of queue.splice(0)) {
+    if (waiter.deadlineMs <= nowMs) fail(waiter.token, code, effects);
+    else queue.push(waiter);
+  }
 }
 
 function fail(token: number, code: ErrorCode, effects: Effect[]): void {
