@@ -68,7 +68,8 @@ export function replicaGroupLog(
       );
     },
     async load(onRecord) {
-      const end = replica.log.endOffset;
+      // The core's end: a log that is still being cut names one that the watermark would never reach.
+      const { end } = replica.state.log;
       while (isLed() && replica.watermark < end)
         await new Promise<void>((resolve) => void replica.onceMoved(resolve));
       for (let at = replica.log.startOffset; isLed() && at < end; ) {
