@@ -30,7 +30,7 @@ import {
   replaced,
 } from './core/membership.ts';
 import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
-import { GroupJournal } from './group-journal.ts';
+import { type Committed, GroupJournal } from './group-journal.ts';
 import type { GroupLog } from './group-log.ts';
 import { type MemberLine, MemberSessions } from './member-sessions.ts';
 import { decodeGroupRecord } from './record-codec.ts';
@@ -236,11 +236,7 @@ export class GroupShard {
   }
 
   /** Applies a decision; members whose assignment it changes hear of it once it is committed. */
-  #commit(
-    group: string,
-    records: readonly GroupRecord[],
-    done?: (error: HighwaterError | undefined) => void,
-  ): void {
+  #commit(group: string, records: readonly GroupRecord[], done?: Committed): void {
     if (records.length === 0 && done === undefined) return;
     const nowMs = this.#options.clock.wall();
     for (const record of records) {
@@ -258,15 +254,17 @@ export class GroupShard {
     });
   }
 
-  /** Tells a member what it may hold as of this moment; to be called once that is committed. */
-  #assignment(group: string, name: string): (error: HighwaterError | undefined) => void {
+  /** Tells what a member may hold now, once committed, on its present line: a later one may find it lost. */
+  #assignment(group: string, name: string): Committed {
     const state = this.#groups.get(group);
     const member = state?.members.get(name);
     if (state === undefined || member === undefined) return () => undefined;
     const { generation } = state;
     const partitions = assignmentOf(member);
+    const line = this.#sessions.lineOf(group, name);
     return (error) => {
-      if (error === undefined) this.#sessions.lineOf(group, name)?.assign(generation, partitions);
+      const isSameLine = line === this.#sessions.lineOf(group, name);
+      if (error === undefined && isSameLine) line?.assign(generation, partitions);
     };
   }
 
