@@ -6,7 +6,9 @@
 import type { GroupLag, TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
@@ -137,12 +139,20 @@ export function keyNamed(
   return id === undefined ? undefined : partitionKey(id, partitionNumber(place.partition));
 }
 
-/** The same of many partitions. */
+/** The same of many partitions, each once: a byte names one, and its answer may take thousands. */
 export function keysNamed(
   image: MetadataImage,
   places: readonly Pick<TopicPartitions, 'topicId' | 'topic' | 'partitions'>[],
-): PartitionKey[] {
-  return places.flatMap(({ topicId, topic, partitions }) =>
-    partitions.flatMap((partition) => keyNamed(image, { topicId, topic, partition }) ?? []),
+): Set<PartitionKey> {
+  // The decoder bounds each list, not all of them together.
+  const count = places.reduce((sum, { partitions }) => sum + partitions.length, 0);
+  if (count > limits.readPartitionsMax) {
+    const text = `${count} partitions are named; expected at most ${limits.readPartitionsMax}`;
+    throw new HighwaterError('INVALID_REQUEST', text);
+  }
+  return new Set(
+    places.flatMap(({ topicId, topic, partitions }) =>
+      partitions.flatMap((partition) => keyNamed(image, { topicId, topic, partition }) ?? []),
+    ),
   );
 }

@@ -156,8 +156,8 @@ async function fetchOffsets(
         facts: { generation: state?.generation ?? 0 },
       });
     }
-    const keys = request.partitions.length === 0 ? [...(state?.offsets.keys() ?? [])] : wanted;
-    return keys.flatMap((key) => offsetOf(image(), state, key));
+    const keys = request.partitions.length === 0 ? (state?.offsets.keys() ?? []) : wanted;
+    return [...keys].flatMap((key) => offsetOf(image(), state, key));
   });
   return { offsets };
 }

@@ -117,7 +117,7 @@ export class MemberStream {
     const { shard, group, member, owned } = joined;
     if (owned === undefined) return;
     const { generation } = owned;
-    const partitions = new Set(keysNamed(this.#options.image(), owned.partitions));
+    const partitions = keysNamed(this.#options.image(), owned.partitions);
     if (shard.owned(group, { member, generation, partitions })) joined.owned = undefined;
   }
 

@@ -104,6 +104,13 @@ describe('a broker', () => {
     expect(await failure(bed, produced)).toMatchObject({ code: 'INVALID_REQUEST' });
   });
 
+  it('refuses lists of partitions that are too long only together (F13)', async () => {
+    const list = { ...named, partitions: times(60_000, named.partition), given: [] };
+    const request = { group: 'g', generation: 0, partitions: [list, list] };
+    const asked = channel.unary(groupService.fetchOffsets, request, { deadlineMs });
+    expect(await failure(bed, asked)).toMatchObject({ code: 'INVALID_REQUEST' });
+  });
+
   it.each([
     ['', '0 bytes; expected 1 to 255'],
     ['g'.repeat(256), '256 bytes; expected 1 to 255'],
