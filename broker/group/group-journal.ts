@@ -19,6 +19,7 @@ export type Committed = (error: HighwaterError | undefined) => void;
 
 interface Entry {
   readonly records: readonly StoredRecord[];
+  readonly bytes: number;
   readonly done: Committed;
 }
 
@@ -95,12 +96,8 @@ export class GroupJournal {
     }
     if (this.#collected.length === 0) this.#clock.soon(() => this.#flush());
     const parts = partsOf(records);
-    parts.forEach((part, at) =>
-      this.#collected.push({
-        records: part.map(encodeGroupRecord),
-        done: at === parts.length - 1 ? done : () => undefined,
-      }),
-    );
+    for (const [at, part] of parts.entries())
+      this.#collect(part, at === parts.length - 1 ? done : () => undefined);
   }
 
   /** Fails everything that is not committed. */
@@ -113,13 +110,21 @@ export class GroupJournal {
     for (const done of waiting) done(error);
   }
 
+  /** Counted from here on: one turn may bring any number of decisions. */
+  #collect(part: readonly GroupRecord[], done: Committed): void {
+    const records = part.map(encodeGroupRecord);
+    const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0);
+    this.#pendingBytes += bytes;
+    this.#collected.push({ records, bytes, done });
+  }
+
   #flush(): void {
     const entries = this.#collected;
     this.#collected = [];
     let builder = new BatchBuilder({ bytesMax: limits.batchBytesMax });
     let dones: Committed[] = [];
-    for (const [at, { records, done }] of entries.entries()) {
-      const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0);
+    for (const [at, { records, bytes, done }] of entries.entries()) {
+      this.#pendingBytes -= bytes;
       if (builder.recordCount > 0 && builder.byteLength + bytes > limits.batchBytesMax) {
         this.#send(builder, dones);
         builder = new BatchBuilder({ bytesMax: limits.batchBytesMax });
