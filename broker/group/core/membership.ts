@@ -53,7 +53,9 @@ const membersMax = 2_000;
 const sessionMs = { min: 1_000, max: 600_000 };
 const subscribedMax = 1_000;
 /** Of all members together: a change may write every member anew, and it is one batch of the group log. */
-const subscribedLengthMax = 2 * 1024 * 1024;
+const namesBytesMax = 2 * 1024 * 1024;
+/** What a name takes in a record beside its own bytes, at most. */
+const nameOverhead = 3;
 
 /** No group gets there; one that was said to would soon have no next generation. */
 const generationMax = 2 ** 40;
@@ -181,22 +183,23 @@ function faultOf(group: GroupState, joining: Joining): string | undefined {
     return `generation ${joining.generation}; expected at most ${generationMax}`;
   if (!group.members.has(joining.member) && group.members.size >= membersMax)
     return `the group has ${membersMax} members, which is the most`;
-  if (subscribedLength(group, joining) > subscribedLengthMax)
-    return `the members of the group subscribe to names of more than ${subscribedLengthMax} bytes together`;
+  if (namesBytes(group, joining) > namesBytesMax)
+    return `the names of the members and of what they subscribe to take more than ${namesBytesMax} bytes together`;
   const compiled = subscription.pattern === '' ? undefined : compilePattern(subscription.pattern);
   return compiled?.kind === 'fault' ? `topic pattern: ${compiled.reason}` : undefined;
 }
 
 /** With the one that joins, in the place of its earlier self. */
-function subscribedLength(group: GroupState, joining: Joining): number {
-  let length = lengthOf(joining.subscription);
-  for (const { member, subscription } of group.members.values())
-    if (member !== joining.member) length += lengthOf(subscription);
-  return length;
+function namesBytes(group: GroupState, joining: Joining): number {
+  let bytes = bytesOf(joining);
+  for (const other of group.members.values())
+    if (other.member !== joining.member) bytes += bytesOf(other);
+  return bytes;
 }
 
-function lengthOf({ topics, pattern }: Subscription): number {
-  return topics.reduce((sum, topic) => sum + topic.length, pattern.length);
+function bytesOf({ member, instance, clientHost, rack, subscription }: Member | Joining): number {
+  const names = [member, instance, clientHost, rack, subscription.pattern, ...subscription.topics];
+  return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
 
 /** Partitions that these members are to hold together. */
