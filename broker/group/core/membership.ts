@@ -57,7 +57,7 @@ const namesBytesMax = 2 * 1024 * 1024;
 /** What a name takes in a record beside its own bytes, at most. */
 const nameOverhead = 3;
 
-/** No group gets there; one that was said to would soon have no next generation. */
+/** No group gets there by itself; one that was said to be beyond would soon have no next generation. */
 const generationMax = 2 ** 40;
 
 /** A static member was started again under another id: the process before it is over. */
@@ -179,7 +179,7 @@ function faultOf(group: GroupState, joining: Joining): string | undefined {
     return `assignor ${JSON.stringify(assignor)}; expected uniform or range`;
   if (sessionTimeoutMs < sessionMs.min || sessionTimeoutMs > sessionMs.max)
     return `a session of ${sessionTimeoutMs} ms; expected ${sessionMs.min} to ${sessionMs.max}`;
-  if (joining.generation > generationMax)
+  if (joining.generation > Math.max(generationMax, group.generation))
     return `generation ${joining.generation}; expected at most ${generationMax}`;
   if (!group.members.has(joining.member) && group.members.size >= membersMax)
     return `the group has ${membersMax} members, which is the most`;

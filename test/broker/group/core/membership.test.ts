@@ -123,6 +123,14 @@ it('a group that was deleted goes on behind what a member that comes back knows 
   expect(decideJoin(group, impossible, image)).toMatchObject({ code: 'INVALID_REQUEST' });
 });
 
+it('a member that names the highest generation keeps nobody from coming back', () => {
+  const highest = joining('m1', ['a'], { generation: 2 ** 40 });
+  let group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), highest, image));
+  group = after(group, decideJoin(group, joining('m2', ['a']), image));
+  const back = joining('m2', ['a'], { generation: group.generation });
+  expect(decideJoin(group, back, image)).toEqual({ kind: 'decided', records: [] });
+});
+
 it('a group takes no more partitions than one change of it could hold', () => {
   const many = imageWithTopics({ a: 40_001 });
   const decision = decideJoin(emptyGroup('g'), joining('m1', ['a']), many);
