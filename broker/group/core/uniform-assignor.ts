@@ -87,8 +87,10 @@ function leastLoaded(bearers: readonly Bearer[], topicId: string): Bearer | unde
 function balance(bearers: readonly Bearer[]): void {
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false;
-    for (const taker of bearers.toSorted((a, b) => a.load - b.load)) {
-      hasMoved = takeOne(taker, bearers) || hasMoved;
+    // Who finds nothing waits until nobody does: else each move would cost the square of the members.
+    for (let takers = bearers; takers.length > 0; ) {
+      takers = takers.toSorted((a, b) => a.load - b.load).filter((one) => takeOne(one, bearers));
+      hasMoved ||= takers.length > 0;
     }
   }
 }

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type AssignableTopic, assign } from '../../../../broker/group/core/assignor.ts';
 import { type PartitionKey, partitionKey } from '../../../../broker/group/core/group-state.ts';
 import { compilePattern } from '../../../../broker/group/core/topic-pattern.ts';
+import { callsOf } from '../../../support/calls-of.ts';
 import { topicNumber } from '../group-builders.ts';
 
 function topic(name: string, partitions: number): AssignableTopic {
@@ -19,6 +20,19 @@ function members(count: number, topics: readonly AssignableTopic[]) {
 }
 
 describe('the uniform assignor', () => {
+  it('does not ask members of other topics again for each partition that moves', () => {
+    const idle = members(50, [topic('b', 0)]);
+    const looks = (partitions: number): number => {
+      const topics = [topic('a', partitions)];
+      const all = Array.from({ length: partitions }, (_, at) => partitionKey(topicNumber('a'), at));
+      const holder = { member: 'holder', instance: '', topics, target: new Set(all) };
+      const candidates = [...idle, holder, { ...holder, member: 'new', target: new Set<never>() }];
+      expect(assign('uniform', candidates).get('new')?.size).toBe(partitions / 2);
+      return callsOf(Set.prototype, 'has', () => assign('uniform', candidates));
+    };
+    expect(looks(2_000)).toBeLessThan(3 * 2_000);
+  });
+
   it('gives every partition to one subscriber, and numbers that differ by one at most', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.nat(20), fc.nat(20), (count, a, b) => {
