@@ -11,7 +11,7 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { BatchBuilder } from '../../proto/wire/batch-builder.ts';
 import type { GroupRecord } from './core/group-state.ts';
-import type { GroupLog } from './group-log.ts';
+import type { GroupLog, LogRefusal } from './group-log.ts';
 import { encodeGroupRecord, type StoredRecord } from './record-codec.ts';
 
 /** Called once: without an error when everything decided so far is committed. */
@@ -65,9 +65,15 @@ export class GroupJournal {
     throw new HighwaterError('OVERLOADED', text);
   }
 
-  /** Throws while the log would refuse every change. */
+  /** False while the log would refuse a change. */
+  get isTaking(): boolean {
+    return this.#log.refusal === undefined;
+  }
+
+  /** Throws unless so. */
   checkTaking(): void {
-    if (!this.#log.isTaking) throw tooFewReplicas();
+    const { refusal } = this.#log;
+    if (refusal !== undefined) throw errorOf(refusal);
   }
 
   /** Calls back once no other coordinator can have been there before this call. */
@@ -83,8 +89,9 @@ export class GroupJournal {
       return;
     }
     const isUnproven = decided.length === 0 && !this.#log.isLeaseHeld;
-    if (isUnproven && !this.#log.isTaking) {
-      done(tooFewReplicas());
+    const refusal = isUnproven ? this.#log.refusal : undefined;
+    if (refusal !== undefined) {
+      done(errorOf(refusal));
       return;
     }
     const records = isUnproven ? proof : decided;
@@ -180,8 +187,14 @@ export class GroupJournal {
   }
 }
 
-function tooFewReplicas(): HighwaterError {
-  return new HighwaterError('NOT_ENOUGH_REPLICAS', 'the group log has too few replicas in sync');
+const refusalTexts: Readonly<Record<LogRefusal, string>> = {
+  NOT_ENOUGH_REPLICAS: 'the group log has too few replicas in sync',
+  DISK_FULL: 'the disk of the group log is full',
+  OVERLOADED: 'the group log has no room for a change at the moment',
+};
+
+function errorOf(refusal: LogRefusal): HighwaterError {
+  return new HighwaterError(refusal, refusalTexts[refusal]);
 }
 
 /** Offsets stand each for itself, and any number of them may be committed or removed together. */

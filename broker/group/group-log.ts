@@ -24,12 +24,17 @@ export interface GroupLog {
   readonly isLed: boolean;
   /** False: another broker may lead by now, and this one has not heard of it (rule 6.7). */
   readonly isLeaseHeld: boolean;
-  /** False: too few replicas are in sync, and every append would be refused. */
-  readonly isTaking: boolean;
+  /** Why an append would be refused at present, with nothing written; undefined: the log takes it. */
+  readonly refusal: LogRefusal | undefined;
 }
+
+/** What passes while the leadership lasts. */
+export type LogRefusal = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
 
 const appendMsMax = 10_000;
 const readBytes = 1024 * 1024;
+/** Room that is asked for: writers stop at the brink of a full disk, where a few bytes would still fit. */
+const changeBytes = 64 * 1024;
 
 /** The log of a replica for as long as it leads in this epoch. */
 export function replicaGroupLog(
@@ -48,9 +53,12 @@ export function replicaGroupLog(
     get isLeaseHeld() {
       return replica.state.isLeaseHeld;
     },
-    get isTaking() {
+    get refusal() {
       const { role } = replica.state;
-      return role.kind === 'leader' && !isBelowMinimum(replica.state, role);
+      if (role.kind !== 'leader' || isBelowMinimum(replica.state, role))
+        return 'NOT_ENOUGH_REPLICAS';
+      const refusal = replica.log.refusalOf(changeBytes);
+      return refusal === 'DISK_FULL' || refusal === 'OVERLOADED' ? refusal : undefined;
     },
     append(batch, done) {
       if (!isLed()) {

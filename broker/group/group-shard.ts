@@ -125,7 +125,7 @@ export class GroupShard {
     const state = this.#ready(group);
     if (state === undefined) return true;
     const { records } = decideOwned(state, owned, this.#options.image());
-    if (records.length > 0 && !this.#options.log.isTaking) return false;
+    if (records.length > 0 && !this.#journal.isTaking) return false;
     this.#commit(group, records);
     return true;
   }
@@ -140,7 +140,7 @@ export class GroupShard {
   leave(group: string, member: string): void {
     const state = this.#ready(group);
     if (state?.members.has(member) !== true) return;
-    if (!this.#options.log.isTaking) return this.#sessions.finish(group, member);
+    if (!this.#journal.isTaking) return this.#sessions.finish(group, member);
     this.#tell('member-left', state, [member]);
     const line = this.#sessions.remove(group, member);
     const { records } = decideRemoval(state, [member], this.#options.image());
@@ -155,8 +155,8 @@ export class GroupShard {
   tick(): void {
     if (!this.isReady) return;
     const expired = this.#sessions.expired(this.#groups, this.#options.clock.now());
-    if (!this.#options.log.isTaking) return;
     if (this.#isBehindTopics) this.topicsChanged();
+    if (expired.size === 0 || !this.#journal.isTaking) return;
     const error = new HighwaterError('UNKNOWN_MEMBER', 'the session of this member has ended');
     for (const [group, members] of expired) {
       const state = this.#groups.get(group);
@@ -169,7 +169,7 @@ export class GroupShard {
 
   /** Lets go of offsets that nobody came back for. */
   expire(retentionMs: number): void {
-    if (!this.isReady || this.#journal.isFull || !this.#options.log.isTaking) return;
+    if (!this.isReady || this.#journal.isFull || !this.#journal.isTaking) return;
     const times = { nowMs: this.#options.clock.wall(), retentionMs };
     for (const state of this.#groups.values()) {
       const records = decideExpiry(state, this.#options.image().topics, times);
@@ -181,7 +181,7 @@ export class GroupShard {
   /** Topics came, went or grew. */
   topicsChanged(): void {
     if (!this.isReady) return;
-    this.#isBehindTopics = !this.#options.log.isTaking;
+    this.#isBehindTopics = !this.#journal.isTaking;
     if (this.#isBehindTopics) return;
     for (const state of this.#groups.values())
       this.#commit(state.group, decideTopicsChanged(state, this.#options.image()).records);

@@ -17,6 +17,7 @@ const backoff = { minMs: 20, maxMs: 500 };
 /** A coordinator that says so is the right one. Who left it would close the stream of his membership too. */
 const busy: ReadonlySet<string> = new Set([
   'COORDINATOR_LOADING',
+  'DISK_FULL',
   'NOT_ENOUGH_REPLICAS',
   'OVERLOADED',
 ]);

@@ -2,21 +2,23 @@
 import { expect, it } from 'vitest';
 import { replicaGroupLog } from '../../../broker/group/group-log.ts';
 import { GroupShard } from '../../../broker/group/group-shard.ts';
+import type { LogLimits } from '../../../broker/log/log-config.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { batch } from '../log/batches.ts';
 import { metadata } from '../replication/core/builders.ts';
 import { loneReplica } from '../replication/lone-replica.ts';
 import { scriptedLeader } from '../replication/scripted-leader.ts';
-import { imageWithTopics } from './group-builders.ts';
-import { commitOf, key } from './shard-world.ts';
+import { imageWithTopics, joining } from './group-builders.ts';
+import { commitOf, key, Line } from './shard-world.ts';
 
 const image = imageWithTopics({ a: 4 });
 
 /** The replica of node 1; the others that are in sync never report. */
-async function replica() {
+async function replica(limits: Partial<LogLimits> = {}) {
   const endpoint = scriptedLeader(() => {});
-  const { world, driver } = await loneReplica(1, endpoint);
+  const { world, driver } = await loneReplica(1, endpoint, limits);
   const { clock } = world;
   const failures: ErrorCode[] = [];
   const lead = (leader: number, epoch: number, isr: readonly number[]): void => {
@@ -52,4 +54,45 @@ it('a replica that is elected while its log is being cut reads the groups of wha
   driver.step({ kind: 'stream-answered', stream, leaderEpoch: leaderEpoch(2), answer });
   const shard = await coordinate(3, [1]);
   expect(await world.run(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
+});
+
+it('a full disk refuses commits and disturbs no member, and they are taken once there is room', async () => {
+  const { world, failures, coordinate } = await replica();
+  const shard = await coordinate(1, [1]);
+  const line = new Line();
+  shard.join('g', joining('m1', ['a']), line);
+  const commitWith = async (capacityBytes: number) => {
+    world.disk.capacityBytes = capacityBytes;
+    await world.settle(1_000);
+    // The disk is asked anew when somebody wants to know, and answers a moment later.
+    void world.directory.space.free;
+    await world.settle();
+    return world.run(shard.commit('g', commitOf('m1', 1, 7)));
+  };
+  const { capacityBytes, usedBytes } = world.disk;
+  const { reserveBytes } = world.directory.limits;
+  const refused = { code: 'DISK_FULL', outcome: 'not-written' };
+  await expect(commitWith(usedBytes + reserveBytes / 2)).rejects.toMatchObject(refused);
+  // Writers stop at the brink: a few bytes would fit, and no commit.
+  const brink = world.disk.usedBytes + reserveBytes + 10;
+  await expect(commitWith(brink)).rejects.toMatchObject(refused);
+  expect(await commitWith(capacityBytes)).toEqual([undefined]);
+  expect([failures, line.ended]).toEqual([[], undefined]);
+});
+
+it('writes to other topics that the disk is behind with put a commit off, and disturb no member', async () => {
+  const large = batch({ baseOffset: 0, payload: 200_000 });
+  const { world, failures, coordinate } = await replica({ unstoredBytesMax: large.length });
+  const shard = await coordinate(1, [1]);
+  const line = new Line();
+  shard.join('g', joining('m1', ['a']), line);
+  const other = await world.create(1);
+  await world.settle();
+  world.stores.flushMs = 1_000;
+  other.append([large]);
+  const commit = () => world.run(shard.commit('g', commitOf('m1', 1, 7)));
+  await expect(commit()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'not-written' });
+  await world.settle(5_000);
+  expect(await commit()).toEqual([undefined]);
+  expect([failures, line.ended]).toEqual([[], undefined]);
 });

@@ -24,6 +24,10 @@ class HeldLog implements GroupLog {
     this.batches = [...batches];
   }
 
+  get refusal(): GroupLog['refusal'] {
+    return this.isTaking ? undefined : 'NOT_ENOUGH_REPLICAS';
+  }
+
   append(batch: Buffer, done: Done): void {
     this.batches.push(batch);
     this.#waiting.push(done);

@@ -102,18 +102,21 @@ it('a commit that was not sent before its session was lost is refused', async ()
   expect(handled).toEqual(['1', '2', '3', '4', '4']);
 });
 
-it('a member whose commit finds the coordinator overloaded stays in its group', async () => {
-  const { hw, events, told } = await member(3_000);
-  cluster.commitRefusal = 'OVERLOADED';
-  cluster.takesCommits = false;
-  await write(hw, ['3']);
-  await cluster.time.advance(1_000);
-  cluster.takesCommits = true;
-  await cluster.time.advance(1_000);
-  expect(told).toEqual(['1', '2', '3']);
-  expect(events).toEqual(['assigned']);
-  expect(cluster.knownGenerations).toEqual([0]);
-});
+it.each(['OVERLOADED', 'DISK_FULL'] as const)(
+  'a commit that meets %s keeps the member in its group',
+  async (code) => {
+    const { hw, events, told } = await member(3_000);
+    cluster.commitRefusal = code;
+    cluster.takesCommits = false;
+    await write(hw, ['3']);
+    await cluster.time.advance(1_000);
+    cluster.takesCommits = true;
+    await cluster.time.advance(1_000);
+    expect(told).toEqual(['1', '2', '3']);
+    expect(events).toEqual(['assigned']);
+    expect(cluster.knownGenerations).toEqual([0]);
+  },
+);
 
 it('a member whose coordinator is another one from now on is told when it has found it', async () => {
   const { events, handled } = await member(6_000);
