@@ -51,7 +51,7 @@ export function replicaGroupLog(
       return isLed();
     },
     get isLeaseHeld() {
-      return replica.state.isLeaseHeld;
+      return replica.isLeaseHeld;
     },
     get refusal() {
       const { role } = replica.state;

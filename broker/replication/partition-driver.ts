@@ -4,7 +4,7 @@
  */
 import type { Acks } from '../../proto/model/acks.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import { stampBatch } from '../../proto/wire/batch-stamp.ts';
 import type { LogFailure } from '../log/partition-log.ts';
@@ -81,6 +81,12 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
 
   get nowMs(): number {
     return this.#node.clock.now();
+  }
+
+  /** By the clock: after a stall the state still says what was true before it (rule B3.13). */
+  get isLeaseHeld(): boolean {
+    this.#node.judgeLease();
+    return this.state.isLeaseHeld;
   }
 
   /** Appends a checked batch; `done` is called once, perhaps before this returns. */
@@ -212,7 +218,9 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
       case 'reset':
         return this.#cut(this.log.reset(effect.to), effect.cuts);
       case 'persist-verified-epoch':
-        return this.#persistVerifiedEpoch(effect.epoch);
+        return this.#after(this.log.persistVerifiedEpoch(effect.epoch), () =>
+          this.step({ kind: 'verified-epoch-persisted', epoch: effect.epoch }),
+        );
       case 'answer-open':
         return streams.answerOpen(this, effect);
       case 'close-follower':
@@ -284,11 +292,6 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
       this.#startMoved(); // Where a deletion was ahead of the cut.
       this.step({ kind: 'truncated', cuts });
     });
-  }
-
-  #persistVerifiedEpoch(epoch: LeaderEpoch): void {
-    const done = this.log.persistVerifiedEpoch(epoch);
-    this.#after(done, () => this.step({ kind: 'verified-epoch-persisted', epoch }));
   }
 
   #after(done: Promise<void>, next: () => void): void {
