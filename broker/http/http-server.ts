@@ -97,11 +97,13 @@ function handlerOf(
 ): HttpHandler | undefined {
   const exact = routes.get(path);
   if (exact !== undefined) return exact;
-  for (let slash = path.lastIndexOf('/'); slash > 0; slash = path.lastIndexOf('/', slash - 1)) {
-    const below = routes.get(path.slice(0, slash + 1));
-    if (below !== undefined) return below;
+  // Over the routes, which are few: a path may have thousands of slashes, and each look-up reads all of it.
+  let nearest = '';
+  for (const route of routes.keys()) {
+    const isAbove = route !== '/' && route.endsWith('/') && path.startsWith(route);
+    if (isAbove && route.length > nearest.length) nearest = route;
   }
-  return undefined;
+  return routes.get(nearest);
 }
 
 /** Answers with a short text. */

@@ -60,3 +60,16 @@ it('closes connections of an address above its share, and names it once in the l
   const told = lines.filter(({ event }) => event === 'http-connection-refused');
   expect(told.map(({ fields }) => fields)).toEqual([{ address: '127.0.0.1', count: 3 }]);
 });
+
+// A look-up for each slash took a fifth of a second for such a path: these would outlast the test.
+it('finds the route of a path of thousands of slashes as it finds any other', async () => {
+  const port = await start({ addressMax: 3, silentMsMax: 10_000 });
+  server.route('/files/', (_request, response) => end(response, 200, 'a file'));
+  server.route('/files/own/', (_request, response) => end(response, 200, 'an own file'));
+  server.route('/', (_request, response) => end(response, 200, 'the page'));
+  const textOf = async (path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
+  const slashes = '/'.repeat(16_000);
+  for (let time = 0; time < 400; time++) expect(await textOf(`/files${slashes}`)).toBe('a file');
+  expect(await textOf(`/files/own${slashes}`)).toBe('an own file');
+  expect(await textOf(`/other${slashes}`)).toBe('nothing here\n');
+});
