@@ -7,6 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { hostPort } from '../../proto/model/host-port.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { shareConnections } from '../../proto/ports/node/connection-shares.ts';
+import { requestTurns } from './request-turns.ts';
 
 export type HttpHandler = (
   request: IncomingMessage,
@@ -42,10 +43,13 @@ const patience = {
 /** A server without routes. */
 export function createHttpServer(logger: Logger, bounds = defaultBounds): HttpServer {
   const routes = new Map<string, HttpHandler>();
+  const inTurn = requestTurns();
   const server = createServer({ ...patience, maxHeaderSize: 16_384 }, (request, response) => {
-    answer(routes, logger, request, response).catch((error: unknown) => {
-      logger.error('http-failed', 'A request of the HTTP side failed.', { error });
-      response.destroy();
+    inTurn(request, response, () => {
+      answer(routes, logger, request, response).catch((error: unknown) => {
+        logger.error('http-failed', 'A request of the HTTP side failed.', { error });
+        response.destroy();
+      });
     });
   });
   server.timeout = bounds.silentMsMax;
