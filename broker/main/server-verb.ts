@@ -65,8 +65,9 @@ export async function serve(
   const node = await startNode(settings, machine, signal);
   const { grpc, peer, http } = node.addresses;
   output.value({ node: node.nodeId, grpc, peer, http });
-  // A stop that meets a failure may never end.
-  const failure = await Promise.race([node.failed, aborted(signal).then(() => node.stop())]);
+  // A stop that meets a failure may never end, and one that fails itself has not let go of its ports.
+  const stopped = aborted(signal).then(() => node.stop());
+  const failure = await Promise.race([node.failed, stopped.catch((caught: unknown) => caught)]);
   if (failure !== undefined) {
     machine.logger.error('node-failed', 'The node ends: what it relies on has failed.', {
       error: failure,

@@ -1,6 +1,6 @@
 /** Something else has filled the disk of a node, and somebody stops the node to make room. */
 import { spawnSync } from 'node:child_process';
-import { closeSync, existsSync, openSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -57,6 +57,24 @@ it('a node whose disk fails while it stops ends all the same', async () => {
   };
   const served = serve(settings, machine, { signal: stop.signal, output: { value } });
   await expect(served).rejects.toThrow('ended with 1');
+  exit.mockRestore();
+  await rm(data, { recursive: true });
+});
+
+it('a node whose stop cannot be marked ends, and not as if it had stopped in order', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-unmarked-'));
+  const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
+    throw new Error(`ended with ${code}`);
+  });
+  const settings = loneNodeSettings(data);
+  const stop = new AbortController();
+  const value = (): void => {
+    // No file can take the place of a folder.
+    mkdirSync(join(data, 'clean-stop'));
+    stop.abort();
+  };
+  const host = { signal: stop.signal, output: { value } };
+  await expect(serve(settings, createNodeMachine(settings), host)).rejects.toThrow('ended with 1');
   exit.mockRestore();
   await rm(data, { recursive: true });
 });
