@@ -27,7 +27,7 @@ import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
 import { openReplica, type ReplicaHost } from './open-replica.ts';
 import { brokersDiffer, keyOfHosted, logConfigOf, partitionMetadata } from './partition-facts.ts';
 import { ReplicaRepair } from './replica-repair.ts';
-import { setAside } from './set-aside.ts';
+import { setAsideOthers } from './set-aside.ts';
 
 export interface PartitionTableOptions extends ReplicaHost {
   readonly logs: LogDirectory;
@@ -76,12 +76,12 @@ export class PartitionTable {
   /** The image at or after this broker's registration: what the start has left is sorted out. */
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
-    const { nodeId, logs } = this.#options;
-    const wanted = Array.from(partitionsOn(image, nodeId), keyOfHosted);
-    const names = new Set(wanted.map(logName));
-    const strays = [...logs.keys()].filter((key) => !names.has(logName(key)));
-    await setAside(this.#options, strays);
-    await this.#open(wanted, true);
+    const wanted = Array.from(partitionsOn(image, this.#options.nodeId), keyOfHosted);
+    const sorted = setAsideOthers(this.#options, wanted, () => this.#image === undefined);
+    const opened = sorted.then(() => this.#open(wanted, true));
+    // A stop waits for this as for other work: the logs are closed behind it.
+    this.#work = opened.catch(() => undefined);
+    await opened;
     await this.settled();
     this.maintenance.start();
   }

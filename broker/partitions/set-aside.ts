@@ -3,10 +3,23 @@ import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
 
-export async function setAside(
-  { logs, logger }: { readonly logs: LogDirectory; readonly logger: Logger },
-  keys: readonly LogKey[],
+interface Place {
+  readonly logs: LogDirectory;
+  readonly logger: Logger;
+}
+
+/** All but the wanted ones. Each takes flushes: what is left when the node stops is for its next start. */
+export async function setAsideOthers(
+  place: Place,
+  wanted: readonly LogKey[],
+  isStopped: () => boolean,
 ): Promise<void> {
+  const names = new Set(wanted.map(logName));
+  const others = [...place.logs.keys()].filter((key) => !names.has(logName(key)));
+  for (const key of others) if (!isStopped()) await setAside(place, [key]);
+}
+
+export async function setAside({ logs, logger }: Place, keys: readonly LogKey[]): Promise<void> {
   for (const key of keys) {
     const path = await logs.quarantine(key);
     const text = 'A log that the metadata does not place here was set aside.';
