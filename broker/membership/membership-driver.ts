@@ -192,7 +192,7 @@ export class MembershipDriver {
           this.#heartbeat(controller, effect.wantsShutdown);
         return;
       case 'lease':
-        return listener.onLease(effect.isHeld);
+        return this.#tellLease(effect.isHeld);
       case 'fenced':
         return listener.onFenced(effect.isFenced);
       case 'registered':
@@ -204,6 +204,16 @@ export class MembershipDriver {
       case 'superseded':
         return listener.onSuperseded();
     }
+  }
+
+  /**
+   * Each replica that is told has the lease judged first. Where a grant ends meanwhile, its end is told in the
+   * middle of it, and those who hear of the grant after that would keep it for ever (rule B3.14).
+   */
+  #tellLease(isHeld: boolean): void {
+    const { listener } = this.#options;
+    listener.onLease(isHeld);
+    if (isHeld && !this.#state.isLeaseHeld) listener.onLease(false);
   }
 
   #register(at: NodeId): void {

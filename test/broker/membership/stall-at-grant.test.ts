@@ -1,0 +1,100 @@
+import { expect, it } from 'vitest';
+import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
+import { MembershipDriver } from '../../../broker/membership/membership-driver.ts';
+import {
+  HeartbeatResponse,
+  RegisterBrokerRequest,
+  RegisterBrokerResponse,
+} from '../../../proto/generated/highwater/peer/v1/control.ts';
+import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { acceptRequests } from '../../../proto/link/requests.ts';
+import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
+import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
+import { silentLogger as logger } from '../../../proto/ports/logger.ts';
+import { createMemoryWorld } from '../../proto/link/memory-world.ts';
+import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
+import { tableOfNode2 } from '../partitions/table-of-node2.ts';
+
+const sessionMs = 2_000;
+const empty = Buffer.alloc(0);
+
+/** An active controller that grants whatever is asked for. */
+const calls = new Map([
+  answerControl(controlMethods.register, async () => ({
+    ...RegisterBrokerResponse.decode(empty),
+    brokerEpoch: brokerEpoch(1),
+  })),
+  answerControl(controlMethods.heartbeat, async () => ({
+    ...HeartbeatResponse.decode(empty),
+    isActive: true,
+    renewsLease: true,
+    sessionMs,
+  })),
+]);
+
+it('no replica keeps a lease that ends while the replicas are told of it', async () => {
+  const { world: storage, table, lease } = await tableOfNode2();
+  const led = [0, 1, 2].map((at) => state([2], { partition: partitionNumber(at) }));
+  await storage.run(table.start(after(clusterOf(1, 2, 3), topicWith(...led))));
+  table.leaseChanged(false);
+
+  const world = createMemoryWorld();
+  const [controller, own] = [await world.node(1), await world.node(2)];
+  const steady = world.time.clock;
+  acceptRequests(controller.endpoint, 'control', () => ({ calls }), { clock: steady, logger });
+  let stalledMs = 0;
+  const clock: Clock = {
+    now: () => steady.now() + stalledMs,
+    wall: () => steady.wall(),
+    after: (ms, callback) => steady.after(ms, callback),
+    soon: (callback) => steady.soon(callback),
+  };
+  const nothing = () => undefined;
+  const links = new ControllerLinks({
+    endpoint: own.endpoint,
+    controllers: [controller.address],
+    clock,
+    logger,
+    onDown: nothing,
+  });
+  const membership = new MembershipDriver({
+    links,
+    clock,
+    logger,
+    sessionMs,
+    heartbeatMs: 250,
+    nodeId: nodeId(2),
+    registration: () => RegisterBrokerRequest.decode(empty),
+    appliedRevision: () => revision(0),
+    storageStamp: () => 0,
+    listener: {
+      onGranted: () => Promise.resolve(),
+      onRegistered: nothing,
+      onActiveMissed: nothing,
+      onLease(isHeld) {
+        if (isHeld) {
+          // The process stands still, and reaches no controller from then on.
+          stalledMs = sessionMs;
+          links.close();
+        }
+        table.leaseChanged(isHeld);
+      },
+      onFenced: nothing,
+      onActiveController: nothing,
+      onCommitted: nothing,
+      onStorageStamp: nothing,
+      onSuperseded: nothing,
+    },
+  });
+  lease.judge = () => membership.judgeLease();
+  membership.start();
+  await world.until(() => stalledMs > 0);
+
+  expect(membership.isLeaseHeld).toBe(false);
+  const held = Array.from(table.drivers(), (replica) => replica.state.isLeaseHeld);
+  expect(held).toEqual([false, false, false]);
+  membership.close();
+  table.stop();
+  await world.close();
+});
