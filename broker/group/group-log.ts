@@ -76,8 +76,7 @@ export function replicaGroupLog(
       );
     },
     async load(onRecord) {
-      // The core's end: a log that is still being cut names one that the watermark would never reach.
-      const { end } = replica.state.log;
+      const end = replica.log.endOffset;
       while (isLed() && replica.watermark < end)
         await new Promise<void>((resolve) => void replica.onceMoved(resolve));
       for (let at = replica.log.startOffset; isLed() && at < end; ) {

@@ -214,7 +214,8 @@ export class PartitionTable {
   /** Brokers came, went or were fenced: who may be proposed for an in-sync set has changed. */
   #refreshAll(): void {
     for (const driver of this.#drivers.values()) {
-      if (driver.state.role.kind !== 'leader' || this.#image === undefined) continue;
+      const { metadata, self } = driver.state; // Not its role: one that waits to lead is told too.
+      if (metadata?.leader !== self || this.#image === undefined) continue;
       const topic = this.#image.topics.get(driver.topicId);
       const partition = topic?.partitions.get(driver.partition);
       if (topic !== undefined && partition !== undefined) this.#tell(driver, topic, partition);

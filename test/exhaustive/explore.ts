@@ -9,6 +9,7 @@ import { checkWorld } from '../scenario/replication/checks.ts';
 import { decide, fence, openRound } from '../scenario/replication/controller-twin.ts';
 import { deliver, describe, refill } from '../scenario/replication/messages.ts';
 import { ends, settle } from '../scenario/replication/network.ts';
+import { produce } from '../scenario/replication/producing.ts';
 import { Violation } from '../scenario/replication/violation.ts';
 import {
   applyMetadata,
@@ -19,7 +20,6 @@ import {
   feed,
   flush,
   persist,
-  produce,
   restart,
   type World,
   type WorldOptions,

@@ -37,6 +37,7 @@ export const harnesses: readonly Harness[] = [
   walkOf('walk, disks replaced', { ...three, replacesDisks: true }),
   walkOf('walk, sessions and leases', { ...three, hasSessions: true, recordsMax: 20 }),
   walkOf('walk, over budget', { ...three, isOverBudget: true, recordsMax: 20 }),
+  walkOf('walk, slow cuts', { ...three, cutsSlowly: true, recordsMax: 20 }),
   {
     name: 'walk of a leader',
     cores: ['replica'],

@@ -32,6 +32,7 @@ const replica: Described<RuleOf<'replica'>> = {
   comparesHistory: ['B2.3', 'streams start where the logs differ'],
   joinsAtWatermark: ['B3.4', 'a member joins below the watermark'],
   refusesMovedAway: ['B3.16', 'a member joins with a log that it is about to delete'],
+  leadsAfterCut: ['B2.8', 'a leader sends its followers what it is cutting off'],
   failsWaitersAtStepDown: ['B1.11', 'who waits at step-down is never answered'],
   forfeitsEpoch: ['6.3', 'a restarted leader leads on in its epoch'],
   duplicatesWait: ['B6.2', 'a duplicate is acknowledged at once'],

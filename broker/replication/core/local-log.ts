@@ -15,10 +15,10 @@ import type {
   LogTruncated,
   VerifiedEpochPersisted,
 } from './inputs.ts';
-import { advance } from './leader.ts';
+import { advance, becomeLeader } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
-import { leaveRole } from './roles.ts';
+import { leaveRole, waitsToLead } from './roles.ts';
 import type { PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
 
@@ -51,19 +51,20 @@ export function onVerifiedEpochPersisted(
   } else if (role.kind === 'follower' && role.phase === 'started') report(state, role, effects);
 }
 
-/** A cut is durable. A follower asks its leader again whether the logs agree (rule B2.3). */
+/** A cut is durable. A follower asks again whether the logs agree (rule B2.3); who was elected meanwhile leads. */
 export function onLogTruncated(
   state: PartitionState,
   input: LogTruncated,
   effects: Effect[],
 ): void {
-  const { log, role } = state;
+  const { log, role, metadata } = state;
   if (input.cuts !== log.cuts) return;
   log.isCutting = false;
   // Of an empty log nothing is left to be stored.
   if (log.end === log.start)
     onLogStored(state, { kind: 'stored', end: log.end, cuts: log.cuts }, effects);
   if (role.kind === 'follower' && role.phase === 'cutting') openStream(state, role, effects);
+  if (metadata !== undefined && waitsToLead(state)) becomeLeader(state, metadata, effects);
 }
 
 /** Retention never passes the watermark (rule B2.11); a later start would hide unread records. */
@@ -81,10 +82,14 @@ export function onLogStartMoved(
 
 /** The log can no longer be trusted. What was pushed or waits may be written elsewhere. */
 export function onLogFailed(state: PartitionState, input: LogFailed, effects: Effect[]): void {
-  const epoch = state.role.kind === 'leader' ? state.role.epoch : undefined;
+  const { role } = state;
+  const isElected = role.kind === 'leader' || (role.kind === 'promised' && waitsToLead(state));
+  const epoch = isElected ? role.epoch : undefined;
   leaveRole(state, effects);
   state.role = { kind: 'stopped', why: 'log-failed', isDiskFull: input.isDiskFull === true };
-  if (epoch !== undefined) effects.push({ kind: 'resign', leaderEpoch: epoch });
+  if (epoch === undefined) return;
+  state.forfeitedEpoch = epoch;
+  effects.push({ kind: 'resign', leaderEpoch: epoch });
 }
 
 /**

@@ -60,6 +60,11 @@ export function onStop(state: PartitionState, effects: Effect[]): void {
   state.role = { kind: 'stopped', why: 'stop' };
 }
 
+/** It was elected while its log was being cut, and has not begun to lead. */
+export function waitsToLead({ role, metadata, self, forfeitedEpoch }: PartitionState): boolean {
+  return role.kind === 'promised' && metadata?.leader === self && role.epoch > forfeitedEpoch;
+}
+
 /** Leaves a role in good order: waiters are answered, streams closed (rule B1.11). */
 export function leaveRole(state: PartitionState, effects: Effect[]): void {
   const role = state.role;
@@ -73,7 +78,11 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
   leaveRole(state, effects);
   if (metadata.leader !== state.self) return becomeFollower(state, metadata.leader, effects);
   if (epoch > state.forfeitedEpoch || !state.rules.forfeitsEpoch) {
-    return becomeLeader(state, metadata, effects);
+    if (!state.log.isCutting || !state.rules.leadsAfterCut)
+      return becomeLeader(state, metadata, effects);
+    // The files still have what is to go: followers would be sent it, and the epoch begin behind it (rule B2.8).
+    state.role = { kind: 'promised', epoch };
+    return;
   }
   // An earlier incarnation led this epoch, or the log failed in it: what was pushed to followers may
   // be longer than what is here, so leading on would give one offset two records.

@@ -40,6 +40,8 @@ export interface Rules {
   readonly joinsAtWatermark: boolean;
   /** A follower that may not have heard yet that its replica was moved away gets no stream (rule B3.16). */
   readonly refusesMovedAway: boolean;
+  /** Who is elected while its log is being cut leads once the cut is durable (rule B2.8). */
+  readonly leadsAfterCut: boolean;
   /** Waiters are failed at step-down, never judged under a later epoch (rule B1.11). */
   readonly failsWaitersAtStepDown: boolean;
   /** A replica that restarted or failed never leads again in the epoch it led (rule 6.3). */
@@ -94,6 +96,7 @@ export const everyRule: Rules = Object.freeze({
   comparesHistory: true,
   joinsAtWatermark: true,
   refusesMovedAway: true,
+  leadsAfterCut: true,
   failsWaitersAtStepDown: true,
   forfeitsEpoch: true,
   duplicatesWait: true,

@@ -70,7 +70,7 @@ export type Role =
   | { readonly kind: 'stopped'; readonly why: 'stop' | 'halted' }
   | { readonly kind: 'stopped'; readonly why: 'log-failed'; readonly isDiskFull: boolean };
 
-/** No leader in this epoch, or none that this replica may be. */
+/** No leader in this epoch, or none that this replica may be, or may be yet. */
 interface Promised {
   readonly kind: 'promised';
   readonly epoch: LeaderEpoch;

@@ -28,6 +28,8 @@ async function replica(limits: Partial<LogLimits> = {}) {
   };
   const coordinate = async (epoch: number, isr: readonly number[]): Promise<GroupShard> => {
     lead(1, epoch, isr);
+    while (driver.state.role.kind !== 'leader')
+      await world.run(new Promise<void>((moved) => void driver.onceMoved(moved)));
     const shard = new GroupShard({
       log: replicaGroupLog(driver, leaderEpoch(epoch), clock),
       clock,

@@ -7,6 +7,7 @@ import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset
 import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
 import { batch } from '../log/batches.ts';
 import { metadata } from './core/builders.ts';
+import { dialledLeader } from './dialled-leader.ts';
 import { loneReplica } from './lone-replica.ts';
 import { scriptedLeader } from './scripted-leader.ts';
 
@@ -76,4 +77,45 @@ it('learns that what a cut leaves is stored, which it was not before', async () 
   driver.step({ kind: 'stream-answered', stream, leaderEpoch: leaderEpoch(2), answer });
   await world.settle(10_000);
   expect(driver.state.log).toMatchObject({ end: 2, stored: 2, isCutting: false });
+});
+
+/** Node 1 has three records of epoch 1, and is elected in epoch 4 in the middle of a slow cut to the first. */
+async function electedInCut() {
+  const { world, driver, produce, dial } = await dialledLeader();
+  await produce();
+  await produce();
+  const lead = leading(driver);
+  lead(2, 2);
+  world.stores.flushMs = 1_000;
+  const { streams: stream } = driver.state;
+  const answer = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(1) } as const;
+  driver.step({ kind: 'stream-answered', stream, leaderEpoch: leaderEpoch(2), answer });
+  await world.settle(500);
+  lead(undefined, 3);
+  lead(1, 4);
+  expect(driver.log.endOffset).toBe(3);
+  return { world, driver, dial };
+}
+
+it('begins the epoch in which it was elected meanwhile where the cut ends', async () => {
+  const { world, driver } = await electedInCut();
+  await world.settle(10_000);
+  expect(driver.log.history).toEqual([
+    { epoch: 1, startOffset: 0 },
+    { epoch: 4, startOffset: 1 },
+  ]);
+});
+
+it('gives a follower nothing of what is about to go, and its own records there afterwards', async () => {
+  const { world, driver, dial } = await electedInCut();
+  const link = dial(3);
+  const sentFrom = () => link.frames.flatMap(({ batches }) => batches.map((one) => one.baseOffset));
+  link.open({ incarnation: 3, stream: 1, logEnd: 1, epoch: 4 });
+  await world.settle(10_000);
+  expect(sentFrom()).toEqual([]);
+
+  link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch: 4 });
+  produceTo(driver, 0);
+  await world.settle(10_000);
+  expect(sentFrom()).toEqual([1]);
 });

@@ -7,8 +7,8 @@ import {
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { LinkEndpoint, LinkStream } from '../../../proto/ports/link.ts';
-import { noPeers } from '../../support/no-peers.ts';
 import { leaderOfOne } from './one-leader.ts';
+import { scriptedLeader } from './scripted-leader.ts';
 
 type Accept = Parameters<LinkEndpoint['accept']>[1];
 
@@ -16,11 +16,15 @@ interface Opening {
   readonly incarnation: number;
   readonly stream: number;
   readonly logEnd: number;
+  /** Of the leader that it follows; 1 unless said. */
+  readonly epoch?: number;
 }
 
 export async function dialledLeader(limits: Partial<LogLimits> = {}) {
   let accept: Accept = () => ({ onFrame() {}, onClose() {} });
-  const endpoint = { ...noPeers, accept: (_kind: unknown, taken: Accept) => void (accept = taken) };
+  // Whoever takes its place answers nothing.
+  const silent = scriptedLeader(() => {});
+  const endpoint = { ...silent, accept: (_kind: unknown, taken: Accept) => void (accept = taken) };
   const leader = await leaderOfOne({}, endpoint, limits);
   const { topicId, partition } = leader.driver;
   const dial = (follower: number) => {
@@ -41,10 +45,10 @@ export async function dialledLeader(limits: Partial<LogLimits> = {}) {
       handlers.onFrame(Buffer.concat(header), Buffer.alloc(0));
     };
     /** Opens slot 1, with records of epoch 1 up to the end that is told. */
-    const open = ({ incarnation, stream, logEnd }: Opening): void => {
+    const open = ({ incarnation, stream, logEnd, epoch = 1 }: Opening): void => {
       const lastEpoch = logEnd === 0 ? undefined : leaderEpoch(1);
       const end = { stream, lastEpoch, logEnd: offset(logEnd) };
-      const epochs = { leaderEpoch: leaderEpoch(1), brokerEpoch: brokerEpoch(incarnation) };
+      const epochs = { leaderEpoch: leaderEpoch(epoch), brokerEpoch: brokerEpoch(incarnation) };
       say({ open: [{ slot: 1, topicId, partition, ...epochs, ...end }] });
     };
     return { frames, say, open, lose: () => handlers.onClose('silent') };

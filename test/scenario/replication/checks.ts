@@ -117,7 +117,8 @@ export function checkWorld(world: World): void {
     const { core } = broker;
     if (!broker.isUp) continue;
     if (core.watermark > core.log.end) throw new Violation(`S8 watermark above end`);
-    if (core.log.end !== broker.records.length) throw new Violation('the core lost count');
+    if (core.log.end !== (broker.cut?.to ?? broker.records.length))
+      throw new Violation('the core lost count');
     if (core.role.kind === 'leader') {
       world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, core.watermark);
     }

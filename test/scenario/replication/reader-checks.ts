@@ -33,11 +33,11 @@ export function checkReaders(world: World): void {
 }
 
 /** S13: the history that is kept is the one that the records give. */
-function checkHistory({ node, core, records }: TestBroker): void {
+function checkHistory({ node, core, records, cut }: TestBroker): void {
   const { history } = core.log;
   let entries = 0;
   let last = -1;
-  for (let at = 0; at < records.length; at++) {
+  for (let at = 0; at < (cut?.to ?? records.length); at++) {
     const epoch = records[at]?.epoch ?? 0;
     if (epoch === last) continue;
     const entry = history[entries++];

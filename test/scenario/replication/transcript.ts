@@ -21,6 +21,7 @@ import { checkWorld } from './checks.ts';
 import { decide, fence, openRound, replaceController } from './controller-twin.ts';
 import { deliver, refill } from './messages.ts';
 import { ends, type Place, settle } from './network.ts';
+import { produce, retry } from './producing.ts';
 import {
   applyMetadata,
   brokerOf,
@@ -32,9 +33,7 @@ import {
   flush,
   loseStorage,
   persist,
-  produce,
   restart,
-  retry,
   type World,
   type WorldOptions,
 } from './world.ts';

@@ -2,18 +2,18 @@
 import { revision } from '../../../proto/model/offset.ts';
 import { decide, fence, openRound } from './controller-twin.ts';
 import { deliver, type Message, refill } from './messages.ts';
+import { produce, retry } from './producing.ts';
 import {
   applyMetadata,
   brokerOf,
   copy,
   crash,
+  endCut,
   feed,
   flush,
   loseStorage,
   persist,
-  produce,
   restart,
-  retry,
   type TestBroker,
   type World,
 } from './world.ts';
@@ -42,6 +42,10 @@ export const actions = {
   persist(world: World, random: Random) {
     const broker = pick(world.brokers, random);
     if (broker?.isUp === true) persist(world, broker.node);
+  },
+  endCut(world: World, random: Random) {
+    const broker = pick(world.brokers, random);
+    if (broker !== undefined) endCut(world, broker);
   },
   open(world: World, random: Random) {
     const broker = pick(world.brokers, random);

@@ -14,6 +14,7 @@ const walks = Number(process.env['WALKS'] ?? '600');
 const configurations: readonly (readonly [name: string, options: WalkOptions, walks: number])[] = [
   ['3 replicas, k 2, minimum 2', three, walks],
   ['3 replicas, disks replaced often', disks, walks],
+  ['3 replicas, slow cuts', { ...three, cutsSlowly: true, recordsMax: 20 }, walks / 2],
   ['4 replicas, k 2, minimum 3', { ...three, replicas: 4, minInsyncReplicas: 3 }, walks / 4],
   ['5 replicas, k 3, minimum 2', { ...three, replicas: 5, semiSyncReplicas: 3 }, walks / 4],
   ['3 replicas, the controller decides', decided, walks / 6],

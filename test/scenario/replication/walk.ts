@@ -26,6 +26,8 @@ export interface WalkOptions {
   readonly hasSessions?: boolean;
   /** Disks lose records and nobody knows. */
   readonly isOverBudget?: boolean;
+  /** Much may happen while a log is being cut, an election too. */
+  readonly cutsSlowly?: boolean;
   /** The controller's own decisions, not the twin's. */
   readonly isProduction?: boolean;
   /** The rule to break; undefined: the product as it is. */
@@ -57,6 +59,7 @@ const weights: Record<keyof typeof actions, number> = {
   again: 4,
   flush: 10,
   persist: 3,
+  endCut: 0,
   open: 4,
   copy: 10,
   deliver: 6,
@@ -108,6 +111,7 @@ function bagOf(options: WalkOptions): readonly (keyof typeof actions)[] {
   if (options.isProduction === true) bag.push(...productionBag);
   if (options.hasSessions === true) bag.push('weak', 'weak', 'weak', 'lease', 'oldMetadata');
   if (options.isOverBudget === true) bag.push('loseUnnoticed', 'crash', 'restart', 'restart');
+  if (options.cutsSlowly === true) bag.push('endCut', 'round');
   return bag;
 }
 

@@ -6,7 +6,7 @@
 
 import type { EpochStart } from '../../../broker/log/core/epoch-history.ts';
 import type { Effect } from '../../../broker/replication/core/effects.ts';
-import type { Input, ProducerVerdict } from '../../../broker/replication/core/inputs.ts';
+import type { Input } from '../../../broker/replication/core/inputs.ts';
 import { step } from '../../../broker/replication/core/partition.ts';
 import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
@@ -38,6 +38,8 @@ export interface TestBroker {
   verifiedEpoch: number;
   /** Epochs asked to be made durable and not yet so. */
   persisting: number[];
+  /** The cut that is under way: until it ends, the disk has what is to go. */
+  cut?: { readonly to: number; readonly cuts: number } | undefined;
   /** How many of the controller's versions this broker has applied. */
   applied: number;
   /** How many there were before those that this process is told. */
@@ -53,6 +55,8 @@ export interface WorldOptions {
   readonly recordsMax?: number;
   /** More is lost than any promise survives: the one that is left is never to cut below the watermark. */
   readonly isOverBudget?: boolean;
+  /** A cut waits for `endCut`. */
+  readonly cutsSlowly?: boolean;
   readonly rules?: Rules;
   readonly roundRules?: RoundRules;
   /** The controller's own decisions, under these rules; undefined: the twin's. */
@@ -114,43 +118,23 @@ export function feed(world: World, node: NodeId, input: Input, payload?: TestRec
   for (const effect of effects) run(world, broker, effect, payload);
 }
 
-/** A producer sends one record; returns its id. */
-export function produce(world: World, node: NodeId, acks: Acks): number {
-  world.records++;
-  request(world, node, { id: world.records, acks }, { kind: 'fresh' });
-  return world.records;
-}
-
-/** A producer sends a record again: the leader's producer state finds it in its log, or does not. */
-export function retry(world: World, node: NodeId, id: number, acks: Acks): void {
-  const at = brokerOf(world, node).records.findIndex((record) => record.id === id);
-  const verdict: ProducerVerdict =
-    at < 0
-      ? { kind: 'fresh' }
-      : { kind: 'duplicate', baseOffset: offset(at), endOffset: offset(at + 1) };
-  request(world, node, { id, acks }, verdict);
-}
-
-function request(
-  world: World,
-  node: NodeId,
-  { id, acks }: { id: number; acks: Acks },
-  verdict: ProducerVerdict,
-): void {
-  world.requests.push({ id, acks, answer: '' });
-  const token = world.requests.length - 1;
-  const { nowMs } = world;
-  const deadlineMs = nowMs + 30_000;
-  const common = { token, count: 1, acks, deadlineMs, nowMs, verdict };
-  feed(world, node, { kind: 'produce', ...common, expectedOffset: undefined, isDiskFull: false });
-}
-
 /** Makes up to `count` more records durable. */
 export function flush(world: World, node: NodeId, count = Infinity): void {
   const broker = brokerOf(world, node);
+  if (broker.cut !== undefined) return;
   broker.storedEnd = Math.min(broker.records.length, broker.storedEnd + count);
   const { cuts } = broker.core.log;
   feed(world, node, { kind: 'stored', end: offset(broker.storedEnd), cuts });
+}
+
+/** Finishes the cut that is under way, if there is one. */
+export function endCut(world: World, broker: TestBroker): void {
+  const { cut } = broker;
+  if (cut === undefined) return;
+  broker.cut = undefined;
+  broker.records.length = cut.to;
+  broker.storedEnd = Math.min(broker.storedEnd, cut.to);
+  feed(world, broker.node, { kind: 'truncated', cuts: cut.cuts });
 }
 
 /** Finishes the writes of verified epochs. */
@@ -201,6 +185,7 @@ export function crash(world: World, node: NodeId, kept = 0): void {
   broker.records.length = Math.min(broker.records.length, broker.storedEnd + kept);
   broker.storedEnd = broker.records.length;
   broker.persisting = [];
+  broker.cut = undefined;
   for (const other of world.brokers) closeStreams(world, other, node);
 }
 
@@ -243,7 +228,7 @@ export function closeStreams(world: World, broker: TestBroker, peer: NodeId): vo
   }
 }
 
-/** Runs one effect: the disk obeys at once, except that a verified epoch waits for `persist`. */
+/** Runs one effect: the disk obeys at once, except for verified epochs and slow cuts. */
 function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRecord): void {
   const { node } = broker;
   switch (effect.kind) {
@@ -257,9 +242,8 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
       return;
     case 'truncate':
       onCut(world, node, effect);
-      broker.records.length = effect.to;
-      broker.storedEnd = Math.min(broker.storedEnd, effect.to);
-      return feed(world, node, { kind: 'truncated', cuts: effect.cuts });
+      broker.cut = effect;
+      return world.options.cutsSlowly === true ? undefined : endCut(world, broker);
     case 'persist-verified-epoch':
       broker.persisting.push(effect.epoch);
       return;

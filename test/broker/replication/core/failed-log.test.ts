@@ -1,8 +1,8 @@
 /** A replica whose log has failed. */
 import { expect, test } from 'vitest';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { leader, metadata, only, take } from './builders.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { leader, metadata, only, replica, take } from './builders.ts';
 
 const told = (change: number, epoch: number, node: number | undefined) => ({
   kind: 'metadata' as const,
@@ -30,4 +30,14 @@ test('knows what was committed last: a lost resignation and a repair are judged 
   take(state, told(3, 2, 2));
   take(state, told(2, 2, undefined));
   expect(state.metadata).toMatchObject({ leader: 2, leaderEpoch: 2 });
+});
+
+test('resigns an epoch in which it was elected during a cut that fails', () => {
+  const state = replica(3);
+  take(state, told(2, 2, 2));
+  const answer = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(1) } as const;
+  take(state, { kind: 'stream-answered', stream: 1, leaderEpoch: leaderEpoch(2), answer });
+  expect(only(take(state, told(3, 3, 1)), 'resign')).toEqual([]);
+  expect(take(state, { kind: 'log-failed' })).toEqual([{ kind: 'resign', leaderEpoch: 3 }]);
+  expect(take(state, told(4, 3, 1))).toEqual([]);
 });
