@@ -51,7 +51,7 @@ export function replicaGroupLog(
       return isLed();
     },
     get isLeaseHeld() {
-      return replica.isLeaseHeld;
+      return replica.judgedState.isLeaseHeld;
     },
     get refusal() {
       const { role } = replica.state;

@@ -83,10 +83,10 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     return this.#node.clock.now();
   }
 
-  /** By the clock: after a stall the state still says what was true before it (rule B3.13). */
-  get isLeaseHeld(): boolean {
+  /** For who answers on the lease: after a stall `state` still says what was true before it (rule B3.13). */
+  get judgedState(): PartitionState {
     this.#node.judgeLease();
-    return this.state.isLeaseHeld;
+    return this.state;
   }
 
   /** Appends a checked batch; `done` is called once, perhaps before this returns. */

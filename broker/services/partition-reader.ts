@@ -99,7 +99,7 @@ export class PartitionReader {
       return { kind: 'proving', done: this.#prove() };
     const position: Position | undefined =
       this.#epoch === undefined ? undefined : { offset: this.#next, epoch: this.#epoch };
-    const verdict = decideRead(this.replica.state, {
+    const verdict = decideRead(this.replica.judgedState, {
       offset: this.#next,
       position,
       token: this.#token(),

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { replicaGroupLog } from '../../../broker/group/group-log.ts';
 import { GroupShard } from '../../../broker/group/group-shard.ts';
-import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { tableOfNode2 } from '../partitions/table-of-node2.ts';
+import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
+import { leadingNode2 } from '../partitions/table-of-node2.ts';
 
 type Ask = (shard: GroupShard, answered: () => void) => void;
 
@@ -12,18 +12,11 @@ it.each<[string, Ask]>([
 ])(
   '%s that waited while the coordinator stood still is not answered on its lease',
   async (_, ask) => {
-    const { world, table, lease } = await tableOfNode2();
-    const empty = clusterOf(1, 2, 3);
-    const led = state([2, 3]);
-    await world.run(table.start(empty));
-    table.apply(after(empty, topicWith(led)));
-    await world.run(table.settled());
-    const [driver] = table.drivers();
-    if (driver === undefined) throw new Error('there is a leader');
+    const { world, table, driver, leaderEpoch, stall } = await leadingNode2();
     const shard = new GroupShard({
-      log: replicaGroupLog(driver, led.leaderEpoch, world.clock),
+      log: replicaGroupLog(driver, leaderEpoch, world.clock),
       clock: world.clock,
-      image: () => empty,
+      image: () => clusterOf(1, 2, 3),
       onEvent: () => undefined,
       onFailed: () => undefined,
     });
@@ -33,11 +26,7 @@ it.each<[string, Ask]>([
     await world.settle();
     expect(answers).toBe(1);
 
-    // The lease is over by the clock, and no timer has run yet. Node 3 takes nothing: it may lead by now.
-    lease.judge = () => {
-      lease.judge = () => undefined;
-      table.leaseChanged(false);
-    };
+    stall();
     ask(shard, () => answers++);
     await world.settle();
     expect(answers).toBe(1);

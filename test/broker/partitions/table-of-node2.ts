@@ -5,6 +5,7 @@ import { ReplicationStreams } from '../../../broker/replication/replication-stre
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
+import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { LogWorld } from '../log/log-world.ts';
 
@@ -57,4 +58,24 @@ export async function tableOfNode2(limits: Partial<LogLimits> = {}) {
     }),
   );
   return { world, table, node, told, resigned, lease };
+}
+
+/** The same with one partition, which it leads; its follower takes nothing, and may lead by now. */
+export async function leadingNode2() {
+  const { world, table, lease } = await tableOfNode2();
+  const empty = clusterOf(1, 2, 3);
+  const led = state([2, 3]);
+  await world.run(table.start(empty));
+  table.apply(after(empty, topicWith(led)));
+  await world.run(table.settled());
+  const [driver] = table.drivers();
+  if (driver === undefined) throw new Error('there is a leader');
+  /** The lease is over by the clock, and no timer has run yet. */
+  const stall = (): void => {
+    lease.judge = () => {
+      lease.judge = () => undefined;
+      table.leaseChanged(false);
+    };
+  };
+  return { world, table, driver, leaderEpoch: led.leaderEpoch, stall };
 }

@@ -2,6 +2,8 @@
 import { expect, it } from 'vitest';
 import { decideRead } from '../../../broker/replication/core/reading.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { leadingNode2 } from '../partitions/table-of-node2.ts';
+import { readerOf, room } from '../services/reader-of.ts';
 import { leaderOfOne } from './one-leader.ts';
 
 it('is told so once its leader has its lease again, though nothing is written', async () => {
@@ -14,4 +16,12 @@ it('is told so once its leader has its lease again, though nothing is written', 
   driver.onceMoved(() => verdicts.push(decideRead(driver.state, beyond)));
   driver.step({ kind: 'lease', isHeld: true });
   expect(verdicts).toMatchObject([{ kind: 'refused', code: 'OFFSET_OUT_OF_RANGE' }]);
+});
+
+it('is not told so by a leader that stood still: another one may have written there', async () => {
+  const { driver, stall } = await leadingNode2();
+  const step = () => readerOf(driver, { offset: offset(5) }).step(room);
+  expect(step()).toMatchObject({ part: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } });
+  stall();
+  expect(step()).toEqual({ kind: 'wait', isBehind: true });
 });

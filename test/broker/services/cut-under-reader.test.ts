@@ -1,16 +1,12 @@
 /** A reader for whom bytes came from the disk, and whose replica was cut before it took them. */
 import { expect, it } from 'vitest';
-import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import { PartitionReader } from '../../../broker/services/partition-reader.ts';
 import { scanBatches } from '../../../client/reader/read-chunk.ts';
-import type { PartitionRead } from '../../../proto/generated/highwater/v1/fetch.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { batch } from '../log/batches.ts';
-import { topic } from '../log/log-world.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { loneReplica } from '../replication/lone-replica.ts';
 import { scriptedLeader } from '../replication/scripted-leader.ts';
+import { readerOf, room } from './reader-of.ts';
 
 /** A follower of three committed records, of which the leader that comes next has the first alone, and two of its own. */
 async function cutFollower() {
@@ -37,18 +33,6 @@ async function cutFollower() {
     await world.settle(20_000);
   };
   return { world, driver, cut };
-}
-
-const room = { bytesMax: 1e6, room: Number.POSITIVE_INFINITY };
-
-function readerOf(replica: PartitionDriver, end: Partial<PartitionRead> = {}): PartitionReader {
-  const hosted = { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 };
-  const from = { topicId: topic, topic: '', partition: partitionNumber(0), offset: offset(0) };
-  return new PartitionReader(
-    { topic: hosted, replica },
-    { ...from, maxBytes: 0, ...end },
-    { level: 'session', proof: undefined as never },
-  );
 }
 
 it('is told that the end it reads up to was cut off, though the log is as long again', async () => {
