@@ -23,6 +23,8 @@ export function failLog(life: LogLifecycle, caught: unknown, end: Offset): void 
   if (code === 'STORAGE_ERROR') context.onFatal(caught);
 
   state.logEndOffset = end;
+  // A follower is told of a watermark as soon as it has accepted what lies below.
+  if (state.highWatermark > end) state.highWatermark = end;
   state.epochs = truncateEpochs(state.epochs, offset(end + 1));
   state.producers = undefined;
   // Nothing else holds what is gone: left here it could never be let go, being never written.

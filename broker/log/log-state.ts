@@ -38,11 +38,11 @@ export class LogState {
 
   constructor(record: LogRecord) {
     this.logStartOffset = record.logStartOffset;
-    this.highWatermark = record.highWatermark;
     this.logEndOffset = record.recoveryPoint.offset;
     this.recoveryPoint = record.recoveryPoint;
-    // An epoch may have begun behind bytes that the crash took, when nothing was marked yet.
+    // An epoch or the watermark may lie behind bytes that the crash took, when nothing was marked yet.
     const end = record.recoveryPoint.offset;
+    this.highWatermark = record.highWatermark < end ? record.highWatermark : end;
     this.epochs = record.epochs.filter((entry) => entry.startOffset <= end);
     this.verifiedEpoch = record.verifiedEpoch;
     this.damage = record.damage;

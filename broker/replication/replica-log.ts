@@ -239,10 +239,10 @@ export class ReplicaLog implements LogListener {
 
   /**
    * Remembered lazily: a crash may lose it. That of a log that begins anew comes with its new start: beside the
-   * old records it would say that all of them are committed.
+   * old records it would say that all of them are committed. One behind the end came with refused batches.
    */
   checkpointWatermark(to: Offset): void {
-    if (!this.#beginsAnew) this.#log.setHighWatermark(to);
+    if (!this.#beginsAnew && to <= this.endOffset) this.#log.setHighWatermark(to);
   }
 
   /** Records below are gone when it resolves; to the new start. Not above the watermark. */
