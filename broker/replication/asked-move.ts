@@ -6,6 +6,7 @@ import type { PartitionState as CommittedState } from '../../proto/metadata/reco
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { Input } from './core/inputs.ts';
+import { waitsToLead } from './core/roles.ts';
 import type { PartitionState } from './core/state.ts';
 import type { ReplicaNode } from './replica-node.ts';
 
@@ -18,7 +19,15 @@ const handOverMs = 1_000;
 /** The successor that is asked for, and who is to hold the partition. */
 export type PlacedPartition = Pick<CommittedState, 'successor' | 'replicas' | 'removing'>;
 
+/** The replica that is asked. */
+interface Mover {
+  readonly state: PartitionState;
+  step(input: Input): void;
+  onceMoved(callback: () => void): () => void;
+}
+
 export class AskedMove {
+  #stopWaiting: (() => void) | undefined;
   #asked: { readonly successor: NodeId; readonly leaderEpoch: LeaderEpoch } | undefined;
 
   /**
@@ -28,15 +37,21 @@ export class AskedMove {
    * alone needs no followers.
    */
   follow(
-    { role }: PartitionState,
-    { successor, replicas, removing }: PlacedPartition,
-    { clock, streams }: Pick<ReplicaNode, 'clock' | 'streams'>,
-    tell: (input: Input) => void,
+    replica: Mover,
+    placed: PlacedPartition,
+    host: Pick<ReplicaNode, 'clock' | 'streams'>,
   ): void {
+    const { role } = replica.state;
+    const { successor, replicas, removing } = placed;
+    this.#stopWaiting?.();
+    // It begins to lead when its cut ends, and no metadata comes with that.
+    this.#stopWaiting = waitsToLead(replica.state)
+      ? replica.onceMoved(() => this.follow(replica, placed, host))
+      : undefined;
     const asked = this.#asked;
     if (role.kind !== 'leader' || successor === undefined) {
       this.#asked = undefined;
-      if (asked !== undefined) tell({ kind: 'hand-over-cancelled' });
+      if (asked !== undefined) replica.step({ kind: 'hand-over-cancelled' });
       return;
     }
     const leaderEpoch = role.epoch;
@@ -45,10 +60,10 @@ export class AskedMove {
     this.#asked = move;
     const begin = (): void => {
       if (this.#asked !== move) return;
-      tell({ kind: 'hand-over', successor, deadlineMs: clock.now() + handOverMs });
+      replica.step({ kind: 'hand-over', successor, deadlineMs: host.clock.now() + handOverMs });
     };
     const isFollowed = replicas.some((node) => node !== successor && !removing.includes(node));
-    if (isFollowed) streams.onceReached(successor, begin);
+    if (isFollowed) host.streams.onceReached(successor, begin);
     else begin();
   }
 }

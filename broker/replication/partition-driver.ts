@@ -134,7 +134,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
 
   /** The metadata asks this leader to move the lead to a successor, or no longer does. */
   handOverAsAsked(placed: PlacedPartition): void {
-    this.#move.follow(this.state, placed, this.#node, (input) => this.step(input));
+    this.#move.follow(this, placed, this.#node);
   }
 
   /** Deletes records for good; followers are told with the next watermark. */

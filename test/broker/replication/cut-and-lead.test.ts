@@ -6,7 +6,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
 import { batch } from '../log/batches.ts';
-import { metadata } from './core/builders.ts';
+import { metadata, nodes } from './core/builders.ts';
 import { dialledLeader } from './dialled-leader.ts';
 import { loneReplica } from './lone-replica.ts';
 import { scriptedLeader } from './scripted-leader.ts';
@@ -118,4 +118,12 @@ it('gives a follower nothing of what is about to go, and its own records there a
   produceTo(driver, 0);
   await world.settle(10_000);
   expect(sentFrom()).toEqual([1]);
+});
+
+it('holds appends back for the successor that was named while it waited to lead', async () => {
+  const { world, driver } = await electedInCut();
+  const successor = nodeId(3);
+  driver.handOverAsAsked({ successor, replicas: nodes(1, 3), removing: nodes(1) });
+  await world.settle(10_000);
+  expect(driver.state.role).toMatchObject({ kind: 'leader', handOver: { successor } });
 });
