@@ -107,15 +107,22 @@ export class LogDirectory {
     await this.#left(keys);
   }
 
-  /** Sets a log aside that should not be here. Nothing of it is removed; resolves to its new path. */
-  async quarantine(key: LogKey): Promise<string> {
+  /**
+   * Sets a log aside that should not be here. Nothing of it is removed; resolves to its new path, or to
+   * undefined where the directory was closed first: then the log stays for the next start.
+   */
+  async quarantine(key: LogKey): Promise<string | undefined> {
+    if (this.#isClosed) return undefined;
+    // Not in what a close waits for first: on a full disk only the close of the log ends this.
     await this.#logs.get(logName(key))?.life.checkpoint('idle');
-    this.#leaving.add(logName(key));
-    await this.#forget([key]);
-    const path = await this.#setAside(key);
-    await this.#context.store.commit(new LogChanges().remove(key));
-    await this.#left([key]);
-    return path;
+    return this.#background.run(undefined, async () => {
+      this.#leaving.add(logName(key));
+      await this.#forget([key]);
+      const path = await this.#setAside(key);
+      await this.#context.store.commit(new LogChanges().remove(key));
+      await this.#left([key]);
+      return path;
+    });
   }
 
   /** A log that is made in the place of a stray would remove what it does not know of its files. */

@@ -255,7 +255,7 @@ export class PartitionTable {
   /** Those of them that are to be here by then; logs that are missing are made. */
   async #open(keys: readonly LogKey[], isStart: boolean): Promise<void> {
     const { logs } = this.#options;
-    const missing = keys.filter((key) => logs.get(key) === undefined && this.#present(key));
+    const missing = keys.filter((key) => this.#present(key) && logs.get(key) === undefined);
     if (missing.length > 0) await logs.create(missing);
     for await (const key of inTurns(keys, this.#options.node.clock)) {
       const present = this.#present(key);

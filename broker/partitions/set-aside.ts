@@ -22,6 +22,7 @@ export async function setAsideOthers(
 export async function setAside({ logs, logger }: Place, keys: readonly LogKey[]): Promise<void> {
   for (const key of keys) {
     const path = await logs.quarantine(key);
+    if (path === undefined) return;
     const text = 'A log that the metadata does not place here was set aside.';
     logger.warn('log-set-aside', text, { log: logName(key), path });
   }

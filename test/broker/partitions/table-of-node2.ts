@@ -42,7 +42,7 @@ export async function tableOfNode2(limits: Partial<LogLimits> = {}) {
     wantTicks() {},
     judgeLease: () => lease.judge(),
     logFailed: (_: unknown, { code }: { readonly code: string }) => told.push(code),
-    fail(error: unknown) {
+    fail(error: unknown): void {
       throw error;
     },
   };
