@@ -14,6 +14,7 @@ import type { LogFailure, LogListener, PartitionLog } from '../log/partition-log
 import { BadFiles, isDamage } from './bad-files.ts';
 import { baseOffsetOf } from './batch-ends.ts';
 import type { ProducerVerdict } from './core/inputs.ts';
+import { cutExactly } from './exact-cut.ts';
 
 /** A range of offsets to read, and at most how many bytes of it. */
 export interface ReadRange {
@@ -215,12 +216,8 @@ export class ReplicaLog implements LogListener {
 
   truncate(to: Offset, isKeptAside: boolean): Promise<void> {
     return this.#cut(async () => {
-      const isWhole = to === this.startOffset;
-      const end = await this.#log.truncateTo(to, { keepAside: isKeptAside });
-      // The start may lie inside a batch; then nothing of that batch is wanted. Or a deletion that was under
-      // way has passed the cut; then nothing is left.
-      if ((end < to && isWhole) || end > to) return this.#log.resetTo(to);
-      if (end === to) return;
+      const end = await cutExactly(this.#log, to, isKeptAside);
+      if (end === undefined) return;
       // The leader named a place inside a batch. The log is shorter than the core believes: both begin anew.
       const cause = new HighwaterError('DAMAGED_LOG', `The cut at ${to} fell to offset ${end}.`);
       this.#fail('DAMAGED_LOG', cause);
@@ -271,6 +268,8 @@ export class ReplicaLog implements LogListener {
     try {
       await cut();
     } catch (caught) {
+      // The log was deleted or set aside before the cut had opened it, and the replica has ended.
+      if (HighwaterError.from(caught).code === 'UNKNOWN_PARTITION') return;
       const isFull = caught instanceof FileSystemError && caught.isFull;
       if (!isFull && !isDamage(caught)) throw caught;
       // What would be kept aside finds no room, or bytes before the cut are lost: the log is as it was, and is
