@@ -21,6 +21,7 @@ import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { FormerReplicas } from './former-replicas.ts';
 import { inTurns } from './in-turns.ts';
 import { LeavingLogs } from './leaving-logs.ts';
 import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
@@ -42,8 +43,7 @@ export class PartitionTable {
   #hasForgotten = false;
   readonly maintenance: LogMaintenance;
   readonly #repair: ReplicaRepair;
-  /** Streams that replicas opened before they were taken out or moved away: leaders ignore lower ones. */
-  readonly #streams = new Map<string, number>();
+  readonly #former: FormerReplicas;
   readonly #leaving: LeavingLogs;
   /** Makes and removes logs, in the order of the changes that ask for it. */
   #work: Promise<void> = Promise.resolve();
@@ -51,9 +51,9 @@ export class PartitionTable {
   constructor(options: PartitionTableOptions) {
     this.#options = options;
     this.#repair = new ReplicaRepair(options.nodeId);
-    this.#leaving = new LeavingLogs(options, (keys) =>
-      this.#enqueue(() => this.#open(keys, false)),
-    );
+    const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys, false));
+    this.#former = new FormerReplicas(open);
+    this.#leaving = new LeavingLogs(options, open);
     this.maintenance = new LogMaintenance({
       logs: options.logs,
       clock: options.node.clock,
@@ -167,7 +167,7 @@ export class PartitionTable {
   /** The replica takes no part until it is opened again. */
   #takeOut(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
     driver.step({ kind });
-    this.#streams.set(logName(driver), driver.state.streams);
+    this.#former.add(driver);
     this.#drivers.delete(logName(driver));
   }
 
@@ -239,7 +239,7 @@ export class PartitionTable {
       return replicas.includes(this.#options.nodeId) ? [{ topicId, partition }] : [];
     });
     this.#drop(keys);
-    for (const key of keys) this.#streams.delete(logName(key));
+    for (const key of keys) this.#former.forget(key);
   }
 
   /** The replicas are not to be here any more: their logs go, those too that nobody has opened. */
@@ -260,7 +260,7 @@ export class PartitionTable {
     for await (const key of inTurns(keys, this.#options.node.clock)) {
       const present = this.#present(key);
       const log = present && logs.get(key);
-      if (log === undefined || present === undefined) continue;
+      if (log === undefined || present === undefined || this.#former.isCutting(key)) continue;
       if (this.find(key.topicId, key.partition) !== undefined) continue;
       const { topic, partition } = present;
       const replica = { log, partition, isCompacted: topic.settings.compacts };
@@ -285,7 +285,7 @@ export class PartitionTable {
   #host(log: PartitionLog, topic: TopicImage, partition: PartitionState, isStart: boolean): void {
     log.configure(logConfigOf(topic));
     this.#repair.hosted({ log, partition, isCompacted: topic.settings.compacts });
-    const streams = this.#streams.get(logName(log.key)) ?? 0;
+    const streams = this.#former.streamsOf(log.key);
     const driver = openReplica(this.#options, log, { partition, isStart, streams });
     this.#drivers.set(logName(log.key), driver);
     this.#tell(driver, topic, partition);

@@ -38,9 +38,10 @@ export class ReplicaLog implements LogListener {
   readonly badFiles = new BadFiles(() => this.#listener?.troubled());
   /** Of a log that was opened with bad bytes in it: what lies behind may be lost. */
   readonly goodEnd: number;
+  /** The cut that is under way; only read by others. */
+  cutting: Promise<void> | undefined;
   readonly #log: PartitionLog;
   #cuts = 0;
-  #isCutting = false;
   #beginsAnew = false;
   #waiting: (() => void)[] | undefined;
   #listener: ReplicaLogListener | undefined;
@@ -58,7 +59,7 @@ export class ReplicaLog implements LogListener {
   }
 
   onStored(storedEnd: Offset): void {
-    if (!this.#isCutting) this.#listener?.stored(storedEnd, this.#cuts);
+    if (this.cutting === undefined) this.#listener?.stored(storedEnd, this.#cuts);
     this.#release();
   }
 
@@ -127,7 +128,7 @@ export class ReplicaLog implements LogListener {
 
   /** Why a batch of this size cannot be taken now; definite, since nothing is appended. */
   refusalOf(bytes: number): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
-    return this.#isCutting ? 'OVERLOADED' : this.#log.refusalOf(bytes);
+    return this.cutting === undefined ? this.#log.refusalOf(bytes) : 'OVERLOADED';
   }
 
   /** What a leader has sent can be taken; otherwise it is asked for again, once more is stored. */
@@ -141,7 +142,7 @@ export class ReplicaLog implements LogListener {
    */
   judgeProducer(header: BatchHeader): ProducerVerdict | undefined {
     if (header.producerId < 0) return fresh;
-    if (this.#isCutting) return undefined;
+    if (this.cutting !== undefined) return undefined;
     const verdict = this.#log.checkSequence(header);
     if (verdict === undefined) return undefined;
     if (verdict.kind === 'append') return fresh;
@@ -264,9 +265,9 @@ export class ReplicaLog implements LogListener {
 
   async #cut(cut: () => Promise<void>): Promise<void> {
     this.#cuts++;
-    this.#isCutting = true;
+    this.cutting = cut();
     try {
-      await cut();
+      await this.cutting;
     } catch (caught) {
       // The log was deleted or set aside before the cut had opened it, and the replica has ended.
       if (HighwaterError.from(caught).code === 'UNKNOWN_PARTITION') return;
@@ -274,12 +275,12 @@ export class ReplicaLog implements LogListener {
       if (!isFull && !isDamage(caught)) throw caught;
       // What would be kept aside finds no room, or bytes before the cut are lost: the log is as it was, and is
       // cut once there is room, or the damage was found.
-      this.#isCutting = false;
+      this.cutting = undefined;
       if (isFull) this.#fail('DISK_FULL', caught);
       else this.#fail('DAMAGED_LOG', this.badFiles.note(caught));
       return;
     }
-    this.#isCutting = false;
+    this.cutting = undefined;
     // A cut flushes what it leaves, which may have been stored never before.
     this.#listener?.stored(this.#log.storedEnd, this.#cuts);
   }

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { after, clusterOf, theTopic } from '../../proto/metadata/metadata-builders.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { after, clusterOf, state, theTopic } from '../../proto/metadata/metadata-builders.ts';
 import { batch } from '../log/batches.ts';
 import { created } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
@@ -57,4 +57,21 @@ it('a stop between the steps of a cut is one in order', async () => {
   await world.settle(20_000);
   expect(failures).toEqual([]);
   expect(world.fatal).toBeUndefined();
+});
+
+it('the replica that takes its place begins with what the cut leaves', async () => {
+  const { world, table, log } = await cutting({ start: 0, to: 2 });
+  void log.markDamage(offset(1));
+  // Any change takes it out for its bad bytes, and in a round it is asked again what it has.
+  const led = state([1, 2, 3], { partitionEpoch: partitionEpoch(2) });
+  const changed = after(created, record('partitionChanged', { topicId: theTopic, state: led }));
+  table.apply(changed);
+  expect([...table.drivers()]).toEqual([]);
+  const epochs = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(3) };
+  const round = state([1, 2, 3], { ...epochs, leader: undefined, roundPurpose: 'leader-lost' });
+  table.apply(after(changed, record('roundOpened', { topicId: theTopic, state: round })));
+  await world.settle(20_000);
+  expect(log.logEndOffset).toBe(2);
+  expect(table.find(theTopic, key.partition)?.state.log).toMatchObject({ end: 2, stored: 2 });
+  table.stop();
 });
