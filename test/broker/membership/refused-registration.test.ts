@@ -9,6 +9,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
+import { deafListener } from './deaf-listener.ts';
 
 let world: MemoryWorld;
 afterEach(() => world.close());
@@ -38,7 +39,6 @@ it('a broker that is refused says once why, and goes on asking, with what it has
     logger,
     onDown: () => undefined,
   });
-  const nothing = () => undefined;
   let looks = 0;
   const driver = new MembershipDriver({
     links,
@@ -53,17 +53,7 @@ it('a broker that is refused says once why, and goes on asking, with what it has
     },
     appliedRevision: () => revision(0),
     storageStamp: () => 0,
-    listener: {
-      onGranted: () => Promise.resolve(),
-      onRegistered: nothing,
-      onActiveMissed: nothing,
-      onLease: nothing,
-      onFenced: nothing,
-      onActiveController: nothing,
-      onCommitted: nothing,
-      onStorageStamp: nothing,
-      onSuperseded: nothing,
-    },
+    listener: deafListener,
   });
   driver.start();
   await world.until(() => asked > 3);

@@ -15,6 +15,7 @@ import { silentLogger as logger } from '../../../proto/ports/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { tableOfNode2 } from '../partitions/table-of-node2.ts';
+import { deafListener } from './deaf-listener.ts';
 
 const sessionMs = 2_000;
 const empty = Buffer.alloc(0);
@@ -50,13 +51,12 @@ it('no replica keeps a lease that ends while the replicas are told of it', async
     after: (ms, callback) => steady.after(ms, callback),
     soon: (callback) => steady.soon(callback),
   };
-  const nothing = () => undefined;
   const links = new ControllerLinks({
     endpoint: own.endpoint,
     controllers: [controller.address],
     clock,
     logger,
-    onDown: nothing,
+    onDown: () => undefined,
   });
   const membership = new MembershipDriver({
     links,
@@ -69,9 +69,7 @@ it('no replica keeps a lease that ends while the replicas are told of it', async
     appliedRevision: () => revision(0),
     storageStamp: () => 0,
     listener: {
-      onGranted: () => Promise.resolve(),
-      onRegistered: nothing,
-      onActiveMissed: nothing,
+      ...deafListener,
       onLease(isHeld) {
         if (isHeld) {
           // The process stands still, and reaches no controller from then on.
@@ -80,11 +78,6 @@ it('no replica keeps a lease that ends while the replicas are told of it', async
         }
         table.leaseChanged(isHeld);
       },
-      onFenced: nothing,
-      onActiveController: nothing,
-      onCommitted: nothing,
-      onStorageStamp: nothing,
-      onSuperseded: nothing,
     },
   });
   lease.judge = () => membership.judgeLease();
