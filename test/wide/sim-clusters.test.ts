@@ -62,3 +62,8 @@ it('seed 348 without its fifth fault, which found a partition that waits after a
   const { violation } = await simulateCluster(348, { reduction });
   expect(violation).toBeUndefined();
 }, 120_000);
+
+it('seed 950148 going back, which found a replica that is killed when it was just filled again', async () => {
+  const { violation } = await simulateCluster(950_148, { goesBack: true });
+  expect(violation).toBeUndefined();
+}, 120_000);

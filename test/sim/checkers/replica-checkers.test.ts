@@ -30,7 +30,7 @@ function seen(node: number, over: Partial<SeenReplica> = {}): SeenReplica {
       topicId: topicId('00000000-0000-4000-8000-000000000001'),
       partition: partitionNumber(0),
       state,
-      log: { read: () => [] },
+      log: { read: () => [], isDamaged: false },
     },
     role: state.role,
     watermark: 0,
@@ -215,7 +215,10 @@ describe('S3, S6 and S7: one batch at a place', () => {
   };
   const holding = (node: number, bytes: Buffer): ReplicaChange => {
     const one = seen(node, { watermark: 1, end: 1 });
-    return change({ ...one, driver: { ...one.driver, log: { read: () => [bytes] } } });
+    return change({
+      ...one,
+      driver: { ...one.driver, log: { isDamaged: false, read: () => [bytes] } },
+    });
   };
 
   it('holds for the same bytes, and is violated by other ones or another epoch', () => {

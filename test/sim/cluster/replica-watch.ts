@@ -12,7 +12,7 @@ import type { SimNode } from './sim-node.ts';
 
 /** What checkers look at of a replica. */
 export type WatchedReplica = Pick<PartitionDriver, 'topicId' | 'partition' | 'state'> & {
-  readonly log: Pick<PartitionDriver['log'], 'read'>;
+  readonly log: Pick<PartitionDriver['log'], 'read' | 'isDamaged'>;
 };
 
 /** One replica in one life of its node. */

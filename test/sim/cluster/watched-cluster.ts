@@ -43,7 +43,8 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
     const wasMoved = metadata.takeMoved(place, id);
     // A suspect replica of a compacted log is copied from its beginning (rule 6.6).
     const isCopiedAnew = compacts(replica) && partitions(place)?.suspects.includes(id) === true;
-    if (wasMoved || isCopiedAnew) return false;
+    // What was filled in behind a mark of damage is cut once more, where the process ended before it was in sync.
+    if (wasMoved || isCopiedAnew || replica.driver.log.isDamaged) return false;
     return node?.disks === disk && (node.boots === boot || isFlushed(replica));
   };
   const isRegistered = ({ node, start, driver }: SeenReplica): boolean =>
