@@ -39,6 +39,8 @@ export async function converge(
         state === 'up' && running !== undefined && (running.broker?.readiness().length ?? 0) === 0,
     ),
   );
+  // A move that is asked for again and again may begin only now.
+  await expectWithin(cluster, 'the operator has an answer', () => !operator.isActing);
   await expectWithin(cluster, 'every partition is led by a full in-sync set', () =>
     cluster
       .partitions()

@@ -24,6 +24,8 @@ export class SimOperator {
   readonly #drained = new Set<number>();
   #client: Client | undefined;
   #isOver = false;
+  /** Something was asked for and has no answer yet; only read by others. */
+  isActing = false;
 
   constructor(cluster: SimCluster, swarm: ClusterSwarm) {
     this.#cluster = cluster;
@@ -41,7 +43,10 @@ export class SimOperator {
     });
     while (!this.#isOver) {
       await world.sleep(1 + this.#random.below(2 * everyMs));
-      if (!this.#isOver) await this.#act();
+      if (this.#isOver) break;
+      this.isActing = true;
+      await this.#act();
+      this.isActing = false;
     }
     for (const node of this.#drained) await this.#undoDrain(node);
     await this.#client.close();
