@@ -1,15 +1,10 @@
 import { afterEach, expect, it } from 'vitest';
-import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
-import { MembershipDriver } from '../../../broker/membership/membership-driver.ts';
-import { RegisterBrokerRequest } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { revision } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
-import { deafListener } from './deaf-listener.ts';
+import { emptyRegistration, loneMember } from './lone-member.ts';
 
 let world: MemoryWorld;
 afterEach(() => world.close());
@@ -32,29 +27,12 @@ it('a broker that is refused says once why, and goes on asking, with what it has
     ...silentLogger,
     warn: (_event: string, _message: string, fields?: object) => warnings.push(fields),
   };
-  const links = new ControllerLinks({
-    endpoint: own.endpoint,
-    controllers: [controller.address],
-    clock,
-    logger,
-    onDown: () => undefined,
-  });
   let looks = 0;
-  const driver = new MembershipDriver({
-    links,
-    clock,
-    logger,
-    sessionMs: 2_000,
-    heartbeatMs: 250,
-    nodeId: nodeId(1),
-    registration: () => {
-      looks++;
-      return RegisterBrokerRequest.decode(Buffer.alloc(0));
-    },
-    appliedRevision: () => revision(0),
-    storageStamp: () => 0,
-    listener: deafListener,
-  });
+  const registration = () => {
+    looks++;
+    return emptyRegistration();
+  };
+  const { links, driver } = loneMember(own, controller, { clock, logger, registration });
   driver.start();
   await world.until(() => asked > 3);
   expect(warnings).toEqual([]);

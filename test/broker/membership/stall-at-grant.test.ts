@@ -1,23 +1,19 @@
 import { expect, it } from 'vitest';
-import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
-import { MembershipDriver } from '../../../broker/membership/membership-driver.ts';
 import {
   HeartbeatResponse,
-  RegisterBrokerRequest,
   RegisterBrokerResponse,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
-import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { brokerEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
 import { silentLogger as logger } from '../../../proto/ports/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { tableOfNode2 } from '../partitions/table-of-node2.ts';
-import { deafListener } from './deaf-listener.ts';
+import { loneMember, sessionMs } from './lone-member.ts';
 
-const sessionMs = 2_000;
 const empty = Buffer.alloc(0);
 
 /** An active controller that grants whatever is asked for. */
@@ -51,33 +47,16 @@ it('no replica keeps a lease that ends while the replicas are told of it', async
     after: (ms, callback) => steady.after(ms, callback),
     soon: (callback) => steady.soon(callback),
   };
-  const links = new ControllerLinks({
-    endpoint: own.endpoint,
-    controllers: [controller.address],
+  const { links, driver: membership } = loneMember(own, controller, {
     clock,
     logger,
-    onDown: () => undefined,
-  });
-  const membership = new MembershipDriver({
-    links,
-    clock,
-    logger,
-    sessionMs,
-    heartbeatMs: 250,
-    nodeId: nodeId(2),
-    registration: () => RegisterBrokerRequest.decode(empty),
-    appliedRevision: () => revision(0),
-    storageStamp: () => 0,
-    listener: {
-      ...deafListener,
-      onLease(isHeld) {
-        if (isHeld) {
-          // The process stands still, and reaches no controller from then on.
-          stalledMs = sessionMs;
-          links.close();
-        }
-        table.leaseChanged(isHeld);
-      },
+    onLease(isHeld) {
+      if (isHeld) {
+        // The process stands still, and reaches no controller from then on.
+        stalledMs = sessionMs;
+        links.close();
+      }
+      table.leaseChanged(isHeld);
     },
   });
   lease.judge = () => membership.judgeLease();
