@@ -10,6 +10,7 @@ export type {
   BrokerInfo,
   ClusterInfo,
   DrainProgress,
+  ElectionInfo,
   ElectOptions,
   LossPreviewInfo,
   PartitionRef,

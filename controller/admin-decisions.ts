@@ -85,8 +85,9 @@ function clusterDecisions({
     forwarded(
       adminService.electLeader,
       (image, request) => decideElectLeader(image, rounds, request),
-      (previews) => ({
-        candidates: previews.map((one) => ({
+      ({ candidates, hindrance }) => ({
+        hindrance,
+        candidates: candidates.map((one) => ({
           ...one,
           verifiedEpoch: leaderEpoch(one.verifiedEpoch),
           storedEnd: offset(one.storedEnd),

@@ -7,8 +7,8 @@ import {
   ClusterAdmin,
   type ClusterInfo,
   type DrainProgress,
+  type ElectionInfo,
   type ElectOptions,
-  type LossPreviewInfo,
   type PartitionRef,
   type RemovalProgress,
 } from './cluster-admin.ts';
@@ -50,10 +50,7 @@ export interface Admin {
   remove(node: number, limits?: CallLimits): Promise<RemovalProgress>;
   /** What a drain or a removal has still to move. Changes nothing: somebody may have ended it. */
   leaving(node: number, limits?: CallLimits): Promise<LeavingProgress>;
-  elect(
-    target: PartitionRef,
-    options?: ElectOptions,
-  ): Promise<{ readonly candidates: readonly LossPreviewInfo[] }>;
+  elect(target: PartitionRef, options?: ElectOptions): Promise<ElectionInfo>;
   /** Replicas in preference order; an empty list cancels a running move. */
   reassign(target: PartitionRef, replicas: readonly number[], limits?: CallLimits): Promise<void>;
   /** The moves that run. */

@@ -105,6 +105,14 @@ export interface LossPreviewInfo {
   readonly why: string;
 }
 
+/** What an election costs, or would. */
+export interface ElectionInfo {
+  /** None while there is a leader: then nothing is lost. */
+  readonly candidates: readonly LossPreviewInfo[];
+  /** Of a dry run while there is a leader: why the wanted node would not get the lead, such as "is drained". */
+  readonly hindrance?: string | undefined;
+}
+
 export class ClusterAdmin {
   readonly #calls: AdminCalls;
   readonly #metadata: MetadataWatch;
@@ -169,12 +177,9 @@ export class ClusterAdmin {
   }
 
   /** Elects another leader; a dry run only tells what each candidate would lack. */
-  async elect(
-    target: PartitionRef,
-    options: ElectOptions = {},
-  ): Promise<{ readonly candidates: readonly LossPreviewInfo[] }> {
+  async elect(target: PartitionRef, options: ElectOptions = {}): Promise<ElectionInfo> {
     checkNames(options, electNames, 'elect');
-    const { candidates } = await this.#calls.change(
+    const { candidates, hindrance } = await this.#calls.change(
       adminService.electLeader,
       {
         requestId: this.#calls.requestId(),
@@ -187,6 +192,7 @@ export class ClusterAdmin {
       options,
     );
     return {
+      hindrance,
       candidates: candidates.map(({ nodeId, storedEnd, ...preview }) =>
         withJson({
           node: nodeId,

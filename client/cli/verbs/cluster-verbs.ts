@@ -61,7 +61,7 @@ export const clusterElectVerb: Verb = {
       const leader = wholeNumber(input, 'leader', 1);
       const before = await partitionOf(client, target, input);
       checkElection(input, target, before, leader);
-      const { candidates } = await client.admin.elect(target, {
+      const { candidates, hindrance } = await client.admin.elect(target, {
         unclean: input.has('unclean'),
         dryRun: input.has('dry-run'),
         signal: input.signal,
@@ -69,7 +69,7 @@ export const clusterElectVerb: Verb = {
       });
       const isPreview = input.has('dry-run') && before?.leader === undefined;
       if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
-      else if (input.has('dry-run')) await tellHandOver(client, input, target, { before, leader });
+      else if (input.has('dry-run')) tellHandOver(input, target, before, { leader, hindrance });
       else tellElection(input, target, before, leader);
       return exitCodes.done;
     }),
@@ -174,19 +174,15 @@ function tellCandidates(
 }
 
 /** What an election of a partition would do that has a leader: nobody loses anything. */
-async function tellHandOver(
-  client: Client,
-  { output, signal }: VerbInput,
+function tellHandOver(
+  { output }: VerbInput,
   target: PartitionRef,
-  asked: { readonly before: PartitionInfo | undefined; readonly leader: number | undefined },
-): Promise<void> {
-  const { leader, replicas = [], isr = [] } = asked.before ?? {};
-  const wanted = asked.leader ?? replicas[0];
+  before: PartitionInfo | undefined,
+  asked: { readonly leader: number | undefined; readonly hindrance: string | undefined },
+): void {
+  const { leader, replicas = [], isr = [] } = before ?? {};
+  const { leader: wanted = replicas[0], hindrance } = asked;
   const isInSync = wanted !== undefined && isr.includes(wanted);
-  const hindrance =
-    wanted === undefined || wanted === leader
-      ? undefined
-      : await whyNotLeader(client, target, wanted, signal);
   const facts = { ...target, leader, wanted, isInSync };
   output.value(hindrance === undefined ? facts : { ...facts, hindrance });
   if (wanted === leader)
@@ -195,24 +191,6 @@ async function tellHandOver(
     output.say(`There is a leader, and it would not hand over: node ${wanted} ${hindrance}.`);
   else if (isInSync) output.say('There is a leader: it hands over in order, and nothing is lost.');
   else output.say('There is a leader, and this node is not in sync: it would be waited for.');
-}
-
-/** Why the controllers give a node no lead, in sync or not. */
-async function whyNotLeader(
-  { admin }: Client,
-  { topic, partition }: PartitionRef,
-  wanted: number,
-  signal: AbortSignal,
-): Promise<string | undefined> {
-  const { brokers } = await admin.describeCluster({ signal });
-  const state = brokers.find(({ node }) => node === wanted)?.state ?? '';
-  if (state.endsWith('drain')) return 'is drained';
-  if (state.endsWith('remove')) return 'is being removed';
-  if (state === 'stopping') return 'is stopping';
-  const moves = await admin.reassignments({ signal });
-  const move = moves.find((one) => one.topic === topic && one.partition === partition);
-  const isDropped = move !== undefined && !move.isGrowing && !move.replicas.includes(wanted);
-  return isDropped ? 'is about to lose its replica' : undefined;
 }
 
 function tellElection(

@@ -2,7 +2,7 @@
  * An election that an operator asks for: a planned move while all is well, a preview of what each
  * candidate would lose, or an unclean election, which says what it cost and keeps the bytes cut off.
  */
-import { mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
+import { isLeaving, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
@@ -35,12 +35,21 @@ export interface LossPreview {
   readonly why: string;
 }
 
+export interface ElectionAnswer {
+  /** None while there is a leader: then nothing is lost. */
+  readonly candidates: readonly LossPreview[];
+  /** Of a dry run while there is a leader: why it would not hand over. */
+  readonly hindrance?: string | undefined;
+}
+
+const noLoss: ElectionAnswer = { candidates: [] };
+
 /** Decides an operator's election. */
 export function decideElectLeader(
   image: MetadataImage,
   rounds: RoundsState,
   request: ElectLeader,
-): Outcome<readonly LossPreview[]> {
+): Outcome<ElectionAnswer> {
   const hosted = findPartition(image, request.topic, request.partition);
   if ('code' in hosted) return hosted;
   const { topic, partition } = hosted;
@@ -56,7 +65,7 @@ export function decideElectLeader(
   const round = roundOf(rounds, topic.topicId, partition.partition);
   const answers = round === undefined ? [] : electionOf(rounds, image, round, hosted).answers;
   const preview = previewOf(hosted, answers);
-  if (request.dryRun) return decided(preview);
+  if (request.dryRun) return decided({ candidates: preview });
   const subject = subjectOf(hosted);
   if (!request.unclean || round === undefined) {
     return refused(
@@ -72,29 +81,40 @@ function planned(
   image: MetadataImage,
   hosted: HostedPartition,
   request: ElectLeader,
-): Outcome<readonly LossPreview[]> {
+): Outcome<ElectionAnswer> {
   const { partition } = hosted;
   const wanted = request.leader ?? partition.replicas[0];
-  if (wanted === undefined || wanted === partition.leader || request.dryRun) return decided([]);
+  if (wanted === undefined || wanted === partition.leader) return decided(noLoss);
+  const hindrance = hindranceOf(image, hosted, wanted);
+  if (request.dryRun) return decided({ ...noLoss, hindrance });
+  const subject = `${subjectOf(hosted)}: broker ${wanted}`;
   const { intent } = image.brokers.get(wanted) ?? {};
   // Clients wait out an ineligible replica; what an operator has decided does not pass by itself.
   if (intent === 'drain' || intent === 'remove') {
-    const why = intent === 'drain' ? 'is drained; undo that first' : 'is being removed';
-    const text = `${subjectOf(hosted)}: broker ${wanted} ${why}`;
+    const text = `${subject} ${hindrance}${intent === 'drain' ? '; undo that first' : ''}`;
     return refused('INVALID_REQUEST', text, { nodeId: wanted, intent });
   }
-  const isPossible = partition.isr.includes(wanted) && mayBePlannedLeader(image, partition, wanted);
-  if (!isPossible) {
+  if (hindrance !== undefined || !partition.isr.includes(wanted)) {
     const facts = { nodeId: wanted, isr: partition.isr.join(',') };
-    return refused(
-      'INELIGIBLE_REPLICA',
-      `${subjectOf(hosted)}: broker ${wanted} is not in sync, or is to serve no longer`,
-      facts,
-    );
+    return refused('INELIGIBLE_REPLICA', `${subject} ${hindrance ?? 'is not in sync'}`, facts);
   }
-  if (partition.successor === wanted) return decided([]);
+  if (partition.successor === wanted) return decided(noLoss);
   const { record: asked, event } = askHandOver(hosted, wanted, 'asked for by an operator');
-  return decided([], [asked], [event]);
+  return decided(noLoss, [asked], [event]);
+}
+
+/** Why a replica gets no lead, in sync or not. */
+function hindranceOf(
+  image: MetadataImage,
+  { partition }: HostedPartition,
+  node: NodeId,
+): string | undefined {
+  if (mayBePlannedLeader(image, partition, node)) return undefined;
+  const { intent, state } = image.brokers.get(node) ?? {};
+  if (intent === 'drain') return 'is drained';
+  if (intent === 'remove') return 'is being removed';
+  if (isLeaving(partition, node)) return 'is about to lose its replica';
+  return state === 'stopping' ? 'is stopping' : 'is fenced';
 }
 
 function unclean(
@@ -102,7 +122,7 @@ function unclean(
   round: OpenRound,
   answers: readonly RoundAnswer[],
   ...[wanted, preview]: [NodeId | undefined, readonly LossPreview[]]
-): Outcome<readonly LossPreview[]> {
+): Outcome<ElectionAnswer> {
   const { topic, partition } = hosted;
   const subject = subjectOf(hosted);
   const answer = answers.find(({ nodeId }) => nodeId === wanted);
@@ -140,7 +160,8 @@ function unclean(
     reason: 'an operator accepted the loss',
     evidence,
   } as const;
-  return decided(preview, [record('partitionElected', { topicId: topic.topicId, state })], [event]);
+  const elected = record('partitionElected', { topicId: topic.topicId, state });
+  return decided({ candidates: preview }, [elected], [event]);
 }
 
 function previewOf(hosted: HostedPartition, answers: readonly RoundAnswer[]): LossPreview[] {

@@ -228,7 +228,7 @@ describe('an operator’s election', () => {
     const preview = world.commit(
       decideElectLeader(world.image, world.upkeep.rounds, elect({ dryRun: true, unclean: true })),
     );
-    expect(preview).toMatchObject([
+    expect(preview.candidates).toMatchObject([
       { nodeId: 2, storedEnd: 30, recordsLostAtLeast: 0, suspect: true },
       { nodeId: 3, storedEnd: 10, recordsLostAtLeast: 20, suspect: true },
     ]);
@@ -265,7 +265,10 @@ describe('an operator’s election', () => {
     world.propose(world.proposal('orders', [1, 2]));
     const ask = (leader: number) =>
       decideElectLeader(world.image, world.upkeep.rounds, elect({ leader: nodeId(leader) }));
-    expect(refusal(ask(3)).code).toBe('INELIGIBLE_REPLICA');
+    expect(refusal(ask(3))).toMatchObject({
+      code: 'INELIGIBLE_REPLICA',
+      message: 'orders/0: broker 3 is not in sync',
+    });
     expect(refusal(ask(9)).code).toBe('INVALID_REQUEST');
     world.commit(ask(2));
     expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 2, leaderEpoch: 1 });

@@ -54,6 +54,8 @@ it('a dry run of an election promises a hand-over only where there would be one'
   expect(await dryRun(2)).toContain('node 2 leads t/0 already');
   cluster.node(3)?.kill();
   await time.advance(1_500);
+  await run(admin.drain(3, { undo: true }));
+  expect(await dryRun(3)).toContain('it would not hand over: node 3 is fenced');
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
   expect(await dryRun(4)).toContain('it would not hand over: node 4 is about to lose its replica');
 });

@@ -1037,12 +1037,15 @@ export const ElectLeaderRequest = {
 export interface ElectLeaderResponse {
   readonly candidates: readonly LossPreview[];
   readonly revision: Revision;
+  /** Of a dry run while there is a leader: why the wanted one would not get the lead, in sync or not ("is drained"). */
+  readonly hindrance?: string | undefined;
 }
 
 export const ElectLeaderResponse = {
   write(message: ElectLeaderResponse, writer: Writer): Writer {
     for (const item of message.candidates) LossPreview.write(item, writer.uint32(10).fork()).ldelim();
     if (message.revision !== 0) writeWhole(writer.uint32(16), 'uint64', message.revision);
+    if (message.hindrance !== undefined) writer.uint32(26).string(message.hindrance);
     return writer;
   },
   encode(message: ElectLeaderResponse): readonly Uint8Array[] {
@@ -1051,16 +1054,18 @@ export const ElectLeaderResponse = {
   read(reader: Reader, end: number): ElectLeaderResponse {
     const candidates_: LossPreview[] = [];
     let revision_: Revision = 0 as Revision;
+    let hindrance_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: bounded(candidates_.length, 'candidates'); candidates_.push(LossPreview.read(reader, nested(reader))); break;
         case 16: revision_ = branded(makeRevision, whole(reader, 'uint64', 'revision'), 'revision'); break;
+        case 26: hindrance_ = reader.string(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { candidates: candidates_, revision: revision_ };
+    return { candidates: candidates_, revision: revision_, hindrance: hindrance_ };
   },
   decode(bytes: Uint8Array): ElectLeaderResponse {
     return guarded('ElectLeaderResponse', bytes, (reader) => ElectLeaderResponse.read(reader, reader.len));
