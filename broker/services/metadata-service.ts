@@ -25,6 +25,7 @@ import type {
 import type { Authorizer } from '../access/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
 import { awaitRevision } from './await-revision.ts';
+import { partsOf } from './metadata-parts.ts';
 import type { MetadataSource } from './metadata-source.ts';
 import { deltaUpdate, snapshotUpdate, type TopicFilter } from './metadata-view.ts';
 
@@ -91,6 +92,7 @@ class MetadataStream {
   #held = revision(0);
   #toldFacts: string = '';
   #isAsked = false;
+  #takesParts = false;
   #hasRoom = true;
   readonly #tellSoon: () => void;
 
@@ -122,6 +124,7 @@ class MetadataStream {
     // Of topics that were not wanted before, the client holds nothing of any revision.
     const isWider = this.#isAsked && !isWithin(wanted, this.#wanted);
     this.#wanted = wanted;
+    this.#takesParts = request.takesParts;
     this.#told = isWider ? undefined : source.imageAt(request.revision);
     this.#held = request.revision;
     this.#toldFacts = '';
@@ -149,6 +152,7 @@ class MetadataStream {
     // that would not name what came and went in between, and the client may hold it.
     this.#told = this.#held > image.revision ? undefined : image;
     this.#toldFacts = factsText;
-    this.#hasRoom = this.#stream.send(update);
+    for (const part of this.#takesParts ? partsOf(update) : [update])
+      this.#hasRoom = this.#stream.send(part);
   }
 }

@@ -74,6 +74,7 @@ function head(image: MetadataImage, more: UpdateFacts): MetadataUpdate {
     stale: more.isStale,
     controller: more.controller,
     tellsMoves: true,
+    isContinued: false,
   };
 }
 

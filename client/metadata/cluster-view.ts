@@ -59,7 +59,9 @@ export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterV
   const topicsById = new Map(update.isSnapshot ? [] : view.topicsById);
   for (const id of update.deletedTopics) topicsById.delete(id);
   for (const topic of update.topics) {
-    topicsById.set(topic.topicId, mergeTopic(view.topicsById.get(topic.topicId), topic));
+    // A large one comes in pieces.
+    const before = topicsById.get(topic.topicId) ?? view.topicsById.get(topic.topicId);
+    topicsById.set(topic.topicId, mergeTopic(before, topic));
   }
   return {
     clusterId: update.clusterId === '' ? view.clusterId : update.clusterId,

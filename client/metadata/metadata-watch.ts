@@ -39,6 +39,8 @@ interface OpenStream {
   readonly address: string;
   readonly channel: RpcChannel;
   stream: RpcStream<WatchMetadataRequest> | undefined;
+  /** Of an update whose last message has not come. */
+  readonly parts: MetadataUpdate[];
 }
 
 export class MetadataWatch {
@@ -126,12 +128,12 @@ export class MetadataWatch {
     if (this.#isClosed) return;
     const address = this.#rotation.next();
     const channel = this.#options.channels.to(address, 'control');
-    const open: OpenStream = { address, channel, stream: undefined };
+    const open: OpenStream = { address, channel, stream: undefined, parts: [] };
     this.#open = open;
     open.stream = channel.stream(
       metadataService.watchMetadata,
       {
-        onMessage: (update) => this.#onUpdate(open, update),
+        onMessage: (part) => this.#onPart(open, part),
         onClose: (error) => this.#onClose(open, error),
       },
       { headers: this.#options.channels.headers },
@@ -139,9 +141,13 @@ export class MetadataWatch {
     this.#ask(open);
   }
 
-  /** Asks on the stream; without an answer the broker is left. */
   #ask(open: OpenStream): void {
-    open.stream?.send({ revision: this.#view.revision, topics: [] });
+    open.stream?.send({ revision: this.#view.revision, topics: [], takesParts: true });
+    this.#awaitAnswer(open);
+  }
+
+  /** Without one the broker is left. */
+  #awaitAnswer(open: OpenStream): void {
     this.#answerTimer?.cancel();
     const dueMs = answerMs * Math.min(1 + this.#failures, patienceMax);
     this.#answerTimer = this.#options.machine.clock.after(dueMs, () => {
@@ -150,8 +156,19 @@ export class MetadataWatch {
     });
   }
 
-  #onUpdate(open: OpenStream, update: MetadataUpdate): void {
+  #onPart(open: OpenStream, part: MetadataUpdate): void {
     if (this.#open !== open) return;
+    open.parts.push(part);
+    if (part.isContinued) return this.#awaitAnswer(open);
+    const parts = open.parts.splice(0);
+    this.#onUpdate(open, {
+      ...part,
+      topics: parts.flatMap(({ topics }) => topics),
+      deletedTopics: parts.flatMap(({ deletedTopics }) => deletedTopics),
+    });
+  }
+
+  #onUpdate(open: OpenStream, update: MetadataUpdate): void {
     this.#answerTimer?.cancel();
     this.#answerTimer = undefined;
     const known = this.#view.clusterId;

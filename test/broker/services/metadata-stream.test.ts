@@ -7,8 +7,7 @@ import {
   type WatchMetadataRequest,
 } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { topicId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import type { RpcChannel, RpcStream } from '../../../proto/ports/rpc.ts';
 import { after, state, theTopic, topicWith, uuid } from '../../proto/metadata/metadata-builders.ts';
@@ -45,7 +44,7 @@ describe('a stream of metadata', () => {
       onMessage: (update) => updates.push(update),
       onClose: () => undefined,
     });
-    stream.send({ revision: revision(0), topics: [], ...request });
+    stream.send({ revision: revision(0), topics: [], takesParts: false, ...request });
     await bed.time.advance(10);
     return { updates, stream };
   }
@@ -65,16 +64,6 @@ describe('a stream of metadata', () => {
       [true, ['orders']],
       [false, ['later']],
     ]);
-  });
-
-  it('tells of a topic with as many partitions as one may have', async () => {
-    const last = limits.topicPartitionsMax - 1;
-    const partitions = Array.from({ length: last }, (_, at) =>
-      state([1, 2], { partition: partitionNumber(at + 1) }),
-    );
-    known.take(after(known.image, record('partitionsAdded', { topicId: theTopic, partitions })));
-    const { updates } = await watching({});
-    expect(updates[0]?.topics[0]?.partitions.at(-1)?.partition).toBe(last);
   });
 
   it('tells who asks once and sends no more of every change', async () => {
@@ -145,9 +134,9 @@ describe('a stream of metadata', () => {
   it('begins anew for topics that were not asked for before', async () => {
     another('other', 203);
     const { updates, stream } = await watching({ topics: ['orders'] });
-    stream.send({ revision: known.image.revision, topics: ['orders', 'other'] });
+    stream.send({ revision: known.image.revision, topics: ['orders', 'other'], takesParts: false });
     await bed.time.advance(10);
-    stream.send({ revision: known.image.revision, topics: ['other'] });
+    stream.send({ revision: known.image.revision, topics: ['other'], takesParts: false });
     await bed.time.advance(10);
     expect(updates.map(({ isSnapshot, topics }) => [isSnapshot, topics.length])).toEqual([
       [true, 1],

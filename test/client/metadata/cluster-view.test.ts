@@ -37,6 +37,7 @@ function update(at: number, more: Partial<MetadataUpdate>): MetadataUpdate {
     isSnapshot: false,
     stale: false,
     tellsMoves: true,
+    isContinued: false,
     ...nothing,
     ...more,
   };

@@ -188,6 +188,7 @@ export class FakeCluster {
       revision: revision(this.revision),
       clusterId: '11111111-1111-4111-8111-111111111111',
       isSnapshot,
+      isContinued: false,
       brokers: Array.from(this.brokers.keys(), (id) => ({
         nodeId: id,
         host: this.#hosts.get(id) ?? '',

@@ -49,12 +49,16 @@ export interface WatchMetadataRequest {
   readonly revision: Revision;
   /** Only these topics; all if empty. A later message replaces the list. */
   readonly topics: readonly string[];
+  /** A large update may come in several messages, each below 4 MiB: see `is_continued`. Without this, what a large
+   * cluster holds may be more than a client can read. */
+  readonly takesParts: boolean;
 }
 
 export const WatchMetadataRequest = {
   write(message: WatchMetadataRequest, writer: Writer): Writer {
     if (message.revision !== 0) writeWhole(writer.uint32(8), 'uint64', message.revision);
     for (const item of message.topics) writer.uint32(18).string(item);
+    if (message.takesParts) writer.uint32(24).bool(message.takesParts);
     return writer;
   },
   encode(message: WatchMetadataRequest): readonly Uint8Array[] {
@@ -63,16 +67,18 @@ export const WatchMetadataRequest = {
   read(reader: Reader, end: number): WatchMetadataRequest {
     let revision_: Revision = 0 as Revision;
     const topics_: string[] = [];
+    let takesParts_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: revision_ = branded(makeRevision, whole(reader, 'uint64', 'revision'), 'revision'); break;
         case 18: bounded(topics_.length, 'topics'); topics_.push(reader.string()); break;
+        case 24: takesParts_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { revision: revision_, topics: topics_ };
+    return { revision: revision_, topics: topics_, takesParts: takesParts_ };
   },
   decode(bytes: Uint8Array): WatchMetadataRequest {
     return guarded('WatchMetadataRequest', bytes, (reader) => WatchMetadataRequest.read(reader, reader.len));
@@ -97,6 +103,9 @@ export interface MetadataUpdate {
   readonly controller?: NodeId | undefined;
   /** Partitions name the replicas that a reassignment adds and removes. Brokers of earlier versions do not. */
   readonly tellsMoves: boolean;
+  /** Not an update yet: its topics and deleted topics belong to the next message that is not continued. A topic may
+   * come more than once then, with other partitions each time. */
+  readonly isContinued: boolean;
 }
 
 export const MetadataUpdate = {
@@ -111,6 +120,7 @@ export const MetadataUpdate = {
     if (message.stale) writer.uint32(64).bool(message.stale);
     if (message.controller !== undefined) writer.uint32(72).uint32(message.controller);
     if (message.tellsMoves) writer.uint32(80).bool(message.tellsMoves);
+    if (message.isContinued) writer.uint32(88).bool(message.isContinued);
     return writer;
   },
   encode(message: MetadataUpdate): readonly Uint8Array[] {
@@ -127,6 +137,7 @@ export const MetadataUpdate = {
     let stale_: boolean = false;
     let controller_: NodeId | undefined = undefined;
     let tellsMoves_: boolean = false;
+    let isContinued_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -141,11 +152,12 @@ export const MetadataUpdate = {
         case 64: stale_ = reader.bool(); break;
         case 72: controller_ = branded(makeNodeId, reader.uint32(), 'controller'); break;
         case 80: tellsMoves_ = reader.bool(); break;
+        case 88: isContinued_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { revision: revision_, clusterId: clusterId_, isSnapshot: isSnapshot_, brokers: brokers_, topics: topics_, deletedTopics: deletedTopics_, removedBrokers: removedBrokers_, stale: stale_, controller: controller_, tellsMoves: tellsMoves_ };
+    return { revision: revision_, clusterId: clusterId_, isSnapshot: isSnapshot_, brokers: brokers_, topics: topics_, deletedTopics: deletedTopics_, removedBrokers: removedBrokers_, stale: stale_, controller: controller_, tellsMoves: tellsMoves_, isContinued: isContinued_ };
   },
   decode(bytes: Uint8Array): MetadataUpdate {
     return guarded('MetadataUpdate', bytes, (reader) => MetadataUpdate.read(reader, reader.len));
