@@ -239,6 +239,8 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     for (const batch of [...this.#batches]) {
       if (batch.sequence === undefined) continue;
       batch.sequence = undefined;
+      // It is late and was told so: it keeps its place until its answer has been counted.
+      if (batch.state === 'in-flight') continue;
       if (batch.state === 'answered') batch.state = 'ready';
       // Whose deadline has passed was told that it is not written: it does not go on either.
       const isOver = batch.isTold && batch.state === 'ready';

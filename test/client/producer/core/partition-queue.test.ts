@@ -175,6 +175,23 @@ describe('the batches of one partition', () => {
     expect(one.log.values).not.toContain(1);
   });
 
+  it('go on after a sequence was given up while one that may be written was in flight', () => {
+    const one = world(100);
+    one.append(1);
+    one.append(1);
+    one.pump();
+    one.handle(refusal('LEADERSHIP_LOST'));
+    one.handle(refusal('NOT_LEADER'));
+    one.answer();
+    one.answer();
+    one.pump(1);
+    one.expire(100);
+    one.append(1);
+    one.append(1);
+    one.finish();
+    expect(one.log.values).toEqual([0, 2, 3]);
+  });
+
   it('wait for a pause after a refusal, and not when the leader has changed', () => {
     const one = world();
     one.append(1);
@@ -206,6 +223,7 @@ const step = fc.oneof(
   { weight: 6, arbitrary: fc.constant({ kind: 'append' as const }) },
   { weight: 3, arbitrary: fc.constant({ kind: 'gather' as const }) },
   { weight: 6, arbitrary: fc.constant({ kind: 'pump' as const }) },
+  { weight: 3, arbitrary: fc.constant({ kind: 'trickle' as const }) },
   { weight: 8, arbitrary: fc.constant({ kind: 'handle' as const }) },
   { weight: 8, arbitrary: fc.constant({ kind: 'answer' as const }) },
   {
@@ -230,6 +248,7 @@ function run(steps: readonly Step[]): QueueWorld {
     if (now.kind === 'append') one.append(1);
     else if (now.kind === 'gather') one.append(3, 'all', false);
     else if (now.kind === 'pump') one.pump();
+    else if (now.kind === 'trickle') one.pump(1);
     else if (now.kind === 'handle') one.handle();
     else if (now.kind === 'answer') one.answer();
     else if (now.kind === 'refuse') one.handle(refusal(now.code));

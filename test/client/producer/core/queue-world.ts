@@ -127,8 +127,9 @@ export class QueueWorld {
     return { batch: this.queue.begin(plan, builder), builder };
   }
 
-  pump(): void {
-    for (;;) {
+  /** Sends what may leave; only so many where the message, or the stream, is full. */
+  pump(count = Number.POSITIVE_INFINITY): void {
+    for (let sent = 0; sent < count; sent++) {
       const batch = this.queue.next(this.nowMs);
       if (batch === undefined) return;
       const bytes = Buffer.from(this.queue.send(batch));
