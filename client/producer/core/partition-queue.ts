@@ -1,8 +1,8 @@
 /**
  * The batches of one partition, from first to last, and what becomes of each.
  *
- * Invariants: (1) batches are sent in the order of their records, and at most `inFlightMax` are
- * unanswered (rule B6.5); (2) once one was refused nothing is sent until all in flight are answered,
+ * Invariants: (1) batches are sent in the order of their records, at most `inFlightMax` from the oldest
+ * unanswered on (rule B6.5); (2) once one was refused nothing is sent until all in flight are answered,
  * then they are sent again from the first: order survives every retry; (3) a batch that may have been
  * written is only ever sent again under the same sequence, so it is written once (rule B6.2); where
  * the sequence was lost it fails as maybe written, while those that were certainly not written go on
@@ -46,10 +46,11 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return this.#isIdempotent && this.sequence.identity === undefined;
   }
 
-  /** So many more batches may be unanswered. */
+  /** So many more may be sent, and the broker still remembers the oldest when that is sent again. */
   get #room(): number {
     if (!this.#rules.limitsInFlight) return Number.POSITIVE_INFINITY;
-    return (this.#isIdempotent ? limits.producerInFlightMax : 1) - this.#inFlight;
+    const taken = this.#inFlight + (this.#batches[0]?.overtakenBy ?? 0);
+    return (this.#isIdempotent ? limits.producerInFlightMax : 1) - taken;
   }
 
   get isEmpty(): boolean {
@@ -134,6 +135,10 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
   written(batch: QueuedBatch<Waiters>, nowMs: number): readonly BatchFailed<Waiters>[] {
     this.#inFlight--;
     this.#failures = 0;
+    for (const before of this.#batches) {
+      if (before === batch) break;
+      before.overtakenBy++;
+    }
     this.#remove(batch);
     return this.#settle(nowMs, 0);
   }

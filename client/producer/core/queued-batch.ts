@@ -58,6 +58,8 @@ export class QueuedBatch<Waiters> {
   #bytes: Buffer | undefined;
   /** Attempts so far; an answer to an earlier one is ignored. */
   attempts = 0;
+  /** Later batches that were acknowledged before it: its message waits for the slowest of its partitions. */
+  overtakenBy = 0;
   /** Some attempt may have been applied. */
   mayBeWritten = false;
   /** What the last attempt was answered with. */
