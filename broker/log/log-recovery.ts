@@ -186,13 +186,13 @@ async function finish(
     await context.folders.flush();
   }
 
+  // No new fence: a start after this one may find a block less, and give a lower sequence to the next.
   const record: LogRecord = {
     ...known,
     logStartOffset,
     highWatermark,
     recoveryPoint: found.end,
     isTruncating: false,
-    journalFrom: context.journal.nextSequence,
     bytes: bytesOf(left),
     epochs: found.epochs,
     damage,
