@@ -11,11 +11,11 @@ import { baseOffsetOf } from './batch-ends.ts';
 import type { FeedSlot } from './feed-slot.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
-/** The base of the batch to begin with; undefined: the follower's own end will do. */
+/** The base of the batch to begin with; undefined: the follower's own end will do, or the start of the log. */
 export function feedStart(
   log: ReplicaLog,
   { lastEpoch, logEnd }: Pick<OpenReplica, 'lastEpoch' | 'logEnd'>,
-): Promise<Offset> | undefined {
+): Promise<Offset | undefined> | undefined {
   const start = log.startOffset;
   if (lastEpoch === undefined) {
     // It is empty behind all that is here: it has to begin anew.
@@ -23,8 +23,9 @@ export function feedStart(
     const at = logEnd > start ? logEnd : start;
     return at > 0 ? log.baseOf(at) : undefined;
   }
-  const isPassed = logEnd < start || lastEpoch < (log.history[0]?.epoch ?? 0);
-  return isPassed ? log.baseOf(start) : undefined;
+  // Compaction may have put empty batches together over its end and the start: nothing is sent from there.
+  if (logEnd < start) return log.baseOf(start).then((base) => (base < logEnd ? undefined : base));
+  return lastEpoch < (log.history[0]?.epoch ?? 0) ? log.baseOf(start) : undefined;
 }
 
 /** What comes next for a slot; undefined where that is not kept any more. */

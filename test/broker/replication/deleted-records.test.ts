@@ -35,6 +35,18 @@ it('a start inside a batch is told once the follower has that batch', async () =
   expect(told).toMatchObject([{ logStart: 3 }]);
 });
 
+it('a follower that ends inside the batch with the start, as compaction makes them, begins anew', async () => {
+  const { world, driver, produce, commit, dial } = await dialledLeader({ tailCacheBytes: 0 });
+  await produce(5);
+  await commit();
+  await world.run(driver.deleteRecords(offset(4)));
+  const { frames, open } = dial(2);
+  open({ incarnation: 12, stream: 1, logEnd: 2 });
+  await world.settle(1_000);
+  const answers = frames.flatMap(({ opened }) => opened).map(({ answer }) => answer);
+  expect(answers).toEqual([{ kind: 'reset', value: { logStart: 4 } }]);
+});
+
 it('a start above the watermark that the follower knows comes with a higher one, and counts', async () => {
   const starts: unknown[] = [];
   const endpoint = scriptedLeader(
