@@ -281,15 +281,15 @@ export class LogLifecycle {
 
   #replayProducers(): void {
     this.#isReplaying = true;
-    const end = this.state.logEndOffset;
+    const { state, context, key } = this;
     this.operation(async () => {
+      // A cut that was asked for before has come in between, and more may have been appended since.
+      if (state.producers !== undefined) return;
       const segments = await this.segments();
-      return replayProducers(this.context, { key: this.key, segments, config: this.config, end });
+      const request = { key, segments, config: this.config, end: state.logEndOffset };
+      state.producers = await replayProducers(context, request);
     })
-      .then((producers) => {
-        this.state.producers = producers;
-      })
-      .catch((caught: unknown) => failLog(this, caught, end))
+      .catch((caught: unknown) => failLog(this, caught, state.logEndOffset))
       .finally(() => {
         this.#isReplaying = false;
       });
