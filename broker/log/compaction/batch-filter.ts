@@ -108,17 +108,15 @@ export class BatchFilter {
     }
     const mayBegin = header.lastOffset < this.#pass.mapEnd && !this.#pass.hasUnreadable;
     const begins = verdict.hasMarks && horizonMs === undefined && mayBegin;
-    const horizon = horizonMs ?? (begins ? this.#newHorizon() : undefined);
+    const rewrite = (horizon: number | undefined): Buffer | undefined => {
+      const records = new RawRecords(span, header.recordCount);
+      return rewritten(piece, header, { records, stays: verdict.stays, horizonMs: horizon });
+    };
+    const begun = begins ? rewrite(this.#newHorizon()) : undefined;
+    const horizon = begun === undefined ? horizonMs : this.#newHorizon();
     if (verdict.hasMarks && horizon !== undefined) this.#noteHorizon(horizon);
-    if (verdict.count === header.recordCount && !begins) {
-      this.#send(bytesOf(batch), header);
-      return;
-    }
-    const bytes = rewritten(piece, header, {
-      records: new RawRecords(span, header.recordCount),
-      stays: verdict.stays,
-      horizonMs: begins ? horizon : undefined,
-    });
+    // A horizon makes records longer. Without room for it those that were replaced go all the same.
+    const bytes = begun ?? (verdict.count < header.recordCount ? rewrite(undefined) : undefined);
     this.hasChanged ||= bytes !== undefined;
     this.#send(bytes ?? bytesOf(batch), header);
   }

@@ -7,6 +7,7 @@ import type { CompactionReport } from '../../../../broker/log/compaction/log-com
 import { IoPace } from '../../../../broker/log/io-pace.ts';
 import { defaultLogConfig } from '../../../../broker/log/log-config.ts';
 import type { PartitionLog } from '../../../../broker/log/partition-log.ts';
+import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
@@ -107,6 +108,19 @@ describe('a deleted key', () => {
     log = world.log();
     await putMany(12, 2);
     await compact();
+    expect(await recordsOf('gone')).toEqual([]);
+  });
+
+  test('does not come back from a batch that has no room for the time of its own marks', async () => {
+    const withValueOf = (bytes: number): Buffer =>
+      keyedBatch({ baseOffset: 0 }, [
+        { key: 'gone', value: '' },
+        ...Array.from({ length: 20 }, (_, at) => ({ key: `m${at}`, value: null })),
+        { key: 'long', value: 'v'.repeat(bytes) },
+      ]);
+    const half = limits.batchBytesMax / 2;
+    log.append([withValueOf(half + limits.batchBytesMax - withValueOf(half).length)]);
+    await deleteOne();
     expect(await recordsOf('gone')).toEqual([]);
   });
 

@@ -1,4 +1,5 @@
 /** Batches of real records with keys, as a leader stamps them. */
+import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../../../proto/wire/batch-builder.ts';
 import { readBatchHeader } from '../../../../proto/wire/batch-header.ts';
@@ -19,7 +20,7 @@ export interface KeyedWish {
 }
 
 export function keyedBatch(wish: KeyedWish, records: readonly KeyedRecord[]): Buffer {
-  const builder = new BatchBuilder({ bytesMax: 1024 * 1024, bytesExpected: 256 });
+  const builder = new BatchBuilder({ bytesMax: limits.batchBytesMax, bytesExpected: 256 });
   for (const { key, value, timestamp } of records) {
     builder.append(timestamp ?? 1, key, value, { trace: 'x' });
   }
