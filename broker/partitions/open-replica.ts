@@ -40,6 +40,7 @@ export function openReplica(
     brokerEpoch,
     logStart: log.logStartOffset,
     logEnd: log.logEndOffset,
+    storedEnd: log.storedEnd,
     history: log.epochs,
     watermark: log.highWatermark,
     verifiedEpoch: replicaLog.verifiedEpoch,

@@ -198,7 +198,7 @@ export class PartitionTable {
     const log = this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
     await log.flush().catch(() => undefined);
-    // A replica begins with a log that is stored to its end; the next look may find it so.
+    // What it has accepted may still wait for room; the next look may find it stored.
     if (log.storedEnd !== log.logEndOffset) return;
     await this.#openAgain(driver, true);
     const fields = { topicId, partition, logEndOffset: log.logEndOffset };

@@ -39,8 +39,10 @@ export interface PartitionStart {
   readonly self: NodeId;
   readonly brokerEpoch: BrokerEpoch;
   readonly logStart: Offset;
-  /** The end of what recovery found good, all of it stored. */
+  /** The end of what recovery found good, all of it stored unless said otherwise. */
   readonly logEnd: Offset;
+  /** Lower where the replica before it in this process left batches that are not stored yet. */
+  readonly storedEnd?: Offset;
   readonly history: EpochHistory;
   /** The last checkpoint; recovery may have cut below it, then the log's end is taken. */
   readonly watermark: Offset;
@@ -65,7 +67,7 @@ export function createPartition(start: PartitionStart): PartitionState {
     log: {
       start: start.logStart,
       end: start.logEnd,
-      stored: start.logEnd,
+      stored: start.storedEnd ?? start.logEnd,
       cuts: 0,
       isCutting: false,
       history: [...start.history],
