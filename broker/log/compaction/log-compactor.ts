@@ -9,14 +9,11 @@
  * Reading and writing happen beside everything else. Only the exchange is an operation of the log, so
  * a cut or a deletion never waits for a pass, and a pass that finds its segments gone gives up.
  */
-import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { FileSystemError } from '../../../proto/ports/file-system.ts';
-import { ProducerState } from '../core/producer-state.ts';
 import type { IoPace } from '../io-pace.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
 import { LogChanges } from '../log-store.ts';
 import { youngestOf } from '../log-timestamps.ts';
-import { producerSettings, replayProducers } from '../producer-replay.ts';
 import { type SealedSegment, segmentFileName } from '../segment.ts';
 import { unreadableReason } from '../segment-scan.ts';
 import type { SegmentSet } from '../segment-set.ts';
@@ -25,6 +22,7 @@ import { type CompactionPlan, groupSegments, planCompaction } from './core/compa
 import { OffsetMap } from './core/offset-map.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
 import { buildMap } from './map-builder.ts';
+import { rememberedBatches } from './remembered-batches.ts';
 import { swapIn } from './segment-swap.ts';
 import { swapFileName } from './swap-names.ts';
 
@@ -35,6 +33,11 @@ export interface CompactionRequest {
   readonly mapBytesMax: number;
   /** Marks of deleted keys may go: every replica has them. */
   readonly mayDropMarks: boolean;
+}
+
+/** A request, and the watermark at which it was made: what it says of marks holds for no later one. */
+interface BoundedRequest extends CompactionRequest {
+  readonly highWatermark: number;
 }
 
 /** How it ended. */
@@ -91,9 +94,10 @@ export async function compactLog(
     recordsDropped: 0,
     damage: undefined,
   };
+  const bounded = { ...request, highWatermark: life.state.highWatermark };
   let kind: Ending = 'nothing-due';
   for (;;) {
-    const ending = await onePass(life, request, sheet).catch((caught: unknown) =>
+    const ending = await onePass(life, bounded, sheet).catch((caught: unknown) =>
       endingOf(life, sheet, caught),
     );
     if (ending === 'nothing-due') break;
@@ -120,11 +124,7 @@ function endingOf(life: LogLifecycle, sheet: Sheet, caught: unknown): Ending {
 }
 
 /** One pass; `done` if it was recorded, and there may be more to do. */
-async function onePass(
-  life: LogLifecycle,
-  request: CompactionRequest,
-  sheet: Sheet,
-): Promise<Ending> {
+async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet): Promise<Ending> {
   const { context, cuts } = life;
   const segments = await life.segments();
   const planned = await plan(life, segments, request);
@@ -240,7 +240,7 @@ async function finishGroup(
 async function plan(
   life: LogLifecycle,
   segments: SegmentSet,
-  request: CompactionRequest,
+  request: BoundedRequest,
 ): Promise<CompactionPlan | undefined> {
   const { config, state, context, key } = life;
   const { compaction } = config;
@@ -262,7 +262,7 @@ async function plan(
     {
       segments: described,
       highWatermark: context.rules.compactsBelowWatermark
-        ? state.highWatermark
+        ? Math.min(state.highWatermark, request.highWatermark)
         : state.logEndOffset,
       flushedTo: state.recoveryPoint.segmentBase,
       cleanedTo: mark?.cleanedTo ?? 0,
@@ -271,28 +271,6 @@ async function plan(
       nowMs,
     },
   );
-}
-
-/**
- * The batches that producer state remembers at an offset from which on nothing is ever replayed
- * differently: the end of what is compacted, or a snapshot between there and the watermark.
- */
-async function rememberedBatches(
-  life: LogLifecycle,
-  segments: SegmentSet,
-  end: Offset | number,
-): Promise<ReadonlySet<number>> {
-  const { context, state, key, config } = life;
-  const from = context.store.snapshotEnds(key).find((at) => at >= end && at <= state.highWatermark);
-  const snapshot = from === undefined ? undefined : context.store.producersAt(key, from);
-  const producers =
-    snapshot !== undefined && snapshot.endOffset >= end
-      ? new ProducerState(producerSettings(context, config), snapshot)
-      : await life.operation(() =>
-          replayProducers(context, { key, segments, config, end: offset(end), needsAll: true }),
-        );
-  const { entries } = producers.snapshot(end);
-  return new Set(entries.flatMap((entry) => entry.batches.map((batch) => batch.baseOffset)));
 }
 
 function sealedOf(segments: SegmentSet): readonly SealedSegment[] {

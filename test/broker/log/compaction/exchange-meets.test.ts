@@ -4,6 +4,7 @@ import { IoPace } from '../../../../broker/log/io-pace.ts';
 import { defaultLogConfig } from '../../../../broker/log/log-config.ts';
 import type { LogRead } from '../../../../broker/log/log-reader.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { allOf, hang, onOperation, onPath } from '../../../../proto/ports/memory/disk-faults.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
@@ -31,6 +32,11 @@ function read(world: LogWorld, from: number): Promise<LogRead> {
   return Promise.resolve(log.read({ from: offset(from), maxBytes: 1, upTo: log.logEndOffset }));
 }
 
+function compact(world: LogWorld): ReturnType<LogWorld['directory']['compact']> {
+  const pace = new IoPace(world.clock, 1e9);
+  return world.directory.compact(keyOf(0), { pace, mapBytesMax: 1024 * 1024, mayDropMarks: true });
+}
+
 test('a read that outlives an exchange leaves no place of the file that is gone', async () => {
   const world = await ofOneKey(20);
   let reads = 0;
@@ -42,10 +48,7 @@ test('a read that outlives an exchange leaves no place of the file that is gone'
   await world.settle();
   expect(hanging.hitCount).toBe(1);
 
-  const pace = new IoPace(world.clock, 1e9);
-  const report = await world.run(
-    world.directory.compact(keyOf(0), { pace, mapBytesMax: 1024 * 1024, mayDropMarks: true }),
-  );
+  const report = await world.run(compact(world));
   expect(report?.recordsDropped).toBeGreaterThan(0);
   await world.run(read(world, 0));
   hanging.remove();
@@ -66,12 +69,7 @@ test('a pass does not put its file in the place of equal segments that came afte
     ({ kind, path }) => kind === 'sync' && path.endsWith('.cleaned'),
     { kind: 'hang' },
   );
-  const pace = new IoPace(world.clock, 1e9);
-  const compacting = world.directory.compact(keyOf(0), {
-    pace,
-    mapBytesMax: 1024 * 1024,
-    mayDropMarks: true,
-  });
+  const compacting = compact(world);
   await world.settle(100);
   expect(hanging.hitCount).toBe(1);
 
@@ -100,12 +98,7 @@ test('a pass whose plan meets a deletion touches nothing above the watermark all
     ({ kind, path }) => kind === 'read' && path.endsWith(`${second}.log`),
     { kind: 'hang' },
   );
-  const pace = new IoPace(world.clock, 1e9);
-  const compacting = world.directory.compact(keyOf(0), {
-    pace,
-    mapBytesMax: 1024 * 1024,
-    mayDropMarks: true,
-  });
+  const compacting = compact(world);
   await world.settle(100);
   expect(hanging.hitCount).toBe(1);
   await world.run(log.deleteRecords(second));
@@ -131,9 +124,7 @@ test('a pass whose segments are deleted before its exchange leaves no file behin
       (operation) => operation.kind === kind && operation.path.endsWith(path) && count++ === 0,
       { kind: 'hang' },
     );
-    const pace = new IoPace(world.clock, 1e9);
-    const request = { pace, mapBytesMax: 1024 * 1024, mayDropMarks: true };
-    const compacting = world.directory.compact(keyOf(0), request);
+    const compacting = compact(world);
     await world.settle(100);
     expect(hanging.hitCount).toBe(1);
     await world.run(log.deleteRecords(offset(15)));
@@ -141,4 +132,25 @@ test('a pass whose segments are deleted before its exchange leaves no file behin
     expect((await world.run(compacting))?.kind).toBe('changed');
     expect(await world.files()).toEqual(['00000000000000000015.log']);
   }
+});
+
+test('a mark that is committed during a pass stays: a replica may have left meanwhile', async () => {
+  const world = await ofOneKey(10);
+  const log = world.log();
+  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 0 };
+  log.configure({ ...world.config, compaction });
+  const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
+  const compacting = compact(world);
+  await world.settle();
+  expect(slow.hitCount).toBe(1);
+  for (let at = 10; at < 20; at++) {
+    const record = at === 10 ? { key: 'k', value: null } : { key: 'other', value: 'v' };
+    log.append([keyedBatch({ baseOffset: at }, [record])]);
+    await world.settle();
+  }
+  log.setHighWatermark(log.logEndOffset);
+  slow.remove();
+  await world.run(compacting);
+  const [batch] = decodeBatches(Buffer.concat((await world.run(read(world, 10))).buffers));
+  expect(batch?.records).toMatchObject([{ offset: 10, key: 'k', value: null }]);
 });
