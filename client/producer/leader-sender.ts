@@ -7,11 +7,9 @@
  * hung process, a dead machine and a cut cable look alike: nobody waits for TCP.
  */
 
-import {
-  type PartitionWrite,
-  type ProduceRequest,
-  type ProduceResponse,
-  produceService,
+import type {
+  PartitionWrite,
+  ProduceResponse,
 } from '../../proto/generated/highwater/v1/produce.ts';
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -19,7 +17,7 @@ import { limits } from '../../proto/model/limits.ts';
 import { Numbered } from '../../proto/model/numbered.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
-import type { RpcChannel, RpcStream } from '../../proto/ports/rpc.ts';
+import type { RpcChannel } from '../../proto/ports/rpc.ts';
 import type { CompressionCodec } from '../../proto/wire/compression/codec.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
@@ -29,6 +27,7 @@ import { Gathering } from './gathering.ts';
 import { lostWith } from './lost-stream.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
 import { writeOf } from './partition-write.ts';
+import { ProduceStream } from './produce-stream.ts';
 
 export interface LeaderSenderOptions {
   readonly address: string;
@@ -68,7 +67,7 @@ export class LeaderSender {
   readonly #options: LeaderSenderOptions;
   readonly #ready = new Set<PartitionProducer>();
   readonly #requests = new Numbered<SentRequest>();
-  #open: { readonly channel: RpcChannel; readonly stream: RpcStream<ProduceRequest> } | undefined;
+  #open: ProduceStream | undefined;
   #bytesInFlight = 0;
   #batchesInFlight = 0;
   #hasRoom = true;
@@ -121,9 +120,14 @@ export class LeaderSender {
     if (this.#open !== undefined) void this.#examine(nowMs, this.#open.channel);
   }
 
+  /** All has its outcome and nothing more is sent: resolves once that has arrived too which nobody answers. */
+  async finish(): Promise<void> {
+    await this.#open?.finish();
+  }
+
   close(): void {
     this.#gathering.end();
-    this.#open?.stream.cancel();
+    this.#open?.cancel();
     this.#open = undefined;
     this.#requests.clear();
     this.#ready.clear();
@@ -167,7 +171,6 @@ export class LeaderSender {
   /** One message: the ready partitions in turn, all at the acks level of the first. */
   #sendMessage(nowMs: number): void {
     const stream = this.#stream();
-    if (stream === undefined) return;
     let acks: Acks | undefined;
     let bytes = 0;
     // Who has less time left is told here when it is over; the others have theirs.
@@ -223,27 +226,19 @@ export class LeaderSender {
     return part;
   }
 
-  #stream(): RpcStream<ProduceRequest> | undefined {
-    if (this.#open !== undefined) return this.#open.stream;
+  #stream(): ProduceStream {
+    if (this.#open !== undefined) return this.#open;
     const { channels } = this.#options;
     const channel = channels.to(this.address, 'produce');
-    const open = {
-      channel,
-      stream: channel.stream(
-        produceService.produceStream,
-        {
-          onMessage: (response) => this.#onResponse(response),
-          onDrain: () => {
-            this.#hasRoom = true;
-            this.pump();
-          },
-          onClose: (error) => this.#onClose(channel, error),
-        },
-        { headers: channels.headers },
-      ),
-    };
-    this.#open = open;
-    return open.stream;
+    this.#open = new ProduceStream(channel, channels.headers, {
+      onMessage: (response) => this.#onResponse(response),
+      onDrain: () => {
+        this.#hasRoom = true;
+        this.pump();
+      },
+      onClose: (error) => this.#onClose(channel, error),
+    });
+    return this.#open;
   }
 
   #onResponse(response: ProduceResponse): void {

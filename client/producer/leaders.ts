@@ -82,6 +82,11 @@ export class Leaders {
     });
   }
 
+  /** Resolves once every leader has read what was sent to it: `close` would drop what is still on its way. */
+  async finish(): Promise<void> {
+    await Promise.all(Array.from(this.#senders.values(), (sender) => sender.finish()));
+  }
+
   close(error: HighwaterError): void {
     this.#end ??= error;
     this.#sweepTimer?.cancel();

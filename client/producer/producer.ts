@@ -212,7 +212,7 @@ export class Producer implements AsyncDisposable {
     const { clock } = this.#parts.machine;
     this.#refusal ??= closed;
     await ended({ clock, deadlineMs: clock.now() + timeoutMs }, (end) => {
-      void this.#flush().then(end);
+      void this.#flush().then(() => this.#leaders.finish().then(end));
       return () => undefined;
     });
     this.#end(closed);

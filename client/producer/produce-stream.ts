@@ -1,0 +1,58 @@
+/** One stream of writes to a broker, from its first message to its end. */
+import {
+  type ProduceRequest,
+  type ProduceResponse,
+  produceService,
+} from '../../proto/generated/highwater/v1/produce.ts';
+import type {
+  RpcChannel,
+  RpcHeaders,
+  RpcStream,
+  RpcStreamHandlers,
+} from '../../proto/ports/rpc.ts';
+
+export class ProduceStream {
+  readonly channel: RpcChannel;
+  readonly #stream: RpcStream<ProduceRequest>;
+  /** It has carried something at level `none`: no answer says that this has arrived. */
+  #isUnconfirmed = false;
+  #onFinished: (() => void) | undefined;
+
+  /** `onClose` is not told of an end that `finish` has asked for: the channel is in no doubt. */
+  constructor(
+    channel: RpcChannel,
+    headers: RpcHeaders,
+    handlers: RpcStreamHandlers<ProduceResponse>,
+  ) {
+    this.channel = channel;
+    const onClose: typeof handlers.onClose = (error) => {
+      if (this.#onFinished === undefined) handlers.onClose(error);
+      else this.#onFinished();
+    };
+    this.#stream = channel.stream(
+      produceService.produceStream,
+      { ...handlers, onClose },
+      { headers },
+    );
+  }
+
+  /** False: there is no room for more until `onDrain`. */
+  send(request: ProduceRequest): boolean {
+    if (request.acks === 'none') this.#isUnconfirmed = true;
+    return this.#stream.send(request);
+  }
+
+  /** Nothing more is sent. Resolves once the broker has read all, or the stream is lost. */
+  async finish(): Promise<void> {
+    if (!this.#isUnconfirmed) return;
+    await new Promise<void>((resolve) => {
+      this.#onFinished = resolve;
+      this.#stream.end();
+    });
+  }
+
+  /** Drops what has not left yet. */
+  cancel(): void {
+    this.#stream.cancel();
+  }
+}
