@@ -7,6 +7,7 @@
  * again; (2) what is kept and what batches hold are together no more than the producer may have,
  * and some spare: without that a producer at its bound, which needs it most, would keep nothing.
  */
+import { limits } from '../../proto/model/limits.ts';
 import type { MemorySource } from '../../proto/wire/record-writer.ts';
 
 /** A batch takes records until it has reached its target, so that it ends behind it. */
@@ -34,7 +35,7 @@ export class BatchMemory implements MemorySource {
   constructor(batchBytesTarget: number, bytesLeft: () => number, spareBytes = 0) {
     this.#spareBytes = spareBytes;
     this.#bytesLeft = bytesLeft;
-    this.#largestBytes = batchBytesTarget + beyondTargetBytes;
+    this.#largestBytes = Math.min(batchBytesTarget, limits.batchBytesMax) + beyondTargetBytes;
     for (let bytes = this.#largestBytes; bytes > slabBytesMin; bytes = Math.floor(bytes / 2))
       this.#sizes.unshift({ bytes, free: [], lentAt: 0 });
   }

@@ -22,7 +22,8 @@ const sharedPart = 1 / 8;
 /** Whether a record that is sent like this may share a batch: all in it have one level and one deadline. */
 export function isShared(batch: Asked, asked: Asked, deliveryTimeoutMs: number): boolean {
   const apartMs = Math.abs(asked.deadlineMs - batch.deadlineMs);
-  return batch.acks === asked.acks && apartMs <= deliveryTimeoutMs * sharedPart;
+  // Two deadlines that never come are apart by no number.
+  return batch.acks === asked.acks && !(apartMs > deliveryTimeoutMs * sharedPart);
 }
 
 /** The brokers may refuse its time, and the whole batch with it: it gets one of its own. */

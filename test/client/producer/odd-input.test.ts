@@ -93,6 +93,17 @@ it('a time in the far future is refused, and harms no record beside it', async (
   expect(cluster.topics.get('orders')?.partitions[0]?.values()).toEqual(['v', 'v', 'v']);
 });
 
+it.each([
+  { deliveryTimeoutMs: Infinity },
+  { deliveryTimeoutMs: Infinity, requestTimeoutMs: Infinity },
+  { batchBytesTarget: Infinity },
+])('records share a batch and are written where there is no bound: %o', async (options) => {
+  const producer = await open(options);
+  await cluster.run(Promise.all([producer.send(record), producer.send(record)]));
+  expect(written()).toEqual(['v', 'v']);
+  expect(cluster.topics.get('orders')?.partitions[0]?.batches).toHaveLength(1);
+});
+
 async function refusalOf(
   opening: Promise<Producer>,
   call: (producer: Producer) => Promise<unknown>,
