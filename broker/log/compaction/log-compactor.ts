@@ -129,6 +129,8 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
   const segments = await life.segments();
   const planned = await plan(life, segments, request);
   if (planned === undefined) return 'nothing-due';
+  // The watermark is durable before a record goes: only by it is a cut known to take away what replaced one.
+  await life.saveRecord();
   // By offset: segments may have gone from the beginning while the plan was made.
   const sealed = sealedOf(segments).filter(({ endOffset }) => endOffset <= planned.end);
   const mark = context.store.compaction(life.key);

@@ -5,6 +5,7 @@ import { defaultLogConfig } from '../../../../broker/log/log-config.ts';
 import type { LogRead } from '../../../../broker/log/log-reader.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { allOf, hang, onOperation, onPath } from '../../../../proto/ports/memory/disk-faults.ts';
+import { SeededRandom } from '../../../../proto/ports/memory/seeded-random.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
@@ -153,4 +154,23 @@ test('a mark that is committed during a pass stays: a replica may have left mean
   await world.run(compacting);
   const [batch] = decodeBatches(Buffer.concat((await world.run(read(world, 10))).buffers));
   expect(batch?.records).toMatchObject([{ offset: 10, key: 'k', value: null }]);
+});
+
+test('after a crash in a pass the watermark is not below what has replaced other records', async () => {
+  const world = await ofOneKey(20);
+  const log = world.log();
+  log.setHighWatermark(offset(0));
+  await world.run(log.flush());
+  log.setHighWatermark(offset(20));
+  const second = world.disk.faults.add(allOf(onOperation('sync'), onPath(/5-\d+\.cleaned$/)), hang);
+  compact(world).catch(() => undefined);
+  await world.settle();
+  expect(second.hitCount).toBe(1);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  second.remove();
+  await world.start();
+  const [first] = decodeBatches(Buffer.concat((await world.run(read(world, 0))).buffers));
+  expect(first?.records).toEqual([]);
+  // Only a cut below the watermark has the log copied anew.
+  expect(world.log().highWatermark).toBe(20);
 });
