@@ -40,6 +40,8 @@ export class BulkWriter implements AsyncDisposable {
   #degraded = 0;
   #failed = 0;
   #error: HighwaterError | undefined;
+  /** Of any record that failed: the first error speaks for all of them. */
+  #mayBeWritten = false;
   readonly #group: WaitingGroup = {
     written: (batch: BatchReceipt, _from: number, count: number) => {
       this.#written += count;
@@ -48,6 +50,7 @@ export class BulkWriter implements AsyncDisposable {
     failed: (error: HighwaterError, count: number) => {
       this.#failed += count;
       this.#error ??= error;
+      if (error.mayHaveBeenApplied) this.#mayBeWritten = true;
     },
   };
 
@@ -90,7 +93,7 @@ export class BulkWriter implements AsyncDisposable {
   #failure(error: HighwaterError): HighwaterError {
     return new HighwaterError(error.code, error.message, {
       cause: error,
-      outcome: error.outcome,
+      outcome: this.#mayBeWritten ? 'maybe-written' : 'not-written',
       facts: { ...error.facts, written: this.#written, failed: this.#failed },
     });
   }

@@ -132,3 +132,16 @@ it('what is never sent for want of a controller says so, and those who wait are 
   expect(error.message).toContain('there is no producer id yet');
   expect(retries[0]?.error.code).toBe('CONTROLLER_NOT_AVAILABLE');
 });
+
+it('a writer says not written only if that is so of all records that failed', async () => {
+  cluster = new FakeCluster();
+  const [refusing, slow] = cluster.createTopic('orders', 2).partitions;
+  refusing?.refusals.push('INVALID_RECORD');
+  if (slow !== undefined) slow.isAckHeld = true;
+  const writer = (await cluster.connect()).producer({ deliveryTimeoutMs: 2_000 }).writer();
+  for (const partition of [0, 1]) await writer.write({ topic: 'orders', partition, value: 'v' });
+  const error = await cluster.run(rejection(writer.flush()));
+  expect(slow?.values()).toEqual(['v']);
+  expect(error.facts).toMatchObject({ written: '0', failed: '2' });
+  expect(error).toMatchObject({ code: 'INVALID_RECORD', outcome: 'maybe-written' });
+});
