@@ -15,6 +15,7 @@ import { nextRecord, ReadBatch, type ReadRecord } from '../reader/read-record.ts
 import type { OffsetTracker } from './core/offset-tracker.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import type { PartitionHolder } from './partition-holder.ts';
+import { Turns } from './turns.ts';
 
 /** One record or batch that was handed out: to be finished or abandoned. */
 export interface Delivery<Item> {
@@ -52,6 +53,7 @@ interface Failure {
 
 export class RecordSource {
   readonly #options: RecordSourceOptions;
+  readonly #turns: Turns;
   #chunk: ChunkAtHand | undefined;
   #batch:
     | { readonly batch: ReadBatch; readonly cursor: RecordCursor; readonly epoch: LeaderEpoch }
@@ -66,6 +68,7 @@ export class RecordSource {
 
   constructor(options: RecordSourceOptions) {
     this.#options = options;
+    this.#turns = new Turns(options.clock);
   }
 
   /** The failure of one partition, which is tried again after it was thrown, or of the user's listener. */
@@ -101,6 +104,7 @@ export class RecordSource {
     if (this.#batch === undefined || this.#isInterrupted) return undefined;
     if (this.#end !== undefined || this.#failures.length > 0) return undefined;
     const nowMs = this.#options.clock.now();
+    if (this.#turns.owed(nowMs) !== undefined) return undefined;
     this.#options.checkSession(nowMs);
     return this.#recordAtHand(nowMs);
   }
@@ -112,6 +116,11 @@ export class RecordSource {
       this.#options.checkSession(nowMs);
       this.#throwFailure();
       if (this.#isOver()) return undefined;
+      const turn = this.#turns.owed(nowMs);
+      if (turn !== undefined) {
+        await turn;
+        continue;
+      }
       const delivery = this.#recordAtHand(nowMs);
       if (delivery !== undefined) return delivery;
       const batch = await this.#nextBatch();
@@ -123,6 +132,7 @@ export class RecordSource {
   /** The next whole batch; undefined at the end. */
   async nextBatch(): Promise<Delivery<ReadBatch> | undefined> {
     this.#batch = undefined;
+    await this.#turns.owed(this.#options.clock.now());
     for (;;) {
       this.#options.checkSession(this.#options.clock.now());
       this.#throwFailure();

@@ -1,0 +1,71 @@
+/** The process of a member is busy: its time goes on, and no timer fires and nothing is received meanwhile. */
+import { afterEach, expect, it } from 'vitest';
+import { type Client, openClient } from '../../../client/client.ts';
+import type { Consumer } from '../../../client/consumer/consumer.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
+import { FakeCluster } from '../support/fake-cluster.ts';
+
+let cluster: FakeCluster;
+let hw: Client;
+afterEach(async () => {
+  await cluster.run(hw.close());
+  await cluster.close();
+});
+
+/** A member with a session of 2 s; `compute` takes so long without waiting for anything. */
+async function busyMember() {
+  cluster = new FakeCluster(1);
+  cluster.createTopic('orders');
+  const machine = cluster.clientMachine();
+  const world = machine.clock;
+  let busyUntilMs = 0;
+  const now = (): number => Math.max(world.now(), busyUntilMs);
+  const after: Clock['after'] = (ms, callback) => world.after(now() - world.now() + ms, callback);
+  const clock: Clock = { now, after, wall: () => world.wall(), soon: (then) => after(0, then) };
+  hw = await cluster.run(openClient({ ...machine, clock }, { brokers: cluster.addresses }));
+  const events: string[] = [];
+  const consumer = hw.consumer({
+    group: 'billing',
+    topics: ['orders'],
+    from: 'earliest',
+    autoCommit: true,
+    sessionTimeoutMs: 2_000,
+    onEvent: ({ kind }) => events.push(kind),
+  });
+  const producer = (await cluster.connect()).producer();
+  await cluster.time.advance(100);
+  return {
+    consumer,
+    events,
+    compute: (ms: number): void => {
+      busyUntilMs = now() + ms;
+    },
+    write: (count: number) => {
+      const records = Array.from({ length: count }, () => ({ topic: 'orders', value: 'v' }));
+      return cluster.run(producer.sendBatch(records, { atomic: true }));
+    },
+  };
+}
+
+async function loopOver(items: AsyncIterable<unknown>, handle: () => void): Promise<void> {
+  for await (const _ of items) handle();
+}
+
+it.each([
+  ['a loop', loopOver],
+  ['a run', (consumer: Consumer, handle: () => void) => consumer.run(handle)],
+])(
+  '%s that computes for longer than a session, a little for each record, stays',
+  async (_, take) => {
+    const { consumer, events, compute, write } = await busyMember();
+    let handled = 0;
+    void take(consumer, () => {
+      compute(50);
+      handled++;
+    });
+    await write(60);
+    await cluster.time.advance(10_000);
+    expect({ events, handled }).toEqual({ events: ['assigned'], handled: 60 });
+    expect(cluster.commits.at(-1)).toBe(60);
+  },
+);
