@@ -134,17 +134,19 @@ export class RecordSource {
     this.#batch = undefined;
     await this.#turns.owed(this.#options.clock.now());
     for (;;) {
-      this.#options.checkSession(this.#options.clock.now());
       this.#throwFailure();
       if (this.#isOver()) return undefined;
       const batch = await this.#nextBatch();
+      // The process may have stood still while it waited.
+      const nowMs = this.#options.clock.now();
+      this.#options.checkSession(nowMs);
       const owned = this.#owned();
       if (batch === undefined || owned === undefined || this.#end !== undefined) continue;
       const first = owned.next.offset;
       const epoch = batch.leaderEpoch;
       owned.next = { offset: batch.endOffset, epoch };
       const offset = batch.header.lastOffset;
-      owned.tracker.begin(offset, epoch, this.#options.clock.now());
+      owned.tracker.begin(offset, epoch, nowMs);
       return { item: batch, owned, tracker: owned.tracker, offset, first };
     }
   }

@@ -69,3 +69,13 @@ it.each([
     expect(cluster.commits.at(-1)).toBe(60);
   },
 );
+
+it('a batch that comes when the session is over is handed out only once the member has joined again', async () => {
+  const { consumer, events, compute, write } = await busyMember();
+  void loopOver(consumer.batches(), () => events.push('batch'));
+  await cluster.time.advance(10);
+  compute(3_000);
+  await write(1);
+  await cluster.time.advance(5_000);
+  expect(events).toEqual(['assigned', 'lost', 'assigned', 'batch']);
+});
