@@ -221,6 +221,8 @@ export class ConsumerParts {
   #tick(): void {
     const nowMs = this.#parts.machine.clock.now();
     const { settings } = this;
+    // No heartbeat looks at the session while a coordinator is looked for, and a run goes on with what waits.
+    this.membership.checkSession(nowMs);
     for (const owned of this.holder.owned()) {
       const beganMs = owned.tracker.oldestBeganMs;
       if (beganMs === undefined || beganMs === owned.reportedMs) continue;

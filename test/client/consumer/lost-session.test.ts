@@ -1,6 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;
@@ -125,4 +126,19 @@ it('a member whose coordinator is another one from now on is told when it has fo
   await cluster.time.advance(5_000);
   expect(events).toEqual(['assigned', 'coordinator-lost', 'coordinator-found']);
   expect(handled).toEqual(['1', '2']);
+});
+
+it('a run begins none of the records that wait once its session is over, while it still looks for a coordinator', async () => {
+  cluster = new FakeCluster(1);
+  const hw = await withRecords(cluster, 10);
+  const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+  const consumer = hw.consumer({ ...options, sessionTimeoutMs: 5_000 });
+  const ends: (() => void)[] = [];
+  void consumer.run(() => new Promise((resolve) => ends.push(resolve)));
+  await cluster.time.advance(100);
+  cluster.hang(1);
+  await cluster.time.advance(6_500);
+  ends[0]?.();
+  await cluster.time.advance(100);
+  expect(ends).toHaveLength(1);
 });
