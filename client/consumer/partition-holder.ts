@@ -200,12 +200,13 @@ export class PartitionHolder {
       this.#close(owned);
     }
     this.#options.onLeft();
+    // One for all: a signal looks through all its listeners for each that is added.
+    const late = pause(parts.machine.clock, settings.releaseTimeoutMs, signal).catch(
+      () => undefined,
+    );
     await Promise.all(
       leaving.map(async (owned) => {
-        await Promise.race([
-          owned.idle(),
-          pause(parts.machine.clock, settings.releaseTimeoutMs, signal).catch(() => undefined),
-        ]);
+        await Promise.race([owned.idle(), late]);
         // After a loss the partition may be somebody else's: nothing is committed of it any more.
         if (life === this.#life) await this.#commitLast(owned);
         if (life !== this.#life) return;

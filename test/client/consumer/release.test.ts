@@ -55,3 +55,15 @@ it('a partition that is given back goes on without waiting for the handler of an
   await cluster.time.advance(1_000);
   expect(handled.slice(2)).toEqual(['second of 1', 'second of 0']);
 });
+
+it('partitions that are let go together wait by one timer, however many they are', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders', 200);
+  const hw = await cluster.connect();
+  hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  await cluster.time.advance(1_000);
+  const before = cluster.time.pendingCount;
+  cluster.leave(0);
+  await cluster.time.advance(1_000);
+  expect(cluster.time.pendingCount - before).toBeLessThan(10);
+});
