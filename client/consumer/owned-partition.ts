@@ -17,6 +17,8 @@ export class OwnedPartition {
   partitionsThen: number;
   /** Undefined while it is not read: paused, or given up by the reads. */
   cursor: PartitionCursor | undefined;
+  /** As the last cursor left it: by it the next one notices that an epoch was lost as a whole. */
+  #stretch: PartitionCursor['stretch'];
   tracker = new OffsetTracker();
   /** Of before the last moves, with records that are still being handled. */
   readonly #before = new Set<OffsetTracker>();
@@ -66,12 +68,15 @@ export class OwnedPartition {
 
   /** A cursor that begins at the next record to hand out. */
   openCursor(nowMs: number, drawn: number): PartitionCursor {
+    const stretch = this.#stretch;
     this.cursor = {
       topic: this.topic,
       partition: partitionNumber(this.partition),
       to: undefined,
       next: this.next.offset,
       epoch: this.next.epoch,
+      // One that was only received says nothing of the records before it.
+      stretch: stretch !== undefined && stretch.from < this.next.offset ? stretch : undefined,
       connection: undefined,
       isHeard: false,
       startedMs: nowMs,
@@ -86,9 +91,18 @@ export class OwnedPartition {
     return this.cursor;
   }
 
+  /** It is not read any more; returns the cursor that did. */
+  closeCursor(): PartitionCursor | undefined {
+    const { cursor } = this;
+    this.cursor = undefined;
+    if (cursor !== undefined) this.#stretch = cursor.stretch;
+    return cursor;
+  }
+
   /** Goes on elsewhere: what is under way is forgotten, and commits begin anew. */
   moveTo(start: StartPlace): void {
     this.committed = undefined;
+    this.#stretch = undefined;
     this.course = Symbol('course');
     this.from = start.offset;
     this.#reachedBefore = start.offset;

@@ -145,8 +145,7 @@ export class PartitionHolder {
 
   /** Reads the partition no longer. */
   stopReading(owned: OwnedPartition): void {
-    const { cursor } = owned;
-    owned.cursor = undefined;
+    const cursor = owned.closeCursor();
     if (cursor !== undefined) this.#options.reads.remove(cursor);
   }
 

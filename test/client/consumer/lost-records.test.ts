@@ -23,26 +23,34 @@ it('the next loop is told of it where the one before was left in the middle of a
   expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('100');
 });
 
-it('it is told where older records lie in the place of all that it read of an epoch', async () => {
-  cluster = new FakeCluster();
-  const hw = await withRecords(cluster, 40);
-  const topic = cluster.topics.get('orders');
-  const [partition] = topic?.partitions ?? [];
-  if (topic === undefined || partition === undefined) throw new Error('there is a topic');
-  const longer = [...partition.batches];
-  cluster.elect(topic, 0, 2, 3);
-  await write({ cluster, hw }, 100, 110);
-  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
-  const records = consumer[Symbol.asyncIterator]();
-  for (let taken = 0; taken < 20; taken++) await cluster.run(nextRecord(records));
-  // The first leader is back with all that it had, and has never heard of the second.
-  partition.batches = longer;
-  partition.epochStarts.pop();
-  cluster.elect(topic, 0, 1);
-  const error = await cluster.run(rejection(records.next()));
-  expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
-  expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
-});
+it.each([
+  ['', false],
+  [', also after a pause', true],
+])(
+  'it is told where older records lie in the place of all that it read of an epoch%s',
+  async (_, isPaused) => {
+    cluster = new FakeCluster();
+    const hw = await withRecords(cluster, 40);
+    const topic = cluster.topics.get('orders');
+    const [partition] = topic?.partitions ?? [];
+    if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+    const longer = [...partition.batches];
+    cluster.elect(topic, 0, 2, 3);
+    await write({ cluster, hw }, 100, 110);
+    const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+    const records = consumer[Symbol.asyncIterator]();
+    for (let taken = 0; taken < 20; taken++) await cluster.run(nextRecord(records));
+    if (isPaused) consumer.pause();
+    // The first leader is back with all that it had, and has never heard of the second.
+    partition.batches = longer;
+    partition.epochStarts.pop();
+    cluster.elect(topic, 0, 1);
+    consumer.resume();
+    const error = await cluster.run(rejection(records.next()));
+    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
+    expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
+  },
+);
 
 it('it is told of a second cut while it waits at the place of the first', async () => {
   cluster = new FakeCluster();
