@@ -10,6 +10,7 @@ export class BrokerRotation {
   readonly #bootstrap: readonly string[];
   #addresses: readonly string[];
   #at: number;
+  #last: string | undefined;
 
   constructor(bootstrap: readonly string[], start: number) {
     invariant(bootstrap.length > 0, 'a client knows at least one address');
@@ -24,9 +25,12 @@ export class BrokerRotation {
 
   /** The next address in the circle. */
   next(): string {
+    // The circle may have grown, or have another order, since that one was asked.
+    if (this.#addresses[this.#at] === this.#last) this.#at++;
     const address = this.#addresses[this.#at % this.#addresses.length];
     this.#at = (this.#at + 1) % this.#addresses.length;
     invariant(address !== undefined, 'the circle is not empty');
+    this.#last = address;
     return address;
   }
 

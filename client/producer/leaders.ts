@@ -155,6 +155,8 @@ export class Leaders {
       if (partition.queue.isEmpty) continue;
       isWaiting = true;
       partition.tellObstacle();
+      // No silence of a leader would show that the broker hangs which is to tell of one.
+      if (partition.sender === undefined) this.#options.metadata.suspect();
     }
     for (const sender of this.#senders.values()) sender.checkSilence(nowMs);
     if (isWaiting) this.watch();

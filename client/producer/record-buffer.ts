@@ -2,8 +2,8 @@
  * From records to batches, within the producer's memory.
  *
  * Invariants: (1) memory of batches is at most `bytesMax` and one batch; beyond it records wait, in the
- * order in which they came, and none overtakes; (2) records that wait hold at most as much again, and
- * beyond that a send is refused with OVERLOADED: a caller that awaits its sends, or `ready()`, never
+ * order in which they came, and none overtakes; (2) records that wait hold at most as much again, or are
+ * one, and beyond that a send is refused with OVERLOADED: a caller that awaits its sends, or `ready()`, never
  * meets it; (3) of many records that are sent at once a turn places only so many, so that what is full
  * leaves, and answers are heard, meanwhile.
  */
@@ -91,7 +91,7 @@ export class RecordBuffer {
   wait(sent: Sending, record: ProducerRecord, reason: 'unknown-place' | 'full'): void {
     const { bytesMax } = this.#options;
     const bytes = bytesOf(record);
-    if (this.#line.bytes + bytes > bytesMax) {
+    if (this.#line.bytes > 0 && this.#line.bytes + bytes > bytesMax) {
       // One for all until there is room: with an error made for each, whoever sends too much never catches up.
       this.#overloaded ??= new HighwaterError(
         'OVERLOADED',

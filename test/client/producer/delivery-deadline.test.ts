@@ -145,3 +145,24 @@ it('a writer says not written only if that is so of all records that failed', as
   expect(error.facts).toMatchObject({ written: '0', failed: '2' });
   expect(error).toMatchObject({ code: 'INVALID_RECORD', outcome: 'maybe-written' });
 });
+
+it('a record that is larger than the memory waits for room like any other', async () => {
+  cluster = new FakeCluster();
+  const [partition] = cluster.createTopic('orders').partitions;
+  const producer = (await cluster.connect()).producer({ bufferBytesMax: 25_000 });
+  const large = { topic: 'orders', value: 'v'.repeat(30_000) };
+  await cluster.run(Promise.all([producer.send(large), producer.send(large)]));
+  expect(partition?.values()).toHaveLength(2);
+});
+
+it('what waits for a first leader does not wait for a broker that hangs to tell of one', async () => {
+  cluster = new FakeCluster();
+  const topic = cluster.createTopic('orders');
+  cluster.elect(topic, 0, undefined);
+  const producer = (await cluster.connect({ brokers: ['b1:9092'] })).producer();
+  const sent = producer.send(record);
+  await cluster.time.advance(100);
+  cluster.hang(1);
+  cluster.elect(topic, 0, 2);
+  expect(await cluster.run(sent, 3_000)).toMatchObject({ offset: 0n });
+});
