@@ -67,7 +67,9 @@ export function planCompaction(
     dirtyBytes > 0 && dirtyBytes >= settings.dirtyRatioMin * (dirtyBytes + cleanBytes);
   const marksAreDue =
     facts.mayDropMarks && facts.nextHorizonMs >= 0 && facts.nextHorizonMs <= facts.nowMs;
-  return isDirtyEnough || marksAreDue ? { end: last.endOffset } : undefined;
+  // The last pass may have ended in a segment that is too young again. One that ends before it is never recorded.
+  const reachesDirty = last.endOffset >= facts.cleanedTo;
+  return isDirtyEnough || (marksAreDue && reachesDirty) ? { end: last.endOffset } : undefined;
 }
 
 /** Neighbours that become one file, by index: from the first to the one before the second number. */

@@ -9,6 +9,7 @@ import { defaultLogConfig } from '../../../../broker/log/log-config.ts';
 import type { PartitionLog } from '../../../../broker/log/partition-log.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { allOf, hang, onOperation, onPath } from '../../../../proto/ports/memory/disk-faults.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { readWhole } from '../walk-world.ts';
@@ -121,6 +122,38 @@ describe('a deleted key', () => {
     const half = limits.batchBytesMax / 2;
     log.append([withValueOf(half + limits.batchBytesMax - withValueOf(half).length)]);
     await deleteOne();
+    expect(await recordsOf('gone')).toEqual([]);
+  });
+
+  test('keeps its mark while the last pass ended in a segment that is too young again', async () => {
+    await put({ key: 'gone', value: null });
+    await put({ key: 'long', value: 'v'.repeat(250) });
+    const timestamp = world.clock.wall();
+    const many = Array.from({ length: 60 }, (_, at) => ({ key: `m${at}`, value: '', timestamp }));
+    log.append([keyedBatch({ baseOffset: log.logEndOffset }, many)]);
+    await putMany(1, 1);
+    log.setHighWatermark(log.logEndOffset);
+    // The first pass has no memory for all of that batch, and the second finds it too young.
+    const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
+    const request = {
+      pace: new IoPace(world.clock, 1e9),
+      mapBytesMax: 64 * 24,
+      mayDropMarks: true,
+    };
+    const compacting = world.directory.compact(keyOf(0), request);
+    await world.settle(100);
+    const compaction = { dirtyRatioMin: 0, lagMsMin: 60_000, deleteRetentionMs: 1000 };
+    log.configure({ ...world.config, compaction });
+    slow.remove();
+    expect((await world.run(compacting))?.passes).toBe(1);
+    await world.settle(1100);
+
+    const pace = new IoPace(world.clock, 1000);
+    world.clock.after(10_000, () => pace.stop());
+    const report = await world.run(world.directory.compact(keyOf(0), { ...request, pace }));
+    expect(report).toMatchObject({ kind: 'nothing-due', passes: 0 });
+    await world.settle(60_000);
+    await compact();
     expect(await recordsOf('gone')).toEqual([]);
   });
 
