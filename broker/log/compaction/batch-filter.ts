@@ -25,7 +25,8 @@ export interface CompactionPass {
   /** The map knows the keys below this offset. */
   readonly mapEnd: number;
   readonly nowMs: number;
-  readonly mayDropMarks: boolean;
+  /** Marks of deleted keys may go below this offset: what they deleted went in an earlier pass. */
+  readonly marksGoBelow: number;
   readonly deleteRetentionMs: number;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
@@ -127,7 +128,7 @@ export class BatchFilter {
   } {
     const { mapEnd, nowMs } = this.#pass;
     const horizonMs = horizonOf(header);
-    const mayDropMarks = this.#pass.mayDropMarks && !this.#pass.hasUnreadable;
+    const mayDropMarks = header.lastOffset < this.#pass.marksGoBelow && !this.#pass.hasUnreadable;
     return { pass: { mapEnd, nowMs, mayDropMarks, horizonMs }, horizonMs };
   }
 

@@ -94,7 +94,7 @@ export async function compactLog(
     recordsDropped: 0,
     damage: undefined,
   };
-  const bounded = { ...request, highWatermark: life.state.highWatermark };
+  let bounded = { ...request, highWatermark: life.state.highWatermark };
   let kind: Ending = 'nothing-due';
   for (;;) {
     const ending = await onePass(life, bounded, sheet).catch((caught: unknown) =>
@@ -103,6 +103,8 @@ export async function compactLog(
     if (ending === 'nothing-due') break;
     kind = ending;
     if (ending !== 'done') break;
+    // A replica that was added since the request may have copied what this pass removed, and needs the marks.
+    bounded = { ...bounded, mayDropMarks: false };
   }
   // A log that was opened for this becomes idle again like any other.
   if (!life.isClosed) life.changed();
@@ -147,7 +149,7 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
     map,
     mapEnd: Math.max(built.mapEnd, from),
     nowMs: context.clock.wall(),
-    mayDropMarks: request.mayDropMarks,
+    marksGoBelow: request.mayDropMarks ? (mark?.cleanedTo ?? 0) : 0,
     deleteRetentionMs: life.config.compaction?.deleteRetentionMs ?? 0,
     remembered: await rememberedBatches(life, segments, planned.end),
     hasUnreadable: false,

@@ -52,11 +52,15 @@ export interface WalkBatchWish {
   readonly baseSequence: number;
 }
 
-/** Few keys, so that most records are replaced sooner or later; some marks, some without a key. */
+/** Few keys that are replaced again and again, and many that fill a small map; some marks, some without a key. */
 export function keyedWalkBatch(random: SeededRandom, wish: WalkBatchWish, count: number): Buffer {
   const { baseOffset, epoch, producerId, baseSequence } = wish;
+  const keyAt = (at: number): string => {
+    const few = random.below(12);
+    return few < 4 ? `key ${few}` : `k${at % 100}`;
+  };
   const records = Array.from({ length: count }, (_, index) => ({
-    key: random.below(20) === 0 ? null : `key ${random.below(12)}`,
+    key: random.below(20) === 0 ? null : keyAt(baseOffset + index),
     value: random.below(4) === 0 ? null : `${baseOffset + index}`.padEnd(random.below(60)),
     timestamp: 1 + random.below(50),
   }));

@@ -28,6 +28,17 @@ async function ofOneKey(batches: number): Promise<LogWorld> {
   return world;
 }
 
+/** The mark of the key, and enough behind it to seal its segment; all committed. */
+async function deleteAt10(world: LogWorld): Promise<void> {
+  const log = world.log();
+  for (let at = 10; at < 20; at++) {
+    const record = at === 10 ? { key: 'k', value: null } : { key: 'other', value: 'v' };
+    log.append([keyedBatch({ baseOffset: at }, [record])]);
+    await world.settle();
+  }
+  log.setHighWatermark(log.logEndOffset);
+}
+
 function read(world: LogWorld, from: number): Promise<LogRead> {
   const log = world.log();
   return Promise.resolve(log.read({ from: offset(from), maxBytes: 1, upTo: log.logEndOffset }));
@@ -144,16 +155,30 @@ test('a mark that is committed during a pass stays: a replica may have left mean
   const compacting = compact(world);
   await world.settle();
   expect(slow.hitCount).toBe(1);
-  for (let at = 10; at < 20; at++) {
-    const record = at === 10 ? { key: 'k', value: null } : { key: 'other', value: 'v' };
-    log.append([keyedBatch({ baseOffset: at }, [record])]);
-    await world.settle();
-  }
-  log.setHighWatermark(log.logEndOffset);
+  await deleteAt10(world);
   slow.remove();
   await world.run(compacting);
   const [batch] = decodeBatches(Buffer.concat((await world.run(read(world, 10))).buffers));
   expect(batch?.records).toMatchObject([{ offset: 10, key: 'k', value: null }]);
+});
+
+test('a mark outlasts the compaction that removes what it deleted: a new replica may have copied that', async () => {
+  const world = await ofOneKey(10);
+  const log = world.log();
+  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 0 };
+  log.configure({ ...world.config, compaction });
+  await deleteAt10(world);
+  const recordsAt = async (at: number) =>
+    decodeBatches(Buffer.concat((await world.run(read(world, at))).buffers))[0]?.records;
+  const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
+  const compacting = compact(world);
+  await world.settle();
+  expect(await recordsAt(0)).toMatchObject([{ key: 'k', value: 'v0' }]);
+  slow.remove();
+  await world.run(compacting);
+  expect(await recordsAt(10)).toMatchObject([{ key: 'k', value: null }]);
+  await world.run(compact(world));
+  expect(await recordsAt(10)).toEqual([]);
 });
 
 test('after a crash in a pass the watermark is not below what has replaced other records', async () => {
