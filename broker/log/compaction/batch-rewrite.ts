@@ -14,7 +14,7 @@ import {
   batchPrefixBytes,
   layout,
 } from '../../../proto/wire/batch-layout.ts';
-import { findCodec } from '../../../proto/wire/compression/codecs.ts';
+import { decompressedBytesAllowed, findCodec } from '../../../proto/wire/compression/codecs.ts';
 import { crc32c } from '../../../proto/wire/crc32c.ts';
 import { writeInt64 } from '../../../proto/wire/int64.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/wire/varint.ts';
@@ -54,7 +54,11 @@ export function rewritten(
   const kept = keptRecords(header, keep);
   const codec = header.compression === 0 ? undefined : findCodec(header.compression);
   const packed = codec?.compress(kept.bytes);
-  const isPacked = packed !== undefined && packed.length < kept.bytes.length;
+  // What stays may pack so well that every reader would refuse it as a bomb.
+  const isPacked =
+    packed !== undefined &&
+    packed.length < kept.bytes.length &&
+    kept.bytes.length <= decompressedBytesAllowed(packed.length);
   const records = isPacked ? packed : kept.bytes;
   if (batchHeaderBytes + records.length > limits.batchBytesMax) return undefined;
 

@@ -10,6 +10,7 @@ import type { PartitionLog } from '../../../../broker/log/partition-log.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { allOf, hang, onOperation, onPath } from '../../../../proto/ports/memory/disk-faults.ts';
+import { gzipCodec } from '../../../../proto/wire/compression/gzip.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { readWhole } from '../walk-world.ts';
@@ -123,6 +124,17 @@ describe('a deleted key', () => {
     log.append([withValueOf(half + limits.batchBytesMax - withValueOf(half).length)]);
     await deleteOne();
     expect(await recordsOf('gone')).toEqual([]);
+  });
+
+  test('does not take with it a batch that would unpack too well without it', async () => {
+    const noise = Array.from({ length: 500 }, (_, at) => at ** 5).join();
+    const records = [
+      { key: 'gone', value: noise },
+      { key: 'long', value: 'v'.repeat(2 * limits.batchBytesMax) },
+    ];
+    log.append([keyedBatch({ baseOffset: 0, seal: { codec: gzipCodec } }, records)]);
+    await deleteOne();
+    expect(await recordsOf('long')).toHaveLength(1);
   });
 
   test('keeps its mark while the last pass ended in a segment that is too young again', async () => {
