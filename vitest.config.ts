@@ -2,6 +2,7 @@ import { defineConfig } from 'vitest/config';
 
 /** Tests that need their modules fresh, since they replace a package. */
 const alone = [
+  'test/broker/log/compaction/missing-codec.test.ts',
   'test/client/consumer/unreadable-batch.test.ts',
   'test/proto/rpc/grpc/moved-name.test.ts',
 ];

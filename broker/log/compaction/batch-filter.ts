@@ -5,8 +5,8 @@
  * Invariants: (1) what is emitted spans exactly the offsets that were taken, in order, without a gap;
  * (2) a batch that producer state remembers keeps its own head, so a replay of the log ends in the
  * same state (rule B6.4); (3) an empty span never crosses leader epochs; (4) a batch that cannot be
- * read goes on as it is, and no mark of a deleted key above it goes in this pass, since it may hold
- * an older record of that key.
+ * read or written anew goes on as it is, and no mark of a deleted key above it goes in this pass, since
+ * it may hold an older record of that key.
  */
 import type { BatchHeader } from '../../../proto/wire/batch-header.ts';
 import { attributeBits } from '../../../proto/wire/batch-layout.ts';
@@ -30,8 +30,8 @@ export interface CompactionPass {
   readonly deleteRetentionMs: number;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
-  /** Set once a batch was met that could not be read. */
-  hasUnreadable: boolean;
+  /** The last offset of the last batch so far that could not be read or written anew; -1: none. */
+  stuckAt: number;
 }
 
 /** A batch for the file: its bytes may be a view of what was taken. */
@@ -82,7 +82,7 @@ export class BatchFilter {
     const isControl = (header.attributes & attributeBits.control) !== 0;
     const span = isControl ? undefined : checkedRecords(piece, header);
     if (span === undefined || 'kind' in span) {
-      this.#pass.hasUnreadable ||= !isControl;
+      if (!isControl) this.#pass.stuckAt = header.lastOffset;
       this.#send(bytesOf(batch), header);
       return;
     }
@@ -107,7 +107,7 @@ export class BatchFilter {
       this.#takeEmpty(batch, undefined);
       return;
     }
-    const mayBegin = header.lastOffset < this.#pass.mapEnd && !this.#pass.hasUnreadable;
+    const mayBegin = header.lastOffset < this.#pass.mapEnd && this.#pass.stuckAt < 0;
     const begins = verdict.hasMarks && horizonMs === undefined && mayBegin;
     const rewrite = (horizon: number | undefined): Buffer | undefined => {
       const records = new RawRecords(span, header.recordCount);
@@ -117,7 +117,9 @@ export class BatchFilter {
     const horizon = begun === undefined ? horizonMs : this.#newHorizon();
     if (verdict.hasMarks && horizon !== undefined) this.#noteHorizon(horizon);
     // A horizon makes records longer. Without room for it those that were replaced go all the same.
-    const bytes = begun ?? (verdict.count < header.recordCount ? rewrite(undefined) : undefined);
+    const isThinned = verdict.count < header.recordCount;
+    const bytes = begun ?? (isThinned ? rewrite(undefined) : undefined);
+    if (isThinned && bytes === undefined) this.#pass.stuckAt = header.lastOffset;
     this.hasChanged ||= bytes !== undefined;
     this.#send(bytes ?? bytesOf(batch), header);
   }
@@ -128,7 +130,7 @@ export class BatchFilter {
   } {
     const { mapEnd, nowMs } = this.#pass;
     const horizonMs = horizonOf(header);
-    const mayDropMarks = header.lastOffset < this.#pass.marksGoBelow && !this.#pass.hasUnreadable;
+    const mayDropMarks = header.lastOffset < this.#pass.marksGoBelow && this.#pass.stuckAt < 0;
     return { pass: { mapEnd, nowMs, mayDropMarks, horizonMs }, horizonMs };
   }
 

@@ -12,12 +12,17 @@
 import { FileSystemError } from '../../../proto/ports/file-system.ts';
 import type { IoPace } from '../io-pace.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
-import { LogChanges } from '../log-store.ts';
 import { youngestOf } from '../log-timestamps.ts';
 import { type SealedSegment, segmentFileName } from '../segment.ts';
 import { unreadableReason } from '../segment-scan.ts';
 import type { SegmentSet } from '../segment-set.ts';
 import type { CompactionPass } from './batch-filter.ts';
+import {
+  type CompactedLog,
+  type CompactionProgress,
+  progressOf,
+  recordProgress,
+} from './compaction-progress.ts';
 import { type CompactionPlan, groupSegments, planCompaction } from './core/compaction-plan.ts';
 import { OffsetMap } from './core/offset-map.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
@@ -64,20 +69,17 @@ type Ending = CompactionReport['kind'];
 
 /** False if nothing can be due: so an idle log is not opened for it. */
 export function mayCompact(
-  life: Pick<LogLifecycle, 'config' | 'state' | 'key' | 'context' | 'bytes' | 'loadedSegments'>,
+  life: CompactedLog & Pick<LogLifecycle, 'config' | 'bytes' | 'loadedSegments'>,
   mayDropMarks: boolean,
 ): boolean {
-  const { config, state, context, key } = life;
+  const { config, state, context } = life;
   if (config.compaction === undefined) return false;
-  const mark = context.store.compaction(key);
-  const cleanedTo = Math.max(mark?.cleanedTo ?? 0, state.logStartOffset);
+  const mark = progressOf(life);
+  const cleanedTo = Math.max(mark.cleanedTo, state.logStartOffset);
   const activeBase = life.loadedSegments?.active.baseOffset ?? state.recoveryPoint.segmentBase;
-  const dirtyBytes = life.bytes - (mark?.cleanBytes ?? 0);
+  const dirtyBytes = life.bytes - mark.cleanBytes;
   const marksAreDue =
-    mark !== undefined &&
-    mayDropMarks &&
-    mark.nextHorizonMs >= 0 &&
-    mark.nextHorizonMs <= context.clock.wall();
+    mayDropMarks && mark.nextHorizonMs >= 0 && mark.nextHorizonMs <= context.clock.wall();
   const mayBeDirty = dirtyBytes >= config.compaction.dirtyRatioMin * life.bytes;
   return marksAreDue || (activeBase > cleanedTo && mayBeDirty);
 }
@@ -136,7 +138,8 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
   // By offset: segments may have gone from the beginning while the plan was made.
   const sealed = sealedOf(segments).filter(({ endOffset }) => endOffset <= planned.end);
   const mark = context.store.compaction(life.key);
-  const from = Math.max(mark?.cleanedTo ?? 0, sealed[0]?.baseOffset ?? 0);
+  const before = progressOf(life);
+  const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
   const map = new OffsetMap(request.mapBytesMax);
   const options = { handles: context.handles, pace: request.pace, wantsRecords: true };
   const built = await buildMap(map, { segments: sealed, from }, options);
@@ -152,9 +155,9 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
     marksGoBelow: request.mayDropMarks ? (mark?.cleanedTo ?? 0) : 0,
     deleteRetentionMs: life.config.compaction?.deleteRetentionMs ?? 0,
     remembered: await rememberedBatches(life, segments, planned.end),
-    hasUnreadable: false,
+    stuckAt: -1,
   };
-  return rewriteAll(life, request, { sealed, pass, sheet, cuts });
+  return rewriteAll(life, request, { sealed, before, pass, sheet, cuts });
 }
 
 async function rewriteAll(
@@ -162,13 +165,14 @@ async function rewriteAll(
   request: CompactionRequest,
   work: {
     readonly sealed: readonly SealedSegment[];
+    readonly before: CompactionProgress;
     readonly pass: CompactionPass;
     readonly sheet: Sheet;
     /** Of the log when the pass began. */
     readonly cuts: number;
   },
 ): Promise<Ending> {
-  const { sealed, pass, sheet, cuts } = work;
+  const { sealed, before, pass, sheet, cuts } = work;
   const touched = sealed.filter((segment) => segment.baseOffset < pass.mapEnd);
   let nextHorizonMs = -1;
   for (const [from, to] of groupSegments(touched, life.config.segmentBytes)) {
@@ -195,8 +199,8 @@ async function rewriteAll(
       nextHorizonMs = nextHorizonMs < 0 ? horizon : Math.min(nextHorizonMs, horizon);
     }
   }
-  // Marks above a batch that cannot be read do not go before there is something else to do.
-  if (pass.hasUnreadable) nextHorizonMs = -1;
+  // Marks above a batch that had to stay do not go before there is something else to do.
+  if (pass.stuckAt >= 0) nextHorizonMs = -1;
   await life.operation(async () => {
     if (life.isClosed || life.isAbandoned || life.cuts !== cuts) return;
     if (life.state.highWatermark < pass.mapEnd) return;
@@ -206,8 +210,8 @@ async function rewriteAll(
     if (last?.kind !== 'sealed' || last.endOffset !== touched.at(-1)?.endOffset) return;
     const clean = sealedOf(segments).filter((segment) => segment.baseOffset < pass.mapEnd);
     const cleanBytes = clean.reduce((sum, { bytes }) => sum + bytes, 0);
-    const mark = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs };
-    await life.saveRecord(new LogChanges().compaction(life.key, mark));
+    const after = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs, stuckAt: pass.stuckAt };
+    await recordProgress(life, before, after);
   });
   sheet.passes++;
   return 'done';
@@ -246,7 +250,7 @@ async function plan(
   segments: SegmentSet,
   request: BoundedRequest,
 ): Promise<CompactionPlan | undefined> {
-  const { config, state, context, key } = life;
+  const { config, state, context } = life;
   const { compaction } = config;
   if (compaction === undefined || life.isClosed || request.pace.isStopped) return undefined;
   const sealed = sealedOf(segments);
@@ -254,7 +258,7 @@ async function plan(
   if (state.recoveryPoint.segmentBase < segments.active.baseOffset) {
     await life.checkpoint({ unflushedBytesMax: 0 });
   }
-  const mark = context.store.compaction(key);
+  const { cleanedTo, nextHorizonMs } = progressOf(life);
   const nowMs = context.clock.wall();
   const described = [];
   for (const segment of sealed) {
@@ -269,8 +273,8 @@ async function plan(
         ? Math.min(state.highWatermark, request.highWatermark)
         : state.logEndOffset,
       flushedTo: state.recoveryPoint.segmentBase,
-      cleanedTo: mark?.cleanedTo ?? 0,
-      nextHorizonMs: mark?.nextHorizonMs ?? -1,
+      cleanedTo,
+      nextHorizonMs,
       mayDropMarks: request.mayDropMarks,
       nowMs,
     },

@@ -126,7 +126,7 @@ describe('a deleted key', () => {
     expect(await recordsOf('gone')).toEqual([]);
   });
 
-  test('does not take with it a batch that would unpack too well without it', async () => {
+  test('keeps its mark, and spoils no batch that would pack too well without it', async () => {
     const noise = Array.from({ length: 500 }, (_, at) => at ** 5).join();
     const records = [
       { key: 'gone', value: noise },
@@ -134,7 +134,12 @@ describe('a deleted key', () => {
     ];
     log.append([keyedBatch({ baseOffset: 0, seal: { codec: gzipCodec } }, records)]);
     await deleteOne();
-    expect(await recordsOf('long')).toHaveLength(1);
+    const found = decodeBatches(await readWhole(world, log)).flatMap((batch) => batch.records);
+    expect(found.slice(0, 3)).toMatchObject([
+      { key: 'gone' },
+      { key: 'long' },
+      { key: 'gone', value: null },
+    ]);
   });
 
   test('keeps its mark while the last pass ended in a segment that is too young again', async () => {

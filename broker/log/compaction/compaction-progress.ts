@@ -1,0 +1,42 @@
+/**
+ * Where the next pass begins. A batch that could not be read or written anew may hold records that are
+ * replaced, or replace others, so the compaction mark does not move while the log has one: marks of deleted
+ * keys go only below it. How far passes have come beyond is kept in memory; the next process, which may have
+ * the codec, begins at the mark again.
+ */
+import type { LogLifecycle } from '../log-lifecycle.ts';
+import { LogChanges } from '../log-store.ts';
+import type { CompactionMark } from './compaction-mark.ts';
+
+export interface CompactionProgress extends CompactionMark {
+  /** The last offset of the last batch that had to stay as it was; -1: none. */
+  readonly stuckAt: number;
+}
+
+/** What of a log says how far it is. */
+export type CompactedLog = Pick<LogLifecycle, 'state' | 'key' | 'context' | 'cuts'>;
+
+const beyondMark = new WeakMap<CompactedLog, CompactionProgress & { readonly cuts: number }>();
+
+const untouched: CompactionMark = { cleanedTo: 0, cleanBytes: 0, nextHorizonMs: -1 };
+
+/** That of the mark, unless a batch is in its way that was neither deleted nor perhaps cut since. */
+export function progressOf(life: CompactedLog): CompactionProgress {
+  const beyond = beyondMark.get(life);
+  if (beyond?.cuts === life.cuts && beyond.stuckAt >= life.state.logStartOffset) return beyond;
+  return { ...(life.context.store.compaction(life.key) ?? untouched), stuckAt: -1 };
+}
+
+/** A pass that began at `before` has ended. Only inside an operation of the log. */
+export async function recordProgress(
+  life: LogLifecycle,
+  before: CompactionProgress,
+  after: CompactionProgress,
+): Promise<void> {
+  if (before.stuckAt < 0 && after.stuckAt < life.state.logStartOffset) {
+    await life.saveRecord(new LogChanges().compaction(life.key, after));
+    return;
+  }
+  const stuckAt = Math.max(before.stuckAt, after.stuckAt);
+  beyondMark.set(life, { ...untouched, cleanedTo: after.cleanedTo, stuckAt, cuts: life.cuts });
+}
