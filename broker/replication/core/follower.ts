@@ -66,6 +66,8 @@ export function onStreamAnswered(
   switch (answer.kind) {
     case 'start':
       if (answer.from !== state.log.end) return;
+      if (mayDiffer(state)) return cutTo(state, role, state.log.start, effects);
+      state.copiesSince = state.metadata?.uncleanEpoch;
       role.phase = 'started';
       role.epochStart = answer.epochStart;
       raiseWatermark(state, answer.watermark, effects);
@@ -78,6 +80,17 @@ export function onStreamAnswered(
     case 'refused':
       role.phase = 'closed';
   }
+}
+
+/**
+ * Compacted logs with the same epochs may hold different keys after an unclean election: a copy of either may
+ * lack a record that only a lost one had replaced. So what is from before it goes, even if it agrees.
+ */
+function mayDiffer({ metadata, log, verifiedEpoch, copiesSince }: PartitionState): boolean {
+  const unclean = metadata?.uncleanEpoch;
+  if (unclean === undefined || metadata?.settings.isCompacted !== true) return false;
+  const latest = Math.max(verifiedEpoch, lastEpoch(log) ?? -1, copiesSince ?? -1);
+  return log.end > log.start && latest < unclean;
 }
 
 /** Takes batches that follow on the log's end; anything else closes the stream (rule B2.9). */
@@ -163,6 +176,11 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
   }
   // A log that is cut to its start and still begins behind all that the leader has.
   if (to < log.start && log.end === log.start) return beginAnew(state, role, to, effects);
+  cutTo(state, role, to, effects);
+}
+
+function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
+  const { log, watermark } = state;
   // Most cuts take nothing away, and only lead to the next question: whoever reads the log is told of the others.
   if (to < log.end) {
     const ends = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };

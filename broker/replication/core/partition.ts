@@ -75,6 +75,7 @@ export function createPartition(start: PartitionStart): PartitionState {
     watermark: offset(watermark),
     verifiedEpoch: start.verifiedEpoch,
     persistingEpoch: start.verifiedEpoch,
+    copiesSince: undefined,
     isSuspect: start.isSuspect,
     forfeitedEpoch: start.forfeitedEpoch ?? -1,
     streams: start.streams ?? 0,

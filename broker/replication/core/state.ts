@@ -34,6 +34,8 @@ export interface PartitionState {
   verifiedEpoch: LeaderEpoch;
   /** The epoch that is being made durable as the verified one; at least `verifiedEpoch`. */
   persistingEpoch: LeaderEpoch;
+  /** The last unclean election before a stream of this replica started. Lost in a crash. */
+  copiesSince: LeaderEpoch | undefined;
   /** The storage may lack what it once had (rule 6.6). Cleared by the ISR that takes it in. */
   isSuspect: boolean;
   /** Never leads in this epoch or below (rule 6.3); -1: none. */
