@@ -145,11 +145,12 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
       return Promise.resolve();
     });
   }
-  // All of it may go: then recovery begins in the segment that comes next.
-  const { baseOffset } = segments.active;
-  if (state.recoveryPoint.offset === baseOffset) {
-    state.recoveryPoint = { offset: baseOffset, segmentBase: baseOffset, position: 0 };
+  // A segment that ends at the recovery point may go: then recovery begins in the one that comes next.
+  const point = state.recoveryPoint.offset;
+  if (segments.floor(point)?.baseOffset === point) {
+    state.recoveryPoint = { offset: point, segmentBase: point, position: 0 };
   }
+  const { baseOffset } = segments.active;
   // What is written to now stays, though it may be sealed by the time that the others go: recovery
   // begins in it, and no snapshot was made for its producers.
   const removeTo = to < baseOffset ? to : baseOffset;

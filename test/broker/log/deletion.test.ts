@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import type { FileOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { type FileOperation, hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
@@ -32,6 +32,23 @@ test('a segment that is sealed while all of it is deleted stays: recovery begins
   await world.crash();
   expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 2 }]);
   expect(world.log().damage).toBeUndefined();
+});
+
+test('a log that rolls twice while it is flushed for a deletion is whole after a crash', async () => {
+  const world = await smallSegments();
+  const log = world.log();
+  await world.appendSingly(log, 1, 200);
+  log.setHighWatermark(offset(1));
+  const slow = world.stores.faults.add(onOperation('commit'), hang);
+  const deleting = log.deleteRecords(offset(1));
+  await world.settle();
+  log.append([1, 2].map((baseOffset) => batch({ baseOffset, payload: 200 })));
+  await world.settle();
+  slow.remove();
+  await world.run(deleting);
+  expect(await world.files()).toHaveLength(2);
+  await world.crash();
+  expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 3 }]);
 });
 
 test('nothing stays on the disk of a log whose records were all deleted', async () => {
