@@ -166,7 +166,9 @@ async function finish(
     verdict === 'damaged'
       ? { at: found.end.offset, logEndBefore: known.recoveryPoint.offset }
       : known.damage;
-  if (verdict === 'damaged' && context.rules.marksDamageFirst) {
+  // A bad record tells of the damage by itself, and one in its place would have no fence against the journal.
+  const hasRecord = context.store.record(key) !== 'damaged';
+  if (verdict === 'damaged' && hasRecord && context.rules.marksDamageFirst) {
     // What is cut can be found bad no more: a start after a crash in between has to know of it.
     const marked = new LogChanges().record(key, { ...known, damage });
     await context.store.commit(marked.markActive(key));

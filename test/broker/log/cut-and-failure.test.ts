@@ -1,7 +1,6 @@
 /** Cuts, deletions and failures of the disk that meet in one log. */
 import { expect, test } from 'vitest';
 import { logName } from '../../../broker/log/log-key.ts';
-import { logTables } from '../../../broker/log/log-store.ts';
 import type { PartitionLog } from '../../../broker/log/partition-log.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -122,14 +121,7 @@ test('a log at rest whose record went bad is found again in its files, and is su
   log.append([0, 1, 2].map((baseOffset) => batch({ baseOffset, payload: 100 })));
   await world.settle();
   await world.stop();
-  const opener = world.stores.mount(world.time.clockFor('hand'));
-  const options = { durability: 'synced', tables: logTables } as const;
-  const meta = await world.run(opener.open('/data/meta', options));
-  const [entry] = meta.range('log-record', {});
-  if (entry === undefined) throw new Error('there is a record');
-  const value = Buffer.from(entry.value).fill(0xff, 20, 30);
-  await world.run(meta.commit([{ table: 'log-record', key: entry.key, value }]));
-  await world.run(meta.close());
+  await world.spoilRecord();
 
   await world.start();
   expect(world.log().logEndOffset).toBe(3);

@@ -179,6 +179,18 @@ export class LogWorld {
     this.stores.crash(random, mode === 'drop' ? 'drop' : 'random');
   }
 
+  /** While no process runs: bytes of the first log's record go bad. */
+  async spoilRecord(): Promise<void> {
+    const opener = this.stores.mount(this.time.clockFor('hand'));
+    const options = { durability: 'synced', tables: logTables } as const;
+    const meta = await this.run(opener.open('/data/meta', options));
+    const [entry] = meta.range('log-record', {});
+    invariant(entry !== undefined, 'there is a record');
+    const value = Buffer.from(entry.value).fill(0xff, 20, 30);
+    await this.run(meta.commit([{ table: 'log-record', key: entry.key, value }]));
+    await this.run(meta.close());
+  }
+
   /** Lets everything that is under way happen. */
   settle(ms = 10): Promise<void> {
     return this.time.advance(ms);
