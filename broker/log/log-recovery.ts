@@ -162,8 +162,10 @@ async function finish(
   const { key, known, found, verdict } = outcome;
   const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
   const keptPaths = verdict === 'damaged' ? await keepAside(place, found.end, kept) : [];
+  // Bad bytes below what was checked are still there, and only their mark has them cut.
+  const holdsDamage = known.damage !== undefined && known.damage.at < found.start.offset;
   const damage =
-    verdict === 'damaged'
+    verdict === 'damaged' && !holdsDamage
       ? { at: found.end.offset, logEndBefore: known.recoveryPoint.offset }
       : known.damage;
   // A bad record tells of the damage by itself, and one in its place would have no fence against the journal.

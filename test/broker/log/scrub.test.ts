@@ -50,6 +50,20 @@ test('a flipped bit is found with its place, and the bytes are kept', async () =
   expect(world.disk.file(kept).size).toBeGreaterThan(600);
 });
 
+test('bad bytes that were found are not forgotten for others that a start finds behind them', async () => {
+  const world = await sealed();
+  const log = world.log();
+  damage(world);
+  await world.run(log.markDamage(offset(3)));
+  log.append([10, 11].map((baseOffset) => batch({ baseOffset, payload: 600 })));
+  await world.settle();
+  world.kill();
+  flipBit(world.disk, `${folder}/00000000000000000010.log`, 8 * 300);
+  await world.start();
+  expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 10 }]);
+  expect(world.log().damage).toMatchObject({ at: 3 });
+});
+
 test('bytes that nobody replaces are kept once, however often they are found', async () => {
   const world = await sealed();
   damage(world);
