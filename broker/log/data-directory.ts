@@ -29,6 +29,7 @@ import {
 } from '../../proto/ports/file-system.ts';
 import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
+import { makeDurably } from './log-folders.ts';
 
 /** The newest layout this code reads and the one it writes; described in docs/storage-format.md. */
 export const directoryFormat = 1;
@@ -188,15 +189,6 @@ export class DataDirectory {
   async release(): Promise<void> {
     await this.#lock.release();
   }
-}
-
-/** A directory that is missing is made with those above it: each of them is an entry that a power loss may take. */
-async function makeDurably(fs: FileSystem, path: string): Promise<void> {
-  if ((await fs.stat(path)) !== undefined) return;
-  const above = path.slice(0, path.lastIndexOf('/')) || '/';
-  await makeDurably(fs, above);
-  await fs.makeDirectory(path);
-  await fs.syncDirectory(above);
 }
 
 /** Whose a directory is; undefined before it was formatted. A newer format is refused. */

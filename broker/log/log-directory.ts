@@ -20,6 +20,7 @@ import type { DiskSpace } from './disk-space.ts';
 import type { IoPace } from './io-pace.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
+import { makeDurably } from './log-folders.ts';
 import { type LogKey, logName } from './log-key.ts';
 import { LogLifecycle } from './log-lifecycle.ts';
 import { freshRecord, mayLackRecords } from './log-record.ts';
@@ -141,7 +142,7 @@ export class LogDirectory {
     const aside = `${this.#options.directory.path}/quarantine`;
     const path = `${aside}/${logName(key)}-${clock.wall()}`;
     await this.#context.indexes.remove(key);
-    await fs.makeDirectory(aside);
+    await makeDurably(fs, aside);
     if ((await fs.stat(this.#folderOf(key))) === undefined) return path;
     await fs.rename(this.#folderOf(key), path);
     await fs.syncDirectory(aside);

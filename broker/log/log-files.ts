@@ -5,6 +5,7 @@
 import type { Offset } from '../../proto/model/offset.ts';
 import { type FileSystem, writeAll } from '../../proto/ports/file-system.ts';
 import type { HandlePool } from './handle-pool.ts';
+import { makeDurably } from './log-folders.ts';
 import type { LogPlace } from './log-record.ts';
 import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
 import { readFully, unreadable } from './segment-scan.ts';
@@ -86,7 +87,7 @@ export async function keepAside(
   kept: KeptPlace,
 ): Promise<string[]> {
   const { fs, handles, folder } = place;
-  await fs.makeDirectory(kept.keptPath);
+  await makeDurably(fs, kept.keptPath);
   const paths: string[] = [];
   try {
     for (const file of await listSegmentFiles(fs, folder)) {

@@ -24,3 +24,12 @@ export class LogFolders {
     return this.#flushed;
   }
 }
+
+/** A directory that is missing is made with those above it: each of them is an entry that a power loss may take. */
+export async function makeDurably(fs: FileSystem, path: string): Promise<void> {
+  if ((await fs.stat(path)) !== undefined) return;
+  const above = path.slice(0, path.lastIndexOf('/')) || '/';
+  await makeDurably(fs, above);
+  await fs.makeDirectory(path);
+  await fs.syncDirectory(above);
+}

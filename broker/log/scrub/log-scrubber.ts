@@ -10,6 +10,7 @@ import { FileSystemError } from '../../../proto/ports/file-system.ts';
 import { checkEpoch } from '../batch-check.ts';
 import { IoPace } from '../io-pace.ts';
 import { copyAside } from '../log-files.ts';
+import { makeDurably } from '../log-folders.ts';
 import { logName } from '../log-key.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
 import { hasBytes } from '../recovery-start.ts';
@@ -179,7 +180,7 @@ async function keepBad(
   // Told all the same: nobody cuts the bytes before others have the records, and that makes room.
   if (!space.hasRoom(bytes)) return undefined;
   try {
-    await fs.makeDirectory(keptPath);
+    await makeDurably(fs, keptPath);
     await copyAside(fs, handles, { source, from, path });
   } catch (caught) {
     if (!(caught instanceof FileSystemError && caught.isFull)) throw caught;

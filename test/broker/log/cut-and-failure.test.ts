@@ -232,3 +232,13 @@ test.each<[string, (log: PartitionLog) => unknown]>([
     await world.run(world.log().resetTo(offset(10)));
   },
 );
+
+test('what a cut has kept aside is there after a power loss', async () => {
+  const world = new LogWorld();
+  await world.start();
+  await world.appendSingly(await world.create(), 2, 100);
+  await world.run(world.log().truncateTo(offset(1), { keepAside: true }));
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
+});

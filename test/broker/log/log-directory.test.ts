@@ -146,6 +146,7 @@ describe('a log directory', () => {
     log.append([bytes]);
     const path = await world.run(world.directory.quarantine(keyOf(0)));
     expect(world.directory.get(keyOf(0))).toBeUndefined();
+    world.powerLoss(new SeededRandom(1), 'drop');
     const content = world.disk.file(`${path}/00000000000000000000.log`);
     expect(content.size).toBe(bytes.length);
   });

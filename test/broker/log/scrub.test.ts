@@ -7,6 +7,7 @@ import { IoPace } from '../../../broker/log/io-pace.ts';
 import type { ScrubReport } from '../../../broker/log/scrub/log-scrubber.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
+import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
@@ -47,6 +48,7 @@ test('a flipped bit is found with its place, and the bytes are kept', async () =
   const report = await world.run(scrub(world, 1e9));
   expect(report?.damage).toMatchObject({ at: 3, reason: 'the checksum differs' });
   const kept = report?.damage?.keptPath ?? '';
+  world.powerLoss(new SeededRandom(1), 'drop');
   expect(world.disk.file(kept).size).toBeGreaterThan(600);
 });
 
