@@ -43,11 +43,12 @@ export class WriteTrouble {
     const mayWait = isAcknowledged && isFull && !this.#host.isClosing();
     this.hasFailed = !mayWait;
     if (this.#host.isAbandoned()) return;
+    // Not behind the cut: nobody waits for this log meanwhile, and the journal would let go of what it alone has.
+    if (isAcknowledged && !mayWait) this.#context.onFatal(caught);
     try {
       await active?.cutBack(this.#context);
       if (mayWait) this.#waitForRoom(caught, log.onRetry);
-      else if (isAcknowledged) throw caught;
-      else this.#host.onFailure(caught, log.written);
+      else if (!isAcknowledged) this.#host.onFailure(caught, log.written);
     } catch (second) {
       // Partial bytes that cannot be removed would come back as a torn tail of somebody else's log.
       this.#context.onFatal(second);

@@ -1,5 +1,6 @@
 /** A disk that has no room for segments; the journal, whose files are there already, may have some. */
 import { expect, test } from 'vitest';
+import type { LogLimits } from '../../../broker/log/log-config.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import {
   allOf,
@@ -12,15 +13,15 @@ import {
 } from '../../../proto/ports/memory/disk-faults.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
-import { LogWorld } from './log-world.ts';
+import { keyOf, LogWorld } from './log-world.ts';
 
 const logCount = 24;
 const onSegmentWrite = allOf(onOperation('write'), onPath(/\.log$/));
 
 /** Logs that are all open and busy, so that the journal stores what they take. */
-async function crowded(): Promise<LogWorld> {
+async function crowded(limits: Partial<LogLimits> = {}): Promise<LogWorld> {
   const world = new LogWorld();
-  world.limits = { reserveBytes: 0 };
+  world.limits = { reserveBytes: 0, ...limits };
   await world.start();
   for (let partition = 0; partition < logCount; partition++) await world.create(partition);
   for (let round = 0; round < 2; round++) {
@@ -94,6 +95,29 @@ test('what the journal is storing when its segment has no room for it is kept', 
   await world.settle(5_000);
   expect(world.fatal).toBeUndefined();
   world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(world.log(0).logEndOffset).toBe(3);
+});
+
+test('the journal keeps what its segment has failed to take, however long the cut back takes', async () => {
+  const world = await crowded({ journalFileBytes: 16_384, journalFilesMax: 2 });
+  const itsFile = onPath(/-0\/.*\.log$/);
+  world.disk.faults.add(allOf(onOperation('write'), itsFile), failWith('EIO'));
+  const cutBack = world.disk.faults.add(allOf(onOperation('truncate'), itsFile), hang);
+  appendToAll(world, 2, 100);
+  await world.settle();
+  expect(world.log(0).storedEnd).toBe(3);
+  void world
+    .log(0)
+    .flush()
+    .catch(() => undefined);
+  await world.settle();
+  expect(cutBack.hitCount).toBe(1);
+  // The others go round the ring.
+  const others = Array.from({ length: logCount - 1 }, (_, at) => keyOf(at + 1));
+  for (let at = 3; at < 20; at++) await world.appendToEach(others, at);
+  world.kill();
+  world.disk.faults.clear();
   await world.start();
   expect(world.log(0).logEndOffset).toBe(3);
 });
