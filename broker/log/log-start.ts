@@ -31,7 +31,7 @@ import type { LogRecord } from './log-record.ts';
 import type { RecoveryReport } from './log-recovery.ts';
 import { finishRemovals } from './log-removal.ts';
 import { LogChanges, LogStore } from './log-store.ts';
-import { logsWithoutFolder } from './missing-logs.ts';
+import { logsWithoutFolder, markShortLogs } from './missing-logs.ts';
 import { ReadBuffers } from './read-buffers.ts';
 import { recoverAll } from './recovery-round.ts';
 import { indexScansAtOnce } from './segment-index.ts';
@@ -97,11 +97,12 @@ async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<S
 
   const parts = prepare(options, fatal);
   const missing = await logsWithoutFolder(options.directory, parts.store);
+  const short = await markShortLogs(options.directory, parts.store, missing);
   const redo =
     cleanStop === undefined ? await redoFrom(options, parts) : nothingRedone(floorOf(parts.store));
   const context = await buildContext(options, parts, redo);
   await finishRemovals(context);
-  const recovered = await recoverAll(context, redo, missing);
+  const recovered = await recoverAll(context, redo, [...missing, ...short]);
   // All that the journal held is in the segments: its files are written over from here on.
   const emptied = journalFloor(redo.nextSequence);
   // What is missing of them has been missed now, or was not needed: no later start is to miss it.

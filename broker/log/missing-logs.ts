@@ -1,12 +1,19 @@
 /**
  * Logs at rest whose folder is gone. Their files are not looked at by a start, and whoever asks is told what
  * the record says: such a replica would lead, or count as in sync, with nothing (rule B3.18).
+ * And logs that were being written, whose loss the redo of the journal would hide.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { offset } from '../../proto/model/offset.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { type LogKey, logName, parseLogName } from './log-key.ts';
-import type { LogStore } from './log-store.ts';
+import { LogChanges, type LogStore } from './log-store.ts';
 import { hasBytes } from './recovery-start.ts';
+import { segmentFileName } from './segment.ts';
+import { sideBySide } from './side-by-side.ts';
+
+/** Files that are looked for at a time. */
+const lookupsAtOnce = 32;
 
 /** Refuses a directory where nothing is left: a disk that is not mounted would be taken for one that lost all. */
 export async function logsWithoutFolder(
@@ -28,6 +35,34 @@ export async function logsWithoutFolder(
   const isNothingLeft = ![...folders].some((name) => parseLogName(name) !== undefined);
   if (gone.length === 0 || !isNothingLeft) return gone;
   throw allGone(path, gone.length);
+}
+
+/**
+ * The marked logs whose folder is `missing`, or whose segment ends below the recovery point. The redo makes such
+ * a file as long as it was, with a hole in it: their records say that they are damaged before that.
+ */
+export async function markShortLogs(
+  { fs, path }: DataDirectory,
+  store: LogStore,
+  missing: readonly LogKey[],
+): Promise<LogKey[]> {
+  const gone = new Set(missing.map(logName));
+  const short: LogKey[] = [];
+  const changes = new LogChanges();
+  await sideBySide(store.activeKeys(), lookupsAtOnce, async (key) => {
+    const record = store.record(key);
+    if (typeof record !== 'object') return;
+    const { recoveryPoint: point, logStartOffset } = record;
+    const isGone = gone.has(logName(key));
+    const file = `${path}/logs/${logName(key)}/${segmentFileName(point.segmentBase)}`;
+    if (!isGone && ((await fs.stat(file))?.bytes ?? 0) >= point.position) return;
+    const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, point.segmentBase);
+    const at = offset(Math.min(lostFrom, record.damage?.at ?? lostFrom));
+    changes.record(key, { ...record, damage: { at, logEndBefore: point.offset } });
+    short.push(key);
+  });
+  if (short.length > 0) await store.commit(changes);
+  return short;
 }
 
 function allGone(path: string, logs: number): HighwaterError {

@@ -8,7 +8,7 @@ import { sideBySide } from './side-by-side.ts';
 /** Logs at a time: they share commits, each reads into a MiB, and nothing else needs the disk yet. */
 const recoveriesAtOnce = 32;
 
-/** `missing`: logs whose folder is gone. */
+/** `missing`: logs whose folder, or the end of whose files, was gone before the redo. */
 export async function recoverAll(
   context: LogContext,
   redo: RedoResult,

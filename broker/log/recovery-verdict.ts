@@ -27,7 +27,7 @@ export interface RecoveryInput {
   readonly storedTo: Omit<LogPlace, 'offset'> | undefined;
   /** The journal itself is damaged: something stored may be missing without a trace. */
   readonly isSuspect: boolean;
-  /** Its folder was gone: what there is now is what the journal had. */
+  /** Its folder or the end of its files was gone: what is there now is what the journal had. */
   readonly isGone: boolean;
 }
 

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { logName } from '../../../broker/log/log-key.ts';
 import { leaderEpoch } from '../../../proto/model/offset.ts';
+import { allOf, hang, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
@@ -59,17 +60,43 @@ test('a log that was being set aside when the process ended is not missed', asyn
   await expect(world.start()).rejects.toMatchObject({ facts: { logs: '1' } });
 });
 
-test('a log that was being written does not pass for whole with what the journal has of it', async () => {
+/** Killed while logs are written whose records speak of what lies in their files; the journal has the rest. */
+async function killed(): Promise<LogWorld> {
   const world = new LogWorld();
   await world.start();
   const keys = Array.from({ length: 24 }, (_, partition) => keyOf(partition));
   await world.run(world.directory.create(keys));
   await world.appendToEach(keys, 0);
-  await world.settle(60_000); // At rest its record speaks of what lies in the file.
+  await world.settle(60_000);
   await world.appendToEach(keys, 1);
   expect(world.usesJournal).toBe(true);
   world.kill();
+  return world;
+}
+
+test('a log that was being written does not pass for whole with what the journal has of it', async () => {
+  const world = await killed();
   await remove(world, 0);
+  await world.start();
+  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+});
+
+test('nor behind a start that has made its folder anew and got no further', async () => {
+  const world = await killed();
+  await remove(world, 0);
+  const reads = world.disk.faults.add(allOf(onOperation('read'), onPath(/-0\/.*\.log$/)), hang);
+  await world.startAndDie(10_000);
+  expect(reads.hitCount).toBe(1);
+  world.kill();
+  reads.remove();
+  await world.start();
+  expect(world.log().damage).toMatchObject({ at: 0 });
+});
+
+test('nor where its segment alone is gone, which the journal makes as long as it was', async () => {
+  const world = await killed();
+  const fs = world.disk.mount(world.time.clockFor('hand'));
+  await world.run(fs.remove(`/data/logs/${logName(keyOf(0))}/00000000000000000000.log`));
   await world.start();
   expect(world.directory.damaged()).toEqual([keyOf(0)]);
 });
