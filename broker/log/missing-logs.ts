@@ -27,13 +27,13 @@ export async function logsWithoutFolder(
     if (record === undefined || record === 'damaged' || !hasBytes(record)) return false;
     return !folders.has(logName(key));
   });
-  if (missing.length === 0) return missing;
-  // One that was being set aside when the process ended has its record still.
+  const isNothingLeft = ![...folders].some((name) => parseLogName(name) !== undefined);
+  if (missing.length === 0 || !isNothingLeft) return missing;
+  // One that was being set aside when the process ended has its record still: missing, but no sign of a lost disk.
   const quarantine = `${path}/quarantine`;
   const aside = (await fs.stat(quarantine)) === undefined ? [] : await fs.list(quarantine);
   const gone = missing.filter((key) => !aside.some((name) => name.startsWith(`${logName(key)}-`)));
-  const isNothingLeft = ![...folders].some((name) => parseLogName(name) !== undefined);
-  if (gone.length === 0 || !isNothingLeft) return gone;
+  if (gone.length === 0) return missing;
   throw allGone(path, gone.length);
 }
 

@@ -50,7 +50,7 @@ test('where all folders are gone nothing starts, and nothing is given up', async
   expect(world.log(1).logEndOffset).toBe(1);
 });
 
-test('a log that was being set aside when the process ended is not missed', async () => {
+test('a log that was being set aside when the process ended keeps no node from starting', async () => {
   const world = await stopped();
   await remove(world, 1);
   const fs = world.disk.mount(world.time.clockFor('hand'));
@@ -58,6 +58,19 @@ test('a log that was being set aside when the process ended is not missed', asyn
   const name = logName(keyOf(0));
   await world.run(fs.rename(`/data/logs/${name}`, `/data/quarantine/${name}-1`));
   await expect(world.start()).rejects.toMatchObject({ facts: { logs: '1' } });
+});
+
+test('a log does not pass for whole since a folder of its name was once set aside', async () => {
+  const world = await stopped();
+  await world.start();
+  await world.run(world.directory.quarantine(keyOf(0)));
+  await world.appendSingly(await world.create(), 2, 100);
+  await world.stop();
+  await remove(world, 0);
+  await world.start();
+  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+  await world.run(world.directory.quarantine(keyOf(0)));
+  expect(world.directory.damaged()).toEqual([]);
 });
 
 /** Killed while logs are written whose records speak of what lies in their files; the journal has the rest. */
