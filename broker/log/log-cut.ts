@@ -124,6 +124,9 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
   if (to <= state.logStartOffset) return state.logStartOffset;
   // Recovery never begins in a segment that is gone.
   if (state.recoveryPoint.offset <= to) await checkpointLog(life, { unflushedBytesMax: 0 });
+  // Room may have come during that flush, and with it the records that had found none.
+  if (state.recoveryPoint.offset < to && to <= writer.written)
+    await checkpointLog(life, { unflushedBytesMax: 0 });
   const { written } = writer;
   if (to > written) {
     // What is written goes at least, which may make the room.

@@ -1,7 +1,13 @@
 /** On a full disk that makes room which can: nothing waits for bytes that find none. */
 import { expect, test } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  failWith,
+  onOperation,
+  onPath,
+  slowBy,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -51,6 +57,17 @@ test('records are deleted as far as they are in files, and the rest is refused f
   await expect(all).rejects.toMatchObject({ code: 'DISK_FULL', retriable: true });
   expect(world.log().logStartOffset).toBe(8);
   expect(world.fatal).toBeUndefined();
+});
+
+test('a log whose records are deleted just as room comes is not taken for damaged after a crash', async () => {
+  const world = await full();
+  world.disk.faults.add(allOf(onOperation('sync'), onPath(/-0\/.*\.log$/)), slowBy(600));
+  const deleting = world.log().deleteRecords(offset(9));
+  await world.settle();
+  world.disk.faults.clear();
+  expect(await world.run(deleting)).toBe(9);
+  await world.crash();
+  expect(world.directory.damaged()).toEqual([]);
 });
 
 test('a log is cut, or begins anew, without waiting for room for what it drops', async () => {
