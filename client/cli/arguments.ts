@@ -43,10 +43,23 @@ export function parseArguments(verb: Verb, words: readonly string[]): ParsedArgu
       throw new UsageError(
         `${token.rawName} is no option of this verb${nearest(token.name, options)}`,
       );
+    if (token.inlineValue === false) checkNoOption(option, token.value, options);
     values.set(option.name, [...(values.get(option.name) ?? []), valueOf(option, token.value)]);
   }
   checkCounts(verb, options, positionals, values);
   return { positionals, values };
+}
+
+/** `--token $EMPTY --dry-run` would take the dry run for the token, and do what was only to be shown. */
+function checkNoOption(option: VerbOption, value: string, options: readonly VerbOption[]): void {
+  const [word] = value.split('=');
+  const isOption = options.some(
+    ({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`),
+  );
+  if (isOption)
+    throw new UsageError(
+      `--${option.name} needs ${option.value}, and ${word} is an option; as a value it is --${option.name}=${value}`,
+    );
 }
 
 function valueOf(option: VerbOption, value: string | undefined): string {

@@ -79,6 +79,9 @@ describe('the command line', () => {
     ['topic create x --partiton 3', /--partiton is no option.*did you mean --partitions\?/],
     ['topic create', /<topic> is missing/],
     ['cluster events --follow --kind isr-shrunk', /expected one of .*, isr-changed, /],
+    ['group reset g t --token --dry-run', /--token needs TOKEN, and --dry-run is an/],
+    ['topic list --token --timeout=5', /--token needs TOKEN/],
+    ['topic list --token -h', /--token needs TOKEN/],
     ['topic create x y', /"y" is one word too many/],
     ['topic list --tls-ca /no/such.pem', /--tls-ca: cannot read the file: ENOENT/],
     [`topic list --tls-cert ${own}.pem`, /: --tls-cert and --tls-key go together\n/],
@@ -91,6 +94,12 @@ describe('the command line', () => {
     expect(err).toMatch(message);
     expect(code).toBe(2);
     expect(out).toBe('');
+  });
+
+  it('takes a value that begins with a dash, and one that is an option where it is joined', () => {
+    const verb = loadedVerbs.find(({ name }) => name === 'produce') ?? expect.unreachable();
+    const { values } = parseArguments(verb, ['t', '--key-separator', '--', '--key=--acks']);
+    expect(Object.fromEntries(values)).toEqual({ 'key-separator': ['--'], key: ['--acks'] });
   });
 
   it('takes from its environment what every call needs', async () => {
