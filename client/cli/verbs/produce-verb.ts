@@ -77,8 +77,7 @@ export const produceVerb: Verb = {
         await settled(producer, input.signal);
         // After an interrupt what was sent by then is told as ever.
         if (input.signal.aborted) return;
-        // Whoever mends the input has to know where to go on.
-        input.output.note(`${writer.writtenCount} records were written before this:`);
+        input.output.note(writtenSoFar(writer));
         throw withLine(caught, firstLines);
       });
       const [topic = ''] = input.positionals;
@@ -97,6 +96,13 @@ export const produceVerb: Verb = {
       return input.signal.aborted ? exitCodes.interrupted : exitCodes.done;
     }),
 };
+
+/** Whoever mends the input has to know where to go on; lines behind a record that fails may be written. */
+function writtenSoFar({ writtenCount, failedCount }: BulkWriter): string {
+  return failedCount === 0
+    ? `${writtenCount} records were written before this:`
+    : `${writtenCount} records were written, not always the first ones, and ${failedCount} not acknowledged:`;
+}
 
 /** Says now and then why records wait: an acknowledgement may take two minutes. */
 function waitNotes({ output }: VerbInput): (retry: ProducerRetry) => void {

@@ -29,10 +29,15 @@ it('what was consumed is copied to a topic of fewer partitions, by its keys', as
 it('a line that cannot be sent is named, as one that cannot be read', async () => {
   const lines = '{"value":"a"}\n\n{"value":"b","partition":2}\n';
   const { code, err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', lines);
-  expect(err).toMatch(
-    /^1 records were written before this:\n.*: line 3: copy has partitions 0 to 1/,
-  );
+  expect(err).toMatch(/^1 records were written.*\n.*: line 3: copy has partitions 0 to 1/);
   expect(code).toBe(1);
+});
+
+it('records that were written behind one that failed are not counted as before it', async () => {
+  const lines = '{"value":"a"}\n{"value":"b","partition":2}\n{"value":"c"}\n';
+  const { err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', lines);
+  expect(valuesIn('copy')?.flat().toSorted()).toEqual(['a', 'c']);
+  expect(err).toMatch(/^2 records were written, not always the first ones, and 1 not acknowledged/);
 });
 
 it('a header that is given twice is written twice', async () => {
