@@ -1,4 +1,5 @@
 /** `highwater produce`: standard input to a topic, at the speed of a pipe. */
+import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { compressionNames } from '../../../proto/wire/compression-id.ts';
@@ -201,6 +202,11 @@ function recordMaker(input: VerbInput): (line: Buffer, at: number) => ProducerRe
     );
   if (format === 'ndjson') {
     return (line, at) => {
+      // Decoding would put U+FFFD in the place of each such byte.
+      if (!isUtf8(line))
+        throw new UsageError(
+          `line ${at}: this is not UTF-8; other bytes go into value64 and key64`,
+        );
       const record = recordOfJson(line.toString(), topic, at);
       const where = partition === undefined ? {} : { partition };
       return { ...every, ...record, ...where, key: record.key ?? key };

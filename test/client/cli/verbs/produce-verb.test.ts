@@ -130,3 +130,14 @@ it('an interrupt ends it while it waits for room', async () => {
   expect(code).toBe(130);
   expect(cluster.clientClock.now() - begunMs).toBeLessThan(5_000);
 });
+
+it('a line of ndjson that is not UTF-8 is refused, not written with other bytes', async () => {
+  async function* latin1() {
+    yield Buffer.from('{"value":"tea"}\n{"value":"café"}\n', 'latin1');
+  }
+  const typed = 'copy --partition 0 --format ndjson';
+  const { code, err } = await runTyped(cluster, produceVerb, typed, { stdin: latin1() });
+  expect(valuesIn('copy')?.[0]).toEqual(['tea']);
+  expect(err).toContain('line 2: this is not UTF-8');
+  expect(code).toBe(2);
+});
