@@ -85,13 +85,14 @@ function tellFailure(caught: unknown, { verb, words, host, output }: Typed): num
     output.note(`Try highwater ${verb.name} --help`);
     return exitCodes.usage;
   }
-  // A service that is told to stop while it starts ends as it would later: nothing has failed.
-  if (host.signal.aborted) return verb.isService === true ? exitCodes.done : exitCodes.interrupted;
+  if (host.signal.aborted && verb.isService !== true) return exitCodes.interrupted;
   if (isOfTheMachine(caught)) {
     output.note(`highwater ${verb.name}: ${caught.message}`);
     return exitCodes.failed;
   }
   const error = HighwaterError.from(caught);
+  // A service that is told to stop while it starts ends as it would later: nothing has failed.
+  if (host.signal.aborted && error.code === 'CANCELLED') return exitCodes.done;
   output.note(`highwater ${verb.name}: ${error.message} [${error.code}]`);
   if (error.code === 'INTERNAL' && caught instanceof Error) output.note(caught.stack ?? '');
   if (error.code === 'CONTROLLER_NOT_AVAILABLE') {

@@ -32,3 +32,15 @@ it('a node that is told to stop while it waits for the others has not failed', a
   expect(await code).toBe(0);
   await rm(data, { recursive: true });
 });
+
+it('a start that fails is told also where the node was told to stop meanwhile', async () => {
+  let said = '';
+  const sink = {
+    write: (text: Uint8Array | string) => (said += text.toString()) !== '',
+    once() {},
+  };
+  const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
+  const words = ['--data', '/dev/null/nowhere', '--log-level', 'silent'];
+  expect(await runVerb({ name: 'server', summary: '', ...serverVerb }, words, host)).toBe(1);
+  expect(said).toContain('ENOTDIR');
+});
