@@ -102,13 +102,21 @@ export const logDumpVerb: Verb = {
         else
           input.output.say(
             Object.entries(row)
-              .map(([key, value]) => `${key}=${String(value)}`)
+              .map(([key, value]) => `${key}=${printable(String(value))}`)
               .join(' '),
           );
       });
       return exitCodes.done;
     }),
 };
+
+/** Whoever produced a record would otherwise command the terminal, and forge lines of the dump. */
+function printable(text: string): string {
+  return text.replaceAll(
+    /\p{Cc}/gu,
+    (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
 
 function open(
   input: VerbInput,
