@@ -34,6 +34,7 @@ const connectTimeoutMs = 3_000;
 export class OwnClients {
   readonly #options: OwnClientsOptions;
   readonly #kept = new Map<string, Kept>();
+  #isClosed = false;
 
   constructor(options: OwnClientsOptions) {
     this.#options = options;
@@ -41,6 +42,8 @@ export class OwnClients {
 
   /** The client of a token, connected. */
   async of(token: string | undefined): Promise<Client> {
+    // Questions are taken a little longer, and a client that nobody closes would keep the process.
+    if (this.#isClosed) throw new HighwaterError('CLOSED', 'this node stops');
     const key = token ?? '';
     const certificates = this.#options.certificates?.current;
     if (this.#kept.get(key)?.certificates !== certificates) this.#letGo(key);
@@ -66,6 +69,7 @@ export class OwnClients {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     const all = [...this.#kept.values()];
     this.#kept.clear();
     for (const { idle } of all) idle.cancel();

@@ -39,6 +39,13 @@ it('a client is not closed because the one before it could not be opened', async
   await clients.close();
 });
 
+it('a question that comes while the node stops opens no client, which nobody would close', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  const { ask, clients } = askThrough(cluster, {});
+  await clients.close();
+  await expect(ask()).rejects.toMatchObject({ code: 'CLOSED' });
+});
+
 it('trusts the certificate of a node that signed it itself', async () => {
   const settings = { 'tls-cert': pem('alone'), 'tls-key': pem('alone.key') };
   await using cluster = await startCluster({ nodes: 1, settings });
