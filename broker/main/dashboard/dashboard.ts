@@ -44,7 +44,7 @@ export class Dashboard {
 
   /** Adds the routes. */
   serve(http: HttpServer): void {
-    const { feed } = this.#options;
+    const { feed, clock } = this.#options;
     http.route('/', (request, response) => this.#file(page, request, response));
     for (const prefix of ['/dashboard/', '/proto/dashboard/'])
       http.route(prefix, (request, response) => this.#file(pathOf(request), request, response));
@@ -64,7 +64,7 @@ export class Dashboard {
     this.#question(http, '/api/records', async (request, response) => {
       const client = await this.#clients.of(tokenOf(request.headers));
       const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
-      serveJson(response, 200, await readRecords(client, question));
+      serveJson(response, 200, await readRecords(client, question, clock));
     });
     this.#question(http, '/api/groups', async (request, response) => {
       const client = await this.#clients.of(tokenOf(request.headers));

@@ -7,6 +7,7 @@ import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import type { ReadStart } from '../../../client/reader/start-offsets.ts';
 import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
 
 export interface RecordsQuestion {
   readonly topic: string;
@@ -50,6 +51,25 @@ export function recordsQuestion(query: URLSearchParams): RecordsQuestion {
 export async function readRecords(
   client: Client,
   question: RecordsQuestion,
+  clock: Clock,
+): Promise<RecordsAnswer> {
+  const late = new AbortController();
+  const timer = clock.after(answerMs, () => late.abort());
+  try {
+    return await readPage(client, question, late.signal);
+  } catch (caught) {
+    if (!late.signal.aborted) throw caught;
+    const text = `${question.topic}/${question.partition} was not read within ${answerMs / 1000} s: it may have no leader, or the node that has it does not answer`;
+    throw new HighwaterError('DEADLINE_EXCEEDED', text, { cause: caught });
+  } finally {
+    timer.cancel();
+  }
+}
+
+async function readPage(
+  client: Client,
+  question: RecordsQuestion,
+  signal: AbortSignal,
 ): Promise<RecordsAnswer> {
   const { topic, partition, from, count, replica } = question;
   const reader = client.reader({
@@ -59,7 +79,7 @@ export async function readRecords(
     to: 'latest',
     level: 'any',
     prefetchBytesMax: 1024 * 1024,
-    signal: AbortSignal.timeout(answerMs),
+    signal,
     ...(replica === undefined ? {} : { readFrom: replica }),
   });
   const records: RecordView[] = [];

@@ -2,9 +2,11 @@ import { expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
 import { readRecords, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
 import { type Client, connect } from '../../../../client/index.ts';
+import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
+import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
-function page(client: Client, query: string) {
-  return readRecords(client, recordsQuestion(new URLSearchParams(`topic=orders&${query}`)));
+function page(client: Client, query: string, clock = nodeClock) {
+  return readRecords(client, recordsQuestion(new URLSearchParams(`topic=orders&${query}`)), clock);
 }
 
 it('says that there are more records only where there are', async () => {
@@ -32,4 +34,14 @@ it('is bounded also where records are mostly headers', async () => {
   const answer = await page(client, 'from=earliest&count=40');
   expect(answer.isCut).toBe(true);
   expect(JSON.stringify(answer).length).toBeLessThan(600_000);
+});
+
+it('says of a partition that nobody serves that it did not answer, not that somebody gave up', async () => {
+  const cluster = new FakeCluster();
+  cluster.elect(cluster.createTopic('orders'), 0, undefined);
+  const client = await cluster.connect();
+  const answer = cluster.run(page(client, '', cluster.clientClock));
+  await expect(answer).rejects.toThrow('orders/0 was not read within 5 s');
+  await expect(answer).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+  await cluster.close();
 });
