@@ -33,7 +33,10 @@ export async function checkpointLog(
     if (wish === 'idle') await unload(life);
     return;
   }
-  const segments = await life.segments().catch(unlessDamaged);
+  // It may have been deleted while it waited to be opened.
+  const segments = await life
+    .segments()
+    .catch((caught: unknown) => (life.isAbandoned ? undefined : unlessDamaged(caught)));
   // The files are not what the record says: it stays as it is until a cut or the next start.
   if (segments === undefined) return;
   if (

@@ -289,7 +289,9 @@ export class LogLifecycle {
       const request = { key, segments, config: this.config, end: state.logEndOffset };
       state.producers = await replayProducers(context, request);
     })
-      .catch((caught: unknown) => failLog(this, caught, state.logEndOffset))
+      .catch((caught: unknown) => {
+        if (!this.isAbandoned) failLog(this, caught, state.logEndOffset);
+      })
       .finally(() => {
         this.#isReplaying = false;
       });
