@@ -85,7 +85,7 @@ export class DataDirectory {
     path: string,
     rules: LogRules = everyRule,
   ): Promise<DataDirectory> {
-    await makeDurably(fs, path);
+    if ((await fs.stat(path)) === undefined) await makeDurably(fs, path);
     const lock = await fs.lock(`${path}/lock`);
     if (lock === undefined) {
       throw new HighwaterError('INVALID_CONFIG', `Another process is using ${path}.`, {

@@ -25,11 +25,13 @@ export class LogFolders {
   }
 }
 
-/** A directory that is missing is made with those above it: each of them is an entry that a power loss may take. */
+/**
+ * A directory that is missing is made with those above it: each of them is an entry that a power loss may take.
+ * Its own is flushed in any case: whoever has made it may not be so far.
+ */
 export async function makeDurably(fs: FileSystem, path: string): Promise<void> {
-  if ((await fs.stat(path)) !== undefined) return;
   const above = path.slice(0, path.lastIndexOf('/')) || '/';
-  await makeDurably(fs, above);
+  if ((await fs.stat(above)) === undefined) await makeDurably(fs, above);
   await fs.makeDirectory(path);
   await fs.syncDirectory(above);
 }

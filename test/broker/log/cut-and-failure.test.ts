@@ -242,3 +242,19 @@ test('what a cut has kept aside is there after a power loss', async () => {
   await world.start();
   expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
 });
+
+test('so it is where another log has made the folder for it, and not flushed its name yet', async () => {
+  const world = new LogWorld();
+  await world.start();
+  for (const partition of [0, 1]) await world.appendSingly(await world.create(partition), 2, 100);
+  world.disk.faults.add(
+    allOf(onOperation('sync-directory'), onPath(/^\/data$/), nth(1)),
+    slowBy(500),
+  );
+  void world.log(0).truncateTo(offset(1), { keepAside: true });
+  await world.settle();
+  await world.run(world.log(1).truncateTo(offset(1), { keepAside: true }));
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
+});
