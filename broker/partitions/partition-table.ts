@@ -184,8 +184,8 @@ export class PartitionTable {
     );
     if (!hasOthers) return driver.log.badFiles.putBack(damage.path);
     if (this.find(topicId, partition) !== driver) return;
+    this.#repair.damaged({ key: driver }); // First: the end of a refill would take the mark away.
     await driver.log.markDamage(damage.at);
-    this.#repair.damaged({ key: driver });
     await this.#openAgain(driver, false);
   }
 
