@@ -30,6 +30,7 @@ export function failLog(life: LogLifecycle, caught: unknown, end: Offset): void 
   // Nothing else holds what is gone: left here it could never be let go, being never written.
   life.tail.cutTo(end);
   life.isCutting = true;
+  state.awaitsRepair = true;
   const { cuts } = life;
   const repaired = life.operation(() => repair(life, code, { end, cuts }));
   repaired.catch((second: unknown) => context.onFatal(second));

@@ -223,6 +223,7 @@ export class LogLifecycle {
   resetMemory(end: Offset): void {
     this.#reader?.forgetPlaces();
     this.cuts++;
+    this.state.awaitsRepair = false;
     this.state.logEndOffset = end;
     this.tail.cutTo(end);
     this.writer.reset(end);
@@ -266,7 +267,7 @@ export class LogLifecycle {
     try {
       return await work();
     } finally {
-      this.isCutting = false;
+      this.isCutting = this.state.awaitsRepair;
     }
   }
 

@@ -31,6 +31,8 @@ export class LogState {
   isTruncating = false;
   /** The topic has changed to flush=os, and no record says so yet. */
   awaitsCache = false;
+  /** A write has failed, and memory does not agree with the files yet: a cut that fails does not end that. */
+  awaitsRepair = false;
   bytes: number;
   oldestTimestamp: number;
   /** Where the search for damage has last copied bad bytes to, and how often the log had been cut by then. */

@@ -1,0 +1,29 @@
+/** A cut that fails leaves a log whose write has failed as it was: it takes nothing before its repair. */
+import { expect, test } from 'vitest';
+import { offset } from '../../../proto/model/offset.ts';
+import { allOf, failWith, nth, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { batch } from './batches.ts';
+import { LogWorld } from './log-world.ts';
+
+test('what is accepted behind a cut that found no room is not dropped by the repair', async () => {
+  const world = new LogWorld();
+  await world.start();
+  const log = await world.create();
+  await world.appendSingly(log, 2, 100);
+  await world.run(log.flush());
+  const { faults } = world.disk;
+  faults.add(allOf(onOperation('write'), nth(1)), failWith('ENOSPC'));
+  faults.add(allOf(onOperation('make-directory'), nth(1)), failWith('ENOSPC'));
+  log.append([batch({ baseOffset: 2 })]);
+  const cut = world.run(
+    log
+      .truncateTo(offset(1), { keepAside: true })
+      .catch(() => log.append([batch({ baseOffset: 2 })])),
+  );
+  const answer = await cut;
+  await world.settle();
+  expect(answer).toEqual({ kind: 'refused', code: 'OVERLOADED' });
+  expect(log.append([batch({ baseOffset: 2 })]).kind).toBe('accepted');
+  await world.settle();
+  expect(log.storedEnd).toBe(3);
+});
