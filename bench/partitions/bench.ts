@@ -4,9 +4,12 @@ import { interleave, ratios } from '../harness/rounds.ts';
 import { median } from '../harness/statistics.ts';
 import { memoryIsWarm } from '../harness/warm-memory.ts';
 import { LoadCluster, settlingIn } from '../load/load-cluster.ts';
+import { BareScatter } from './bare-scatter.ts';
 import { measureIdle } from './idle.ts';
 import { figuresOf, saturate } from './saturated.ts';
 import { survey } from './survey.ts';
+
+type Samples = Record<string, readonly number[]>;
 
 const osCounts = ['10', '1000', '3000'] as const;
 const ackCounts = ['1', '100', '1000'] as const;
@@ -36,15 +39,16 @@ export const partitionsBench: Bench = {
   ],
   async run(context) {
     const idle = await measureIdle(context, 10_000);
-    const { figures, samples } = await measureSaturated(context);
+    const samples = { ...(await measureSaturated(context)), ...(await measureBare(context)) };
+    const medians = Object.fromEntries(
+      Object.entries(samples).map(([key, values]) => [key, median(values)]),
+    );
     const surveyed = context.isQuick ? {} : await survey(context);
-    return { figures: { ...figures, ...idle, ...surveyed }, samples, parity };
+    return { figures: { ...medians, ...idle, ...surveyed }, samples, parity };
   },
 };
 
-async function measureSaturated(
-  context: BenchContext,
-): Promise<Pick<BenchOutcome, 'figures' | 'samples'>> {
+async function measureSaturated(context: BenchContext): Promise<Samples> {
   await using ours = await LoadCluster.start(
     await context.freshDirectory('cluster'),
     context.invalid,
@@ -60,7 +64,7 @@ async function measureSaturated(
       return result.megabytesPerSecond;
     },
   });
-  const roundCount = context.isQuick ? 3 : 9;
+  const roundCount = roundsOf(context);
   const os = osCounts.map((name) => contender(name, 'os'));
   await ours.settleIn(settlingIn(context.isQuick));
   await saturate(ours, { partitions: 10, flush: 'os' }); // Large batches take ways of their own.
@@ -69,17 +73,38 @@ async function measureSaturated(
     roundCount,
     ackCounts.map((name) => contender(name, 'ack')),
   );
-  const samples: Record<string, readonly number[]> = {
+  return {
     throughput_1000_vs_10: ratios(osRounds['1000'], osRounds['10']),
     throughput_3000_vs_10: ratios(osRounds['3000'], osRounds['10']),
     ack_100_vs_1: ratios(ackRounds['100'], ackRounds['1']),
     ack_1000_vs_1: ratios(ackRounds['1000'], ackRounds['1']),
+    excess_s_per_GB_1000: excess(osRounds['1000'], osRounds['10']),
     ...taken,
   };
-  const figures = Object.fromEntries(
-    Object.entries(samples).map(([key, values]) => [key, median(values)]),
-  );
-  return { figures, samples };
+}
+
+async function measureBare(context: BenchContext): Promise<Samples> {
+  await using bare = await BareScatter.start(await context.freshDirectory('bare'), context.invalid);
+  const contenders = (['10', '1000'] as const).map((name) => ({
+    name,
+    measure: () => bare.run(Number(name)),
+  }));
+  await interleave(1, contenders); // It takes its memory, and the compiler settles.
+  const rounds = await interleave(roundsOf(context), contenders);
+  return {
+    bare_10_MB_per_s: rounds['10'],
+    bare_1000_MB_per_s: rounds['1000'],
+    bare_excess_s_per_GB_1000: excess(rounds['1000'], rounds['10']),
+  };
+}
+
+/** The seconds that a GB takes more with many partitions than with few, round by round; both are in MB/s. */
+function excess(many: readonly number[], few: readonly number[]): number[] {
+  return many.map((speed, round) => 1e3 / speed - 1e3 / (few[round] ?? Number.NaN));
+}
+
+function roundsOf({ isQuick }: BenchContext): number {
+  return isQuick ? 3 : 9;
 }
 
 const parity: BenchOutcome['parity'] = {
@@ -98,5 +123,6 @@ const parity: BenchOutcome['parity'] = {
   latency: 'saturated: send to ack of one record in 251, the wait behind 64 MiB included',
   survey:
     'not with --quick; one round each; trickle: 100 records/s, open loop; rss: greatest RssAnon',
+  bare: 'after our rounds: batches of the same sizes into as many files of three processes, over plain sockets',
   checked: 'every record of every replica read again, counted, its checksum summed',
 };

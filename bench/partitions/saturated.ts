@@ -4,7 +4,7 @@ import type { LoadCluster, RoundResult, TopicShape } from '../load/load-cluster.
 
 export const valueBytes = 1024;
 const inFlightBytes = 64 * 1024 * 1024;
-const roundBytes = 256e6;
+export const roundBytes = 256e6;
 /** Before the clock runs: so many records for each partition that nearly all have a file. */
 const warmUpRecords = 8;
 
