@@ -28,7 +28,7 @@ function store(frame: Buffer): void {
 }
 
 function lead(frame: Buffer): void {
-  for (const follower of followers) sendFrame(follower, frame);
+  for (const follower of followers) sendFrame(follower, [frame]);
   store(frame);
 }
 

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { randomPayloads } from '../harness/payload.ts';
 import { serveWorker } from '../harness/worker.ts';
+import { sendFrame } from '../pipeline/bare-frames.ts';
 import { headBytes, sealScattered } from './scattered-batch.ts';
 
 export interface ScatterRound {
@@ -60,12 +61,7 @@ async function untilStored(frames: number): Promise<void> {
 
 function sendBatches(leader: Leader, spare: Buffer[]): void {
   const { socket, batches } = leader;
-  const head = Buffer.allocUnsafe(4);
-  head.writeUInt32BE(leader.bytes, 0);
-  socket.cork();
-  socket.write(head);
-  for (const batch of batches) socket.write(batch, () => spare.push(Buffer.from(batch.buffer)));
-  socket.uncork();
+  sendFrame(socket, batches, () => spare.push(...batches.map(({ buffer }) => Buffer.from(buffer))));
   leader.batches = [];
   leader.bytes = 0;
 }

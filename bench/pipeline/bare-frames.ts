@@ -5,13 +5,17 @@ const headBytes = 4;
 const scratchBytes = 64 * 1024;
 const directBytesMin = 16 * 1024;
 
-/** Sends one batch. */
-export function sendFrame(socket: net.Socket, batch: Buffer): void {
+/** Sends batches as one frame; `sent` is called once their memory is needed no more. */
+export function sendFrame(socket: net.Socket, batches: readonly Buffer[], sent?: () => void): void {
+  let bytes = 0;
+  for (const { length } of batches) bytes += length;
   const head = Buffer.allocUnsafe(headBytes);
-  head.writeUInt32BE(batch.length, 0);
+  head.writeUInt32BE(bytes, 0);
   socket.cork();
   socket.write(head);
-  socket.write(batch);
+  batches.forEach((batch, at) => {
+    socket.write(batch, at === batches.length - 1 ? sent : undefined);
+  });
   socket.uncork();
 }
 

@@ -34,7 +34,7 @@ function begin(path: string, flush: 'os' | 'ack'): void {
 function take(batch: Buffer): void {
   if (nextBatch(batch, 0).kind !== 'batch') throw new Error('the leader got a damaged batch');
   file?.append(batch);
-  for (const { socket } of followers) sendFrame(socket, batch);
+  for (const { socket } of followers) sendFrame(socket, [batch]);
 }
 
 /** One message a turn tells how many batches all three have. */
