@@ -20,8 +20,10 @@ const joinedMax = 1_000;
 export class LeavingLogs {
   readonly #place: Place;
   readonly #onSetAside: (keys: readonly LogKey[]) => void;
-  /** For each log the last removal that takes it: a replica may come and go again before the first has run. */
+  /** For each log the last deletion that takes it: a replica may come and go again before the first has run. */
   readonly #last = new Map<string, readonly LogKey[]>();
+  /** Logs that are being set aside. No other is made at their place meanwhile, so nothing more is to go there. */
+  readonly #aside = new Set<string>();
 
   /** What is to be deleted next; undefined if nothing more may join it. */
   #deletion: LogKey[] | undefined;
@@ -33,21 +35,20 @@ export class LeavingLogs {
   }
 
   has(key: LogKey): boolean {
-    return this.#last.has(logName(key));
+    return this.#last.has(logName(key)) || this.#aside.has(logName(key));
   }
 
   /**
    * Returns the removal of all these, which is to come. What was only forgotten is set aside, and not deleted.
    * Deletions that wait become one: each takes flushes of its own, and new replicas wait behind all of them.
    */
-  add(keys: readonly LogKey[], isForgotten: boolean): () => Promise<void> {
+  add(leaving: readonly LogKey[], isForgotten: boolean): () => Promise<void> {
+    const keys = leaving.filter((key) => !this.#aside.has(logName(key)));
     if (isForgotten) {
-      // What is deleted later may be the same log come back, and must not go before this.
-      this.#deletion = undefined;
-      for (const key of keys) this.#last.set(logName(key), keys);
+      for (const key of keys) this.#aside.add(logName(key));
       return () => Promise.resolve(this.#setAside(keys));
     }
-    // Nor is a replica that is asked for in between to wait for thousands more.
+    // A replica that is asked for in between is not to wait for thousands more.
     if ((this.#deletion?.length ?? 0) + keys.length > joinedMax) this.#deletion = undefined;
     this.#deletion ??= [];
     const deletion = this.#deletion;
@@ -73,7 +74,7 @@ export class LeavingLogs {
     // Not waited for: on a full disk it may take until a deletion behind it has made room.
     void setAside(this.#place, present).then(
       () => {
-        this.#begun(keys);
+        for (const key of keys) this.#aside.delete(logName(key));
         this.#onSetAside(keys);
       },
       (error: unknown) => node.fail(error),

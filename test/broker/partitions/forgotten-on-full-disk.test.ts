@@ -19,10 +19,11 @@ import { tableOfNode2 } from './table-of-node2.ts';
 
 /** So many busy logs store what they take in the journal first. */
 const logCount = 24;
+const bills = topicId(uuid(78));
 
-it('a log that a recovered quorum has forgotten waits for room on a full disk, and a deletion does not', async () => {
+/** Each log of the topic has a record that only the journal holds; then a quorum forgets the topic. */
+async function forgottenWithoutRoom() {
   const { world, table } = await tableOfNode2({ reserveBytes: 0 });
-  const bills = topicId(uuid(78));
   const billsCreated = record('topicCreated', {
     ...{ topicId: bills, name: 'bills', isInternal: false, config: new Map() },
     partitions: [state([1, 2])],
@@ -41,17 +42,37 @@ it('a log that a recovered quorum has forgotten waits for room on a full disk, a
   const onSegmentWrite = allOf(onOperation('write'), onPath(/\.log$/));
   const noRoom = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
   await appendToAll(1);
-  const topics = (): Set<string> =>
-    new Set(Array.from(world.directory.keys(), (key) => key.topicId));
-
   const survivor = revision(known.revision + revisionLeap);
   const { image } = replaySnapshot(survivor, snapshotRecords(known));
   table.apply(image);
+  return { world, table, image, noRoom, orders };
+}
+
+it('a log that a recovered quorum has forgotten waits for room on a full disk, and a deletion does not', async () => {
+  const { world, table, image, noRoom } = await forgottenWithoutRoom();
+  const topics = (): Set<string> =>
+    new Set(Array.from(world.directory.keys(), (key) => key.topicId));
   table.apply(after(image, record('topicDeleted', { topicId: bills })));
   await world.settle(2_000);
   expect(topics()).toEqual(new Set([theTopic]));
   noRoom.remove();
   await world.settle(2_000);
   expect(topics()).toEqual(new Set());
+  table.stop();
+});
+
+it('a log that waits to be set aside is kept, and the next at its place stays, whatever comes between', async () => {
+  const { world, table, image, noRoom, orders } = await forgottenWithoutRoom();
+  await world.settle();
+  const back = after(image, orders);
+  const away = after(back, record('topicDeleted', { topicId: theTopic }));
+  for (const next of [back, away, after(away, orders)]) table.apply(next);
+  await world.settle(2_000);
+  noRoom.remove();
+  await world.settle(2_000);
+  const hosted = [...table.drivers()].filter(({ topicId }) => topicId === theTopic);
+  expect(hosted.map((driver) => driver.log.refusalOf(0))).toEqual(Array(logCount).fill(undefined));
+  const kept = await world.disk.mount(world.clock).list('/data/quarantine');
+  expect(kept).toHaveLength(logCount);
   table.stop();
 });
