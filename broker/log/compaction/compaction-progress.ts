@@ -34,6 +34,8 @@ export async function recordProgress(
   after: CompactionProgress,
 ): Promise<void> {
   if (before.stuckAt < 0 && after.stuckAt < life.state.logStartOffset) {
+    // What a pass found done may be the exchange of a process that died before it flushed that.
+    await life.context.fs.syncDirectory(life.folder);
     await life.saveRecord(new LogChanges().compaction(life.key, after));
     return;
   }

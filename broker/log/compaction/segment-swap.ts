@@ -27,7 +27,6 @@ export async function swapIn(place: SwapPlace, file: SwapFile, replaced: number)
   if (replaced === 1) return moveIn(place, cleaned, file);
   const swap: SwapFile = { ...file, kind: 'swap' };
   await fs.rename(cleaned, `${folder}/${swapFileName(swap)}`);
-  await fs.syncDirectory(folder);
   await finishSwap(place, swap);
 }
 
@@ -44,6 +43,8 @@ export async function finishSwaps(place: SwapPlace): Promise<void> {
 
 async function finishSwap(place: SwapPlace, swap: SwapFile): Promise<void> {
   const { fs, handles, folder } = place;
+  // Here, since the process that gave the file its name may have died before it flushed that.
+  await fs.syncDirectory(folder);
   for (const name of await fs.list(folder)) {
     const base = parseSegmentFileName(name);
     if (base === undefined || base <= swap.baseOffset || base >= swap.endOffset) continue;
