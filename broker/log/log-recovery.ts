@@ -185,7 +185,8 @@ async function finish(
     found.end.offset < known.highWatermark ? found.end.offset : known.highWatermark;
   const removeTo = removableTo(context.store, { key, logStartOffset, highWatermark });
   const left = await trimFiles(place, { removeTo, end: found.end }, before);
-  if (before.length > 0) {
+  // Also an empty one: the process that removed its last file may have died before it flushed that.
+  if (before.length > 0 || (await context.fs.stat(place.folder)) !== undefined) {
     await context.fs.syncDirectory(place.folder);
     await context.folders.flush();
   }

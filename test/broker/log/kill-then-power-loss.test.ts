@@ -1,0 +1,49 @@
+/** What a killed process did to a folder is seen by the next one, and is not durable for that. */
+import { expect, test } from 'vitest';
+import { logName } from '../../../broker/log/log-key.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { allOf, hang, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { batch } from './batches.ts';
+import { keyOf, LogWorld } from './log-world.ts';
+
+/** A log with a segment at 0 and one at 2. */
+async function twoSegments(): Promise<LogWorld> {
+  const world = new LogWorld();
+  world.config = { ...world.config, segmentBytes: 300 };
+  await world.start();
+  const log = await world.create();
+  for (const baseOffset of [0, 2]) {
+    log.append([batch({ baseOffset, count: 2, payload: 200 })]);
+    await world.settle();
+  }
+  return world;
+}
+
+/** Kills the process when the work is about to flush the folder, and starts the next. */
+async function killAtFlush(world: LogWorld, folder: RegExp, work: () => Promise<unknown>) {
+  const held = world.disk.faults.add(allOf(onOperation('sync-directory'), onPath(folder)), hang);
+  work().catch(() => undefined);
+  await world.settle();
+  expect(held.hitCount).toBe(1);
+  world.kill();
+  held.remove();
+  await world.start();
+}
+
+/** The power goes before the log's first record is flushed. */
+async function losePowerInFirstWrite(world: LogWorld, log = world.log()): Promise<void> {
+  const held = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.log$/)), hang);
+  log.append([batch({ baseOffset: log.logEndOffset })]);
+  await world.settle();
+  world.powerLoss(new SeededRandom(1), 'drop');
+  held.remove();
+  await world.start();
+}
+
+test('the segments of a log that began anew do not come back', async () => {
+  const world = await twoSegments();
+  await killAtFlush(world, /-0$/, () => world.log().resetTo(offset(1)));
+  await losePowerInFirstWrite(world);
+  expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
+});
