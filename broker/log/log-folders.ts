@@ -35,3 +35,13 @@ export async function makeDurably(fs: FileSystem, path: string): Promise<void> {
   await fs.makeDirectory(path);
   await fs.syncDirectory(above);
 }
+
+/**
+ * An earlier process may have moved a folder to quarantine, and died before it flushed that. A power loss would
+ * bring it back, with its records, to the place of the log that is made there.
+ */
+export async function flushSetAside(fs: FileSystem, dataPath: string): Promise<void> {
+  if ((await fs.stat(`${dataPath}/quarantine`)) === undefined) return;
+  await fs.syncDirectory(`${dataPath}/quarantine`);
+  await fs.syncDirectory(`${dataPath}/logs`);
+}

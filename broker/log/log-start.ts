@@ -25,7 +25,7 @@ import { loadsAtOnce } from './load-segments.ts';
 import { byteCountsAtOnce } from './log-bytes.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
 import { ByteBudget, type LogContext } from './log-context.ts';
-import { LogFolders } from './log-folders.ts';
+import { flushSetAside, LogFolders } from './log-folders.ts';
 import { type LogKey, logName } from './log-key.ts';
 import type { LogRecord } from './log-record.ts';
 import type { RecoveryReport } from './log-recovery.ts';
@@ -94,6 +94,7 @@ async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<S
   await fs.makeDirectory(`${path}/logs`);
   await fs.makeDirectory(`${path}/journal`);
   await fs.syncDirectory(path);
+  await flushSetAside(fs, path);
 
   const parts = prepare(options, fatal);
   const missing = await logsWithoutFolder(options.directory, parts.store);

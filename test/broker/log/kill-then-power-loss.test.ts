@@ -47,3 +47,24 @@ test('the segments of a log that began anew do not come back', async () => {
   await losePowerInFirstWrite(world);
   expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
 });
+
+test('the records of a log that was set aside are not in the one that is made at its place', async () => {
+  const world = await twoSegments();
+  await killAtFlush(world, /quarantine$/, () => world.directory.quarantine(keyOf(0)));
+  await world.run(world.directory.quarantine(keyOf(0)));
+  await world.create();
+  await losePowerInFirstWrite(world);
+  expect(world.log().logEndOffset).toBe(0);
+});
+
+test('nor are those of a folder that no record knew', async () => {
+  const world = await twoSegments();
+  await world.stop();
+  const fs = world.disk.mount();
+  await fs.rename(`/data/logs/${logName(keyOf(0))}`, `/data/logs/${logName(keyOf(1))}`);
+  await fs.syncDirectory('/data/logs');
+  await world.start();
+  await killAtFlush(world, /quarantine$/, () => world.directory.create([keyOf(1)]));
+  await losePowerInFirstWrite(world, await world.create(1));
+  expect(world.log(1).logEndOffset).toBe(0);
+});
