@@ -53,6 +53,8 @@ async function repair(
   // A cut that was asked for before has come in between: memory agrees with the files already, and
   // the log may end below where it failed.
   if (life.cuts !== cuts) return;
+  // Nothing is appended any more, and its files may be gone or closed by now.
+  if (life.isClosed) return;
   if (code === 'DAMAGED_LOG') {
     // The files do not hold what the record says: a cut repairs that, or the next start looks at them.
     await life.mark();
