@@ -62,7 +62,9 @@ export class BusyLogs {
     const checkpoint = async (life: LogLifecycle): Promise<void> => {
       const wish = resting.has(life) ? lastWishOf(life, share) : { unflushedBytesMax: share };
       await life.operation(() => checkpointLog(life, wish, turns));
-      if (wish === 'idle' && !life.isMarked && !life.hasChanged) this.delete(life);
+      const isIdle = wish === 'idle' && !life.isMarked && !life.hasChanged;
+      // What was under way in a log that was deleted may have brought it back here.
+      if (isIdle || life.isAbandoned) this.delete(life);
     };
     const large: LogLifecycle[] = [];
     const others: LogLifecycle[] = [];

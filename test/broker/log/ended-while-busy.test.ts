@@ -42,3 +42,16 @@ test('nothing is done to a log behind the stop that came while such a write was 
   await world.crash();
   expect(world.log().logEndOffset).toBe(3);
 });
+
+test('a log that is deleted while it is flushed is not looked at for ever', async () => {
+  const world = new LogWorld();
+  await world.start();
+  const log = await world.create();
+  world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.log$/)), slowBy(100));
+  log.append([batch({ baseOffset: 0 })]);
+  await world.settle();
+  await world.run(world.directory.checkpoint());
+  await world.run(world.directory.delete([keyOf(0)]));
+  await world.settle(60_000);
+  expect(world.time.pendingCount).toBe(0);
+});
