@@ -122,11 +122,7 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
     });
   }
   if (to <= state.logStartOffset) return state.logStartOffset;
-  // Recovery never begins in a segment that is gone.
-  if (state.recoveryPoint.offset <= to) await checkpointLog(life, { unflushedBytesMax: 0 });
-  // Room may have come during that flush, and with it the records that had found none.
-  if (state.recoveryPoint.offset < to && to <= writer.written)
-    await checkpointLog(life, { unflushedBytesMax: 0 });
+  await checkpointBelow(life, to);
   const { written } = writer;
   if (to > written) {
     // What is written goes at least, which may make the room.
@@ -179,6 +175,18 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
   }
   life.changed();
   return offset(state.logStartOffset);
+}
+
+/** Recovery never begins in a segment that is gone: its point is brought up to `to`, as far as that is written. */
+async function checkpointBelow(life: LogLifecycle, to: Offset): Promise<void> {
+  const { state, writer, context } = life;
+  if (state.recoveryPoint.offset <= to) await checkpointLog(life, { unflushedBytesMax: 0 });
+  // Room may have come during that flush, and with it the records that had found none.
+  if (state.recoveryPoint.offset < to && to <= writer.written)
+    await checkpointLog(life, { unflushedBytesMax: 0 });
+  // After a failure a checkpoint does nothing.
+  if (context.fatal() !== undefined)
+    throw new HighwaterError('STORAGE_ERROR', 'Storage has failed: nothing is deleted any more.');
 }
 
 /**

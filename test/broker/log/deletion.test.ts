@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { type FileOperation, hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  type FileOperation,
+  failWith,
+  hang,
+  onOperation,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
@@ -157,4 +162,19 @@ test('a start finishes the deletion of logs whose folders a crash has left', asy
   await world.settle();
   await world.crash();
   expect(world.log().logEndOffset).toBe(1);
+});
+
+test('a deletion of records after storage has failed leaves a log that is whole', async () => {
+  const world = await smallSegments();
+  const [log, other] = [world.log(), await world.create(1)];
+  await world.appendSingly(log, 3, 200);
+  log.setHighWatermark(offset(3));
+  const broken = world.disk.faults.add(onOperation('sync'), failWith('EIO'));
+  await world.appendSingly(other, 1, 200);
+  expect(world.fatal).toBeDefined();
+  broken.remove();
+  await world.run(log.deleteRecords(offset(2)).catch(() => undefined));
+  await world.crash();
+  expect(world.log().logEndOffset).toBe(3);
+  expect(world.log().damage).toBeUndefined();
 });
