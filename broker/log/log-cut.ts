@@ -104,6 +104,7 @@ async function carryOut(life: LogLifecycle, left: LogBounds, changes: LogChanges
   const { end } = left;
   state.recoveryPoint = end;
   state.oldestTimestamp = -1; // It may have been that of a batch that goes.
+  state.compactedBeyond = undefined;
   if (state.highWatermark > end.offset) state.highWatermark = end.offset;
   state.journalFrom = context.journal.nextSequence;
   state.isTruncating = context.rules.decidesCutFirst;

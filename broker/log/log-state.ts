@@ -6,6 +6,7 @@
  */
 import type { FlushMode } from '../../proto/model/acks.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { CompactionProgress } from './compaction/compaction-mark.ts';
 import { type EpochHistory, latestEpoch } from './core/epoch-history.ts';
 import type { ProducerState } from './core/producer-state.ts';
 import type { DamageMark, LogPlace, LogRecord } from './log-record.ts';
@@ -37,6 +38,8 @@ export class LogState {
   oldestTimestamp: number;
   /** Where the search for damage has last copied bad bytes to, and how often the log had been cut by then. */
   keptBad: { readonly path: string; readonly cuts: number } | undefined;
+  /** How far compaction has come behind a batch that holds its mark back; a cut forgets it. */
+  compactedBeyond: CompactionProgress | undefined;
 
   constructor(record: LogRecord) {
     this.logStartOffset = record.logStartOffset;

@@ -19,6 +19,12 @@ export interface CompactionMark {
   readonly nextHorizonMs: number;
 }
 
+/** The same in memory, where passes may have come beyond the mark. */
+export interface CompactionProgress extends CompactionMark {
+  /** The last offset of the last batch that had to stay as it was; -1: none. */
+  readonly stuckAt: number;
+}
+
 const markBytes = 29;
 
 export function encodeCompactionMark(mark: CompactionMark): Buffer {

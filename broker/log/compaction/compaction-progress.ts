@@ -6,24 +6,17 @@
  */
 import type { LogLifecycle } from '../log-lifecycle.ts';
 import { LogChanges } from '../log-store.ts';
-import type { CompactionMark } from './compaction-mark.ts';
-
-export interface CompactionProgress extends CompactionMark {
-  /** The last offset of the last batch that had to stay as it was; -1: none. */
-  readonly stuckAt: number;
-}
+import type { CompactionMark, CompactionProgress } from './compaction-mark.ts';
 
 /** What of a log says how far it is. */
-export type CompactedLog = Pick<LogLifecycle, 'state' | 'key' | 'context' | 'cuts'>;
-
-const beyondMark = new WeakMap<CompactedLog, CompactionProgress & { readonly cuts: number }>();
+export type CompactedLog = Pick<LogLifecycle, 'state' | 'key' | 'context'>;
 
 const untouched: CompactionMark = { cleanedTo: 0, cleanBytes: 0, nextHorizonMs: -1 };
 
 /** That of the mark, unless a batch is in its way that was neither deleted nor perhaps cut since. */
 export function progressOf(life: CompactedLog): CompactionProgress {
-  const beyond = beyondMark.get(life);
-  if (beyond?.cuts === life.cuts && beyond.stuckAt >= life.state.logStartOffset) return beyond;
+  const { compactedBeyond: beyond, logStartOffset } = life.state;
+  if (beyond !== undefined && beyond.stuckAt >= logStartOffset) return beyond;
   return { ...(life.context.store.compaction(life.key) ?? untouched), stuckAt: -1 };
 }
 
@@ -40,5 +33,5 @@ export async function recordProgress(
     return;
   }
   const stuckAt = Math.max(before.stuckAt, after.stuckAt);
-  beyondMark.set(life, { ...untouched, cleanedTo: after.cleanedTo, stuckAt, cuts: life.cuts });
+  life.state.compactedBeyond = { ...untouched, cleanedTo: after.cleanedTo, stuckAt };
 }

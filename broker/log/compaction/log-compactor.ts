@@ -17,12 +17,8 @@ import { type SealedSegment, segmentFileName } from '../segment.ts';
 import { unreadableReason } from '../segment-scan.ts';
 import type { SegmentSet } from '../segment-set.ts';
 import type { CompactionPass } from './batch-filter.ts';
-import {
-  type CompactedLog,
-  type CompactionProgress,
-  progressOf,
-  recordProgress,
-} from './compaction-progress.ts';
+import type { CompactionProgress } from './compaction-mark.ts';
+import { type CompactedLog, progressOf, recordProgress } from './compaction-progress.ts';
 import { type CompactionPlan, groupSegments, planCompaction } from './core/compaction-plan.ts';
 import { OffsetMap } from './core/offset-map.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
