@@ -51,7 +51,7 @@ export async function cutLog(
       const name = `${logName(life.key)}-${context.clock.wall()}`;
       await keepAside(filesOf(life), end, { keptPath: context.keptPath, name });
     }
-    await life.mark(); // As it was: half of the decision would be no log that ever was.
+    await prepareCut(life);
     if (context.rules.cutsEpochs) state.epochs = truncateEpochs(state.epochs, end.offset);
     if (state.logStartOffset > end.offset) state.logStartOffset = end.offset;
     const changes = new LogChanges();
@@ -75,7 +75,7 @@ export async function restartAt(life: LogLifecycle, start: Offset): Promise<void
   await writer.exclusive(async () => {
     const segments = await segmentsToCut(life, 'all');
     await writer.files.flush(writer.written);
-    await life.mark();
+    await prepareCut(life);
     state.epochs = [];
     state.logStartOffset = start;
     state.highWatermark = start;
@@ -96,6 +96,14 @@ export async function restartAt(life: LogLifecycle, start: Offset): Promise<void
 
 function nobody(endOffset: Offset): ProducerSnapshot {
   return { endOffset, largestTimestamp: -1, entries: [] };
+}
+
+/** What the decision rests on is durable before it. */
+async function prepareCut(life: LogLifecycle): Promise<void> {
+  const { fs } = life.context;
+  // A process that died may have removed files of a log at rest, which no recovery flushes: they would come back.
+  if ((await fs.stat(life.folder)) !== undefined) await fs.syncDirectory(life.folder);
+  await life.mark(); // As it was: half of the decision would be no log that ever was.
 }
 
 /** Decision, files, and the end of the decision; the log is marked as active. */

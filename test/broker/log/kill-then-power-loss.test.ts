@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { allOf, hang, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import { allOf, hang, nth, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -20,9 +20,17 @@ async function twoSegments(): Promise<LogWorld> {
   return world;
 }
 
-/** Kills the process when the work is about to flush the folder, and starts the next. */
-async function killAtFlush(world: LogWorld, folder: RegExp, work: () => Promise<unknown>) {
-  const held = world.disk.faults.add(allOf(onOperation('sync-directory'), onPath(folder)), hang);
+/** Kills the process when the work is about to flush the folder, for the `count`th time, and starts the next. */
+async function killAtFlush(
+  world: LogWorld,
+  folder: RegExp,
+  work: () => Promise<unknown>,
+  count = 1,
+) {
+  const held = world.disk.faults.add(
+    allOf(onOperation('sync-directory'), onPath(folder), nth(count)),
+    hang,
+  );
   work().catch(() => undefined);
   await world.settle();
   expect(held.hitCount).toBe(1);
@@ -43,7 +51,7 @@ async function losePowerInFirstWrite(world: LogWorld, log = world.log()): Promis
 
 test('the segments of a log that began anew do not come back', async () => {
   const world = await twoSegments();
-  await killAtFlush(world, /-0$/, () => world.log().resetTo(offset(1)));
+  await killAtFlush(world, /-0$/, () => world.log().resetTo(offset(1)), 2);
   await losePowerInFirstWrite(world);
   expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
 });
@@ -67,4 +75,16 @@ test('nor are those of a folder that no record knew', async () => {
   await killAtFlush(world, /quarantine$/, () => world.directory.create([keyOf(1)]));
   await losePowerInFirstWrite(world, await world.create(1));
   expect(world.log(1).logEndOffset).toBe(0);
+});
+
+test('deleted records do not come back in a log that begins anew below them', async () => {
+  const world = await twoSegments();
+  world.log().setHighWatermark(offset(4));
+  await world.stop();
+  await world.start();
+  await killAtFlush(world, /-0$/, () => world.log().deleteRecords(offset(4)));
+  await world.run(world.log().resetTo(offset(0)));
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(world.log().logEndOffset).toBe(0);
 });
