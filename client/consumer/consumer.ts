@@ -29,6 +29,8 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #run: Run | undefined;
   /** Records that handlers of a failed run still have: they are handed out anew, and so is what came before. */
   readonly #leftBehind = new WeakSet<object>();
+  /** Records that handlers had when a seek went back before them: what precedes them is not handled any more. */
+  readonly #beforeSeek = new WeakSet<object>();
   #closing: Promise<void> | undefined;
 
   constructor(parts: ClientParts, options: ConsumerOptions, onClosed: () => void) {
@@ -96,7 +98,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * the partition has gone to another member: the record will be handled there again. What is committed is
    * not handed out again here, also where the loop was left in the middle of it. One of several handlers
    * side by side cannot say that everything before is handled: there it commits what all of them have
-   * finished of its partition.
+   * finished of its partition. So it is with a handler that began before a seek back.
    */
   async commit(handled?: ReadRecord | ReadBatch): Promise<void> {
     const { holder, committer } = this.#parts;
@@ -105,10 +107,10 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
       throw invalidRequest('commit: expected a record or a batch that this consumer handed out');
     // Of a topic that was deleted and made again, only what was read of the same one.
     const held = holder.named(handled).filter(({ topic }) => topic.topicId === handled.topicId);
-    const isSideBySide = this.#run?.isSideBySide === true;
-    if (this.#leftBehind.has(handled) || (isSideBySide && held.length === 0))
+    const isOutOfOrder = this.#run?.isSideBySide === true || this.#beforeSeek.has(handled);
+    if (this.#leftBehind.has(handled) || (isOutOfOrder && held.length === 0))
       throw notHeld(handled);
-    if (isSideBySide) return this.#parts.commitFinished(held);
+    if (isOutOfOrder) return this.#parts.commitFinished(held);
     const [owned] = held;
     const last = checkedOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
     const end = offsetAfter(last, 1);
@@ -157,6 +159,11 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const offset = checkedOffset(place.offset);
     for (const owned of this.#chosen([place])) {
       if (owned.isClosed) throw notHeld(place);
+      for (const record of this.#run?.atWork() ?? []) {
+        const isHere =
+          record.topicId === owned.topic.topicId && record.partition === owned.partition;
+        if (isHere && record.offset >= offset) this.#beforeSeek.add(record);
+      }
       this.#parts.holder.readAnew(owned, () => owned.moveTo({ offset, epoch: undefined }));
     }
   }

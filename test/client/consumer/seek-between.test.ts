@@ -109,3 +109,24 @@ it('a topic that was deleted and made again is paused and sought, though a recor
   expect(handled).toEqual(['0', 'new']);
   end();
 });
+
+it('a handler of before a seek back commits nothing of what is to be handled again', async () => {
+  const { hw } = await clusterWith(6);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  const ends: (() => void)[] = [];
+  const handled: string[] = [];
+  void consumer.run(async (record) => {
+    if (handled.length >= 4) await new Promise<void>((resolve) => ends.push(resolve));
+    await consumer.commit(record);
+    handled.push(record.text());
+  });
+  await cluster.time.advance(1_000);
+  consumer.seek({ ...place, offset: 1n });
+  for (const turn of [0, 1]) {
+    await cluster.time.advance(1_000);
+    ends[turn]?.();
+  }
+  await cluster.time.advance(1_000);
+  expect(handled).toEqual(['0', '1', '2', '3', '4', '1']);
+  expect(cluster.commits).toEqual([1, 2, 3, 4, 2]);
+});
