@@ -11,6 +11,7 @@ import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
 import { GroupLine } from './group-line.ts';
 import { GroupMembership } from './group-membership.ts';
 import type { HandlerLanes } from './handler-lanes.ts';
+import { LostWork } from './lost-work.ts';
 import { OffsetCommitter } from './offset-committer.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import { PartitionHolder } from './partition-holder.ts';
@@ -25,6 +26,7 @@ export class ConsumerParts {
   readonly holder: PartitionHolder;
   readonly source: RecordSource;
   readonly #parts: ClientParts;
+  readonly #lostWork = new LostWork();
   readonly #stop = new AbortController();
   /** A run commits what its handlers have finished, whatever the option says. */
   #lanes: HandlerLanes | undefined;
@@ -110,6 +112,12 @@ export class ConsumerParts {
     );
   }
 
+  /** The same of every one for the user, who is also told of what can be committed no more. */
+  async commitAll(): Promise<void> {
+    await this.commitFinished();
+    this.#lostWork.check(this.holder.owned());
+  }
+
   close(): void {
     this.#timer?.cancel();
     this.holder.close();
@@ -133,7 +141,10 @@ export class ConsumerParts {
       signal: this.#stop.signal,
       listener: {
         onAssignment: (assignment) => this.holder.assign(assignment),
-        onLost: () => this.holder.lose(),
+        onLost: () => {
+          this.#lostWork.keep(this.holder.owned());
+          this.holder.lose();
+        },
         onDisconnected: (error) => settings.onEvent({ kind: 'coordinator-lost', error }),
         onReconnected: () => settings.onEvent({ kind: 'coordinator-found' }),
         onRefused: (error) => this.source.finish(error),

@@ -102,7 +102,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    */
   async commit(handled?: ReadRecord | ReadBatch): Promise<void> {
     const { holder, committer } = this.#parts;
-    if (handled === undefined) return this.#parts.commitFinished();
+    if (handled === undefined) return this.#parts.commitAll();
     if (!(handled instanceof ReadRecord || handled instanceof ReadBatch))
       throw invalidRequest('commit: expected a record or a batch that this consumer handed out');
     // Of a topic that was deleted and made again, only what was read of the same one.

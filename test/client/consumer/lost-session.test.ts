@@ -3,6 +3,7 @@ import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/next-record.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -141,4 +142,36 @@ it('a run begins none of the records that wait once its session is over, while i
   ends[0]?.();
   await cluster.time.advance(100);
   expect(ends).toHaveLength(1);
+});
+
+/** A loop that has finished two records and committed none when its session is lost; then it joins again. */
+async function lostUncommitted() {
+  cluster = new FakeCluster(1);
+  const hw = await withRecords(cluster, 10);
+  const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+  const consumer = hw.consumer({ ...options, sessionTimeoutMs: 1_000 });
+  const records = consumer[Symbol.asyncIterator]();
+  const take = async (count: number): Promise<void> => {
+    for (let at = 0; at < count; at++) await cluster.run(nextRecord(records));
+  };
+  await take(3);
+  cluster.hang(1);
+  await cluster.time.advance(1_500);
+  cluster.goOn(1);
+  await cluster.time.advance(3_000);
+  return { consumer, take };
+}
+
+it('a commit of all that is finished says once that a lost session took some of it', async () => {
+  const { consumer } = await lostUncommitted();
+  await expect(cluster.run(consumer.commit())).rejects.toMatchObject({ code: 'STALE_GENERATION' });
+  await cluster.run(consumer.commit());
+  expect(cluster.commits).toEqual([]);
+});
+
+it('a commit of all that is finished says nothing of a loss that is made up for', async () => {
+  const { consumer, take } = await lostUncommitted();
+  await take(4);
+  await cluster.run(consumer.commit());
+  expect(cluster.commits).toEqual([3]);
 });
