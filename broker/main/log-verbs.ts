@@ -93,8 +93,10 @@ export const logDumpVerb: Verb = {
         to: to === undefined ? Number.MAX_SAFE_INTEGER : offsetOf('to', to),
         what: input.has('records') ? ('records' as const) : ('batches' as const),
       };
+      let code: number = exitCodes.done;
       await dumpLog(directory, request, (line) => {
         input.signal.throwIfAborted();
+        if ('bad' in line) code = exitCodes.notAsClaimed;
         const row = Object.fromEntries(
           Object.entries(line).map(([key, value]) => [key, value ?? undefined]),
         );
@@ -106,7 +108,7 @@ export const logDumpVerb: Verb = {
               .join(' '),
           );
       });
-      return exitCodes.done;
+      return code;
     }),
 };
 

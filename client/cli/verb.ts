@@ -70,7 +70,7 @@ export const exitCodes = {
   usage: 2,
   /** No broker could be reached, or none that reaches an active controller. */
   unreachable: 3,
-  /** A check found something wrong: `log verify`, a lesson whose claim did not hold. */
+  /** A check found something wrong: `log verify`, a bad line of `log dump`, a lesson whose claim did not hold. */
   notAsClaimed: 4,
   /** Ended by SIGINT. */
   interrupted: 130,
