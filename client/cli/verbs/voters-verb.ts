@@ -1,4 +1,5 @@
 /** `highwater cluster voters`: who decides, and changing that one at a time. */
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import type { VoterInfo } from '../../admin/cluster-admin.ts';
 import type { Client } from '../../client.ts';
@@ -77,7 +78,7 @@ async function change(
   }
 }
 
-/** Resolves once the broker that is asked knows it too, or another voter may have been elected meanwhile. */
+/** Resolves once the broker that is asked knows it too; fails if it does not, as when another voter was elected. */
 async function moveTo(input: VerbInput, client: Client, node: number): Promise<void> {
   const { output, signal } = input;
   const clock = input.machine?.clock ?? nodeClock;
@@ -85,7 +86,8 @@ async function moveTo(input: VerbInput, client: Client, node: number): Promise<v
   const giveUpMs = clock.now() + seenMsMax;
   while ((await client.admin.describeCluster({ signal })).controller !== node) {
     if (clock.now() >= giveUpMs)
-      return output.note(
+      throw new HighwaterError(
+        'DEADLINE_EXCEEDED',
         `node ${node} was asked to be the active controller, and is not seen as it`,
       );
     await pause(clock, lookMs, signal);

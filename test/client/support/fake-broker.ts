@@ -47,6 +47,7 @@ export class FakeBroker {
     this.clock = machine.clock;
     this.#server = machine.host.createServer();
     this.#registerMetadata();
+    this.#registerQuorum();
     this.#registerProduce();
     this.#registerFetch();
     coordinateGroups(this.#server, cluster);
@@ -142,6 +143,27 @@ export class FakeBroker {
     }));
     this.#server.unary(adminService.removeBroker, async (request) => ({
       replicasLeft: cluster.remove(request.nodeId),
+      revision: revision(cluster.revision),
+    }));
+  }
+
+  /** Node 1 is the active controller and stays it, whoever is asked to take over. */
+  #registerQuorum(): void {
+    const cluster = this.#cluster;
+    this.#server.unary(adminService.describeCluster, async () => ({
+      ...adminService.describeCluster.response.decode(Buffer.alloc(0)),
+      controller: nodeId(1),
+      voters: Array.from(cluster.brokers.keys(), (id) => ({
+        nodeId: id,
+        address: '',
+        storageId: '',
+        isActive: id === 1,
+        isLearner: false,
+        hasLostStorage: false,
+      })),
+    }));
+    this.#server.unary(adminService.transferController, async (request) => ({
+      nodeId: request.nodeId,
       revision: revision(cluster.revision),
     }));
   }

@@ -4,6 +4,8 @@ import { clusterDescribeVerb } from '../../../../client/cli/verbs/cluster-verbs.
 import { clusterRemoveVerb } from '../../../../client/cli/verbs/remove-verb.ts';
 import { clusterVotersVerb } from '../../../../client/cli/verbs/voters-verb.ts';
 import { connect } from '../../../../client/connect.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runTyped } from '../../support/run-typed.ts';
 import { runForPeople, runOn } from './run-on.ts';
 
 test('cluster remove ends well when the broker is gone with its last replica; an unknown one is refused', async () => {
@@ -52,4 +54,12 @@ test('who hands the controller over is shown the new one', async () => {
   const [before] = await active();
   const next = before === 3 ? 1 : 3;
   expect(await active('transfer', String(next))).toEqual([next]);
+});
+
+test('a hand-over after which the voter is not seen to lead has failed', async () => {
+  const cluster = new FakeCluster();
+  const { code, err } = await runTyped(cluster, clusterVotersVerb, 'transfer 2');
+  await cluster.close();
+  expect(err).toContain('node 2 was asked to be the active controller, and is not seen');
+  expect(code).toBe(1);
 });
