@@ -57,7 +57,11 @@ export const topicCreateVerb: Verb = {
     };
     return withClient(input, async (client) => {
       const { topicId } = await client.admin.createTopic(topic, { signal: input.signal });
-      input.output.value({ topic: name, topicId });
+      input.output.value(
+        topic.validateOnly ? { topic: name, created: false } : { topic: name, topicId },
+      );
+      if (topic.validateOnly)
+        input.output.note('Nothing was changed: the topic could be created so.');
       return exitCodes.done;
     });
   },

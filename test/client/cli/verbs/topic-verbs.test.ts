@@ -80,3 +80,16 @@ it('a topic that nobody decides about any more is described, and said to be of e
     .toMatch(/knows no active controller/);
   expect((await describe()).out).toMatch(/^\{"partition":0,/);
 });
+
+it('a topic that is only checked is not told as made, and has no id', async () => {
+  await using real = await startCluster({ nodes: 1 });
+  const { code, out, err } = await runOn(
+    real.brokers,
+    topicCreateVerb,
+    'orders',
+    '--validate-only',
+  );
+  expect(JSON.parse(out)).toEqual({ topic: 'orders', created: false });
+  expect(err).toContain('Nothing was changed');
+  expect(code).toBe(0);
+});
