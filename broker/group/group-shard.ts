@@ -26,7 +26,6 @@ import {
   decideRemoval,
   decideTopicsChanged,
   type Joining,
-  type Refusal,
   replaced,
 } from './core/membership.ts';
 import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
@@ -34,6 +33,7 @@ import { type Committed, GroupJournal } from './group-journal.ts';
 import type { GroupLog } from './group-log.ts';
 import { type MemberLine, MemberSessions } from './member-sessions.ts';
 import { decodeGroupRecord } from './record-codec.ts';
+import { checkRoomFor, errorOf, recordsOf } from './refusals.ts';
 
 export interface GroupShardOptions {
   readonly log: GroupLog;
@@ -108,6 +108,7 @@ export class GroupShard {
   /** A member's stream says who it is. Throws if that is not possible. */
   join(group: string, joining: Joining, line: MemberLine): void {
     this.#throwUnlessReady();
+    checkRoomFor(group, this.#groups);
     const state = this.#groups.get(group) ?? emptyGroup(group);
     const isMember = state.members.has(joining.member);
     const records = recordsOf(decideJoin(state, joining, this.#options.image()));
@@ -192,6 +193,7 @@ export class GroupShard {
     this.#throwUnlessReady();
     this.#journal.checkTaking();
     const decision = decideCommit(this.#groups.get(group) ?? emptyGroup(group), commit);
+    if (decision.records.length > 0) checkRoomFor(group, this.#groups);
     await this.#committed(group, decision.records);
     return decision.refusals;
   }
@@ -283,15 +285,4 @@ export class GroupShard {
       throw new HighwaterError('NOT_COORDINATOR', 'this broker does not lead the group log');
     this.#journal.checkRoom();
   }
-}
-
-function recordsOf(
-  decision: { readonly kind: 'decided'; readonly records: readonly GroupRecord[] } | Refusal,
-): readonly GroupRecord[] {
-  if (decision.kind === 'refused') throw errorOf(decision);
-  return decision.records;
-}
-
-function errorOf({ code, message, facts = {} }: Refusal): HighwaterError {
-  return new HighwaterError(code, message, { facts });
 }

@@ -70,6 +70,11 @@ export const limits = {
   repeatedElementsMax: 20_000,
   /** Partitions that one stream of reads follows, and that a message about a group or a reader names. */
   readPartitionsMax: 100_000,
+  /**
+   * Groups of one partition of the internal topic, which has 16: its leader keeps them all in memory, and reads them
+   * before it answers. One more is INVALID_REQUEST; those that the log has are read and go on, however many.
+   */
+  shardGroupsMax: 5_000,
   /** Messages inside one message from outside, at all depths; more is INVALID_REQUEST. */
   nestedMessagesMax: 400_000,
   /** Ids chosen by clients: group, member, client and request ids. */
