@@ -26,16 +26,19 @@ export function authorization(): Record<string, string> {
 interface Question {
   readonly method?: 'GET' | 'POST';
   readonly headers?: Readonly<Record<string, string>>;
+  /** Aborted when nobody waits for the answer any more. */
+  readonly signal?: AbortSignal;
 }
 
 /** Asks, and takes the answer for what the node says it is. */
 export async function ask<Answer>(path: string, init: Question = {}): Promise<Answer> {
+  const late = AbortSignal.timeout(10_000);
   let response: Response;
   try {
     response = await fetch(path, {
       ...init,
       headers: { ...authorization(), ...init.headers },
-      signal: AbortSignal.timeout(10_000),
+      signal: init.signal === undefined ? late : AbortSignal.any([late, init.signal]),
     });
   } catch {
     throw new AnswerError(0, 'the node does not answer');

@@ -21,6 +21,7 @@ export function createRecordsPage(state: PageState, topic: string, partition: nu
       showChoices(browser, state, { topic, partition });
       if (isFirst) void browser.load('latest');
     },
+    close: () => browser.cancel(),
   };
 }
 
@@ -41,7 +42,7 @@ class RecordBrowser {
   readonly #list = make('div', { class: 'records' });
   /** Where the next page begins: behind the last record, also while there is none behind it. */
   #next = 'latest';
-  #questions = 0;
+  #question: AbortController | undefined;
 
   constructor() {
     this.topics.addEventListener('change', () => this.#turnTo('0'));
@@ -81,21 +82,29 @@ class RecordBrowser {
     });
     if (this.replica.value !== '') query.set('replica', this.replica.value);
     setText(this.#status, 'Reading…');
-    const question = ++this.#questions;
-    const isOutdated = (): boolean => question !== this.#questions;
+    this.cancel();
+    this.#question = new AbortController();
+    const { signal } = this.#question;
     try {
-      const { records, isCut } = await ask<RecordsAnswer>(`/api/records?${query.toString()}`);
-      if (isOutdated()) return;
+      const { records, isCut } = await ask<RecordsAnswer>(`/api/records?${query.toString()}`, {
+        signal,
+      });
+      if (signal.aborted) return;
       const last = records.at(-1)?.offset;
       this.#next = last === undefined ? from : String(BigInt(last) + 1n);
       const more = isCut ? ', more behind them' : ', up to the watermark';
       setText(this.#status, `${plural(records.length, 'record')}${more}`);
       fill(this.#list, recordTable(records));
     } catch (error) {
-      if (isOutdated()) return;
+      if (signal.aborted) return;
       const reason = error instanceof Error ? error.message : '';
       setText(this.#status, `Could not be read: ${reason}`);
     }
+  }
+
+  /** Takes back the question that has no answer yet. */
+  cancel(): void {
+    this.#question?.abort();
   }
 
   #turnTo(partition: string): void {

@@ -62,9 +62,11 @@ export class Dashboard {
       request.once('close', leave);
     });
     this.#question(http, '/api/records', async (request, response) => {
+      const left = new AbortController();
+      response.once('close', () => left.abort());
       const client = await this.#clients.of(tokenOf(request.headers));
       const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
-      serveJson(response, 200, await readRecords(client, question, clock));
+      serveJson(response, 200, await readRecords(client, question, clock, left.signal));
     });
     this.#question(http, '/api/groups', async (request, response) => {
       const client = await this.#clients.of(tokenOf(request.headers));

@@ -47,16 +47,17 @@ export function recordsQuestion(query: URLSearchParams): RecordsQuestion {
   };
 }
 
-/** Reads up to the watermark of now. */
+/** Reads up to the watermark of now, unless whoever asked has left. */
 export async function readRecords(
   client: Client,
   question: RecordsQuestion,
   clock: Clock,
+  left: AbortSignal,
 ): Promise<RecordsAnswer> {
   const late = new AbortController();
   const timer = clock.after(answerMs, () => late.abort());
   try {
-    return await readPage(client, question, late.signal);
+    return await readPage(client, question, AbortSignal.any([late.signal, left]));
   } catch (caught) {
     if (!late.signal.aborted) throw caught;
     const text = `${question.topic}/${question.partition} was not read within ${answerMs / 1000} s: it may have no leader, or the node that has it does not answer`;

@@ -33,8 +33,11 @@ export class NodeRelay {
       ...nodes.filter(({ condition }) => condition === 'running'),
       ...nodes.filter(({ condition }) => condition === 'slowed' || condition === 'isolated'),
     ].map(({ id }) => id);
+    const left = new AbortController();
+    response.once('close', () => left.abort());
     for (const id of chosen === undefined ? order : [chosen]) {
-      const answer = await this.#ask(id, request);
+      const answer = await this.#ask(id, request, left.signal);
+      if (left.signal.aborted) return;
       if (answer === undefined) continue;
       this.#hand({ node: id, isChosen: chosen !== undefined }, answer, response);
       return;
@@ -47,12 +50,17 @@ export class NodeRelay {
     for (const one of this.#passing) if (one.node === node && !one.isChosen) one.end();
   }
 
-  #ask(id: number, { url, headers }: IncomingMessage): Promise<IncomingMessage | undefined> {
+  #ask(
+    id: number,
+    { url, headers }: IncomingMessage,
+    signal: AbortSignal,
+  ): Promise<IncomingMessage | undefined> {
     const { authorization } = headers;
     const isLive = url?.startsWith('/api/live') === true;
     return new Promise((resolve) => {
       const upstream = openRequest(`http://${this.#control.http(id)}${url ?? '/'}`, {
         headers: authorization === undefined ? {} : { authorization },
+        signal,
       });
       const late = setTimeout(() => upstream.destroy(), isLive ? answerMs : slowAnswerMs);
       upstream.on('response', (answer) => {
@@ -72,8 +80,6 @@ export class NodeRelay {
     answer: IncomingMessage,
     response: ServerResponse,
   ): void {
-    // The page has gone meanwhile: nobody would end the stream.
-    if (response.destroyed) return void answer.destroy();
     const passing: Passing = {
       ...from,
       end: () => {

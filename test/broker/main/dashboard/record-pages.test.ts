@@ -5,8 +5,9 @@ import { type Client, connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
-function page(client: Client, query: string, clock = nodeClock) {
-  return readRecords(client, recordsQuestion(new URLSearchParams(`topic=orders&${query}`)), clock);
+function page(client: Client, query: string, clock = nodeClock, left = new AbortController()) {
+  const question = recordsQuestion(new URLSearchParams(`topic=orders&${query}`));
+  return readRecords(client, question, clock, left.signal);
 }
 
 it('says that there are more records only where there are', async () => {
@@ -43,5 +44,16 @@ it('says of a partition that nobody serves that it did not answer, not that some
   const answer = cluster.run(page(client, '', cluster.clientClock));
   await expect(answer).rejects.toThrow('orders/0 was not read within 5 s');
   await expect(answer).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+  await cluster.close();
+});
+
+it('reads no longer for somebody who has left', async () => {
+  const cluster = new FakeCluster();
+  cluster.elect(cluster.createTopic('orders'), 0, undefined);
+  const client = await cluster.connect();
+  const left = new AbortController();
+  cluster.clientClock.after(100, () => left.abort());
+  const answer = cluster.run(page(client, '', cluster.clientClock, left));
+  await expect(answer).rejects.toMatchObject({ code: 'CANCELLED' });
   await cluster.close();
 });

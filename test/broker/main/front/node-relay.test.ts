@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { startFront } from '../../../../broker/main/front/front.ts';
 
-it('a page that has gone before the node answered leaves no stream behind', async () => {
+it('a page that has gone before the node answered leaves no question behind', async () => {
   const node = createServer();
   await new Promise<void>((listens) => node.listen(0, '127.0.0.1', listens));
   const { port } = node.address() as AddressInfo;
@@ -15,15 +15,13 @@ it('a page that has gone before the node answered leaves no stream behind', asyn
     act: () => Promise.resolve(),
   };
   const front = await startFront(control, 0);
-  const page = get(`${front.address}/api/live`);
+  const page = get(`${front.address}/api/records`);
   page.on('error', () => undefined);
   const [, answer] = (await once(node, 'request')) as [unknown, ServerResponse];
   page.destroy();
-  await new Promise((closed) => page.once('close', closed));
-  // Whoever is answered next was heard after the page had gone.
-  expect((await fetch(`${front.address}/api/controls`)).status).toBe(200);
-  answer.writeHead(200).write('data: 1\n\n');
-  await once(answer, 'close');
+  // Sooner than the front gives a node up.
+  await once(answer, 'close', { signal: AbortSignal.timeout(4_000) });
+  expect(answer.destroyed).toBe(true);
   await front.close();
   node.close();
 });
