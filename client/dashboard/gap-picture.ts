@@ -35,8 +35,8 @@ export class GapPicture {
   }
 
   update(view: PartitionView): void {
-    this.#scale = gapScale(view, this.#state.scales.get(view.key));
-    this.#state.scales.set(view.key, this.#scale.to - this.#scale.from);
+    this.#scale = gapScale(view, this.#state.history.scales.get(view.key));
+    this.#state.history.scales.set(view.key, this.#scale.to - this.#scale.from);
     const watermark = standingOf(view)?.watermark ?? 0;
     this.#keepLanes(view.row.replicas);
     for (const node of view.row.replicas) this.#draw(view, node, watermark);

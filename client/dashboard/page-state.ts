@@ -8,8 +8,6 @@ export interface PageState {
   readonly cluster: ClusterState;
   readonly rates: RateMeter;
   readonly history: PartitionHistory;
-  /** Widths of the pictures drawn last, by partition. */
-  readonly scales: Map<string, number>;
   /** Nodes that can be disturbed from here; none where nobody offers it. */
   controls: ReadonlyMap<number, ControlledNode>;
 }
@@ -19,7 +17,6 @@ export function createPageState(): PageState {
     cluster: emptyState(),
     rates: createRateMeter(),
     history: createHistory(),
-    scales: new Map(),
     controls: new Map(),
   };
 }

@@ -22,6 +22,8 @@ export interface GapSample {
 export interface PartitionHistory {
   readonly stretches: Map<string, Stretch[]>;
   readonly gaps: Map<string, GapSample[]>;
+  /** Widths of the pictures drawn last, by partition. */
+  readonly scales: Map<string, number>;
   /** Of the state that was taken in last, as is its time. */
   shape: number;
   wallMs: number;
@@ -33,7 +35,7 @@ const stretchesMax = 100;
 const sampledMax = 64;
 
 export function createHistory(): PartitionHistory {
-  return { stretches: new Map(), gaps: new Map(), shape: 0, wallMs: 0 };
+  return { stretches: new Map(), gaps: new Map(), scales: new Map(), shape: 0, wallMs: 0 };
 }
 
 /** Takes the present state in; `lookedAt` is sampled whatever the number of partitions. */
@@ -62,7 +64,7 @@ function forgetDeleted(history: PartitionHistory, { shape, ordered }: ClusterSta
   if (ordered.length === 0) return;
   history.shape = shape;
   const present = new Set(ordered.map(({ key }) => key));
-  for (const kept of [history.stretches, history.gaps])
+  for (const kept of [history.stretches, history.gaps, history.scales])
     for (const key of kept.keys()) if (!present.has(key)) kept.delete(key);
 }
 

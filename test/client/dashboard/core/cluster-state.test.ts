@@ -190,7 +190,9 @@ describe('what the page remembers', () => {
     const history = createHistory();
     const both = [whole, message({ topics: [bills], partitions: [{ ...row, topic: 2 }] })];
     remember(history, stateOf(...both), undefined);
+    history.scales.set('orders/0', 20);
     remember(history, stateOf(...both, message({ goneTopics: [1] })), undefined);
+    expect(history.scales.size).toBe(0);
     expect([...history.gaps.keys(), ...history.stretches.keys()]).toEqual(['bills/0', 'bills/0']);
   });
 });
