@@ -76,6 +76,10 @@ export function applyMessage(state: ClusterState, message: FeedMessage): void {
   switch (message.kind) {
     case 'hello':
       state.node = message.node;
+      // A node that has just started does not know its cluster yet.
+      if (message.clusterId === '') return;
+      // Revisions of two clusters have no order: what happens now would stand below what is over.
+      if (state.clusterId !== '' && state.clusterId !== message.clusterId) state.events = [];
       state.clusterId = message.clusterId;
       return;
     case 'events':

@@ -132,6 +132,16 @@ describe('the picture', () => {
 });
 
 describe('the timeline', () => {
+  it('is of one cluster, also where another one comes to answer at the same address', () => {
+    const state = emptyState();
+    const keptAfter = (clusterId: string): number => {
+      applyMessage(state, { kind: 'events', events: [event(1)] });
+      applyMessage(state, { kind: 'hello', node: 1, clusterId });
+      return state.events.length;
+    };
+    expect(['one', '', 'one', '', 'other'].map(keptAfter)).toEqual([1, 1, 1, 1, 0]);
+  });
+
   it('tells what happened to many for one reason at once as one', () => {
     const events = Array.from({ length: 1_000 }, (_, at) => event(at));
     const [group, ...others] = groupEvents(events, 10);
