@@ -1,7 +1,7 @@
 /** Groups: who is in them, what each member holds, and how far they are behind. */
 import type { GroupsAnswer, GroupView } from '../../proto/dashboard/messages.ts';
 import { ask } from './api.ts';
-import { count, milliseconds, plural } from './core/words.ts';
+import { count, lagWords, milliseconds, plural } from './core/words.ts';
 import { fill, make, setText } from './element.ts';
 import type { View } from './page-state.ts';
 
@@ -39,7 +39,7 @@ export function createGroupsPage(): View {
 }
 
 function groupSection({ group, state, members, partitions }: GroupView): HTMLElement {
-  const lag = partitions.reduce((sum, { lagRecords }) => sum + Number(lagRecords ?? 0), 0);
+  const lag = lagWords(partitions.map(({ lagRecords }) => lagRecords));
   return make(
     'section',
     { class: 'panel', 'data-group': group },
@@ -54,11 +54,7 @@ function groupSection({ group, state, members, partitions }: GroupView): HTMLEle
         },
         state,
       ),
-      make(
-        'span',
-        { class: 'quiet' },
-        `${plural(members.length, 'member')}, ${plural(lag, 'record')} behind`,
-      ),
+      make('span', { class: 'quiet' }, `${plural(members.length, 'member')}, ${lag}`),
     ),
     make(
       'div',

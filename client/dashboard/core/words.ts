@@ -31,6 +31,14 @@ export function plural(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`;
 }
 
+/** The lag of a group from that of its partitions; null where one is not known. */
+export function lagWords(lags: readonly (string | null)[]): string {
+  const known = lags.reduce((sum, lag) => sum + Number(lag ?? 0), 0);
+  const words = `${plural(known, 'record')} behind`;
+  if (!lags.includes(null)) return words;
+  return known === 0 ? 'lag not known' : `at least ${words}`;
+}
+
 function trimmed(value: number): string {
   return value < 10 ? value.toFixed(1) : String(Math.round(value));
 }
