@@ -1,20 +1,18 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { all } from '../reader/written-records.ts';
-import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
+import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
 import { FakePartition } from '../support/fake-partition.ts';
 import { nextRecord } from '../support/next-record.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
 let topic: FakeTopic;
 let hw: Client;
 beforeEach(async () => {
-  cluster = new FakeCluster();
-  topic = cluster.createTopic('orders');
-  hw = await cluster.connect();
+  ({ cluster, topic, hw } = await ordersCluster());
 });
-afterEach(() => cluster.close());
 
 /** Somebody else adds a partition, and the broker that this client follows has not told it yet. */
 function addUnheard(): void {

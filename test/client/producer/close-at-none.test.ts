@@ -1,17 +1,15 @@
 /** A send at `none` is over once it is with the stream, which may not even be connected by then. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
-import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
+import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
 
 let cluster: FakeCluster;
 let topic: FakeTopic;
 let hw: Client;
 beforeEach(async () => {
-  cluster = new FakeCluster();
-  topic = cluster.createTopic('orders');
-  hw = await cluster.connect();
+  ({ cluster, topic, hw } = await ordersCluster());
 });
-afterEach(() => cluster.close());
 
 const record = { topic: 'orders', value: 'v' };
 

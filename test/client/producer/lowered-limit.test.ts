@@ -1,19 +1,17 @@
 /** `max.message.bytes` is lowered while records wait in the producer, in batches that were within it. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
+import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
 let topic: FakeTopic;
 let hw: Client;
 beforeEach(async () => {
-  cluster = new FakeCluster();
-  topic = cluster.createTopic('orders');
-  hw = await cluster.connect();
+  ({ cluster, topic, hw } = await ordersCluster());
 });
-afterEach(() => cluster.close());
 
 /** No codec makes it much smaller. */
 function value(index: number): string {
