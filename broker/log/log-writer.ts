@@ -238,9 +238,11 @@ export class LogWriter {
         const group = this.#pending.take(Math.min(room, this.#context.limits.writeBytesMax));
         const position = active.bytes;
         this.files.writing(active);
-        const writing = active.write(group, this.#context);
-        this.pump(); // The journal may take what comes next at once.
-        await writing;
+        if (!active.writeAtOnce(group)) {
+          const writing = active.write(group, this.#context);
+          this.pump(); // The journal may take what comes next at once.
+          await writing;
+        }
         this.#pending.written();
         const { baseOffset: segmentBase, endOffset } = active;
         const isCacheEnough = this.#host.config().flush === 'os';

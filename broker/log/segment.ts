@@ -75,6 +75,14 @@ export class ActiveSegment {
     return this.index.firstTimestamp;
   }
 
+  /** Writes a group behind the last one within this call; false if that was not to be: `write` does. */
+  writeAtOnce(group: WriteGroup): boolean {
+    if (this.#lease?.handle.writeAtOnce?.(group.buffers, this.#bytes) !== group.bytes) return false;
+    this.#addToIndex(group);
+    this.#count(group);
+    return true;
+  }
+
   /** Writes a group behind the last one. After a failure the file may hold part of it: `cutBack`. */
   async write(group: WriteGroup, { watch, clock, rules }: LogContext): Promise<void> {
     this.isWriting = true;
@@ -96,6 +104,10 @@ export class ActiveSegment {
       this.isWriting = false;
       watch.ended(begun);
     }
+    this.#count(group);
+  }
+
+  #count(group: WriteGroup): void {
     this.#bytes += group.bytes;
     this.#endOffset = offset(group.batches.at(-1)?.endOffset ?? this.#endOffset);
   }

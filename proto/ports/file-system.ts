@@ -4,7 +4,7 @@
  * What survives a power loss: bytes of a file for which `sync` resolved after they were written, if
  * the file's directory entry is itself durable, which takes `syncDirectory` after the create, rename
  * or remove. Anything else may be there, be missing, or be there in part, in any order.
- * What survives a killed process: everything whose promise resolved.
+ * What survives a killed process: everything whose promise resolved, or that was written at once.
  *
  * Paths are absolute. Failures are `FileSystemError` with the errno name.
  */
@@ -42,6 +42,11 @@ export interface FileHandle {
    * It may be fewer than asked, without an error (a full disk does that): use `writeAll`.
    */
   write(buffers: readonly Uint8Array[], position: number): Promise<number>;
+  /**
+   * The same within this call, where that is cheaper than waiting for it; 0 where it is not. It never fails:
+   * a caller that gets fewer bytes than it has writes all of them with `write`, and is told there what is wrong.
+   */
+  writeAtOnce?(buffers: readonly Uint8Array[], position: number): number;
   /** fdatasync. After a failure the file's unsynced bytes are undefined: never call it again. */
   sync(): Promise<void>;
   /** Cuts or extends (with zeros) the file. */

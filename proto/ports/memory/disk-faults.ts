@@ -82,6 +82,10 @@ const noFault: CombinedFault = {
 export class DiskFaults {
   readonly #rules = new Set<ActiveRule>();
 
+  get isEmpty(): boolean {
+    return this.#rules.size === 0;
+  }
+
   add(predicate: FaultPredicate, effect: FaultEffect): FaultRule {
     let release: () => void = () => {};
     const released = new Promise<void>((resolve) => {

@@ -49,6 +49,18 @@ export class MemoryFileHandle implements FileHandle {
     }
   }
 
+  writeAtOnce(buffers: readonly Uint8Array[], position: number): number {
+    const { file, isWritable } = this.#opened;
+    const disk = this.#disk;
+    if (this.#isClosed || !isWritable || this.#fileSystem.isEnded) return 0;
+    if (!disk.faults.isEmpty || disk.writesAtOnce?.() !== true) return 0;
+    const room = Math.max(0, file.size + disk.freeBytes - position);
+    const bytes = Buffer.concat(buffers).subarray(0, room);
+    disk.count('write');
+    if (bytes.length > 0) this.#change(() => file.write(bytes, position));
+    return bytes.length;
+  }
+
   async sync(): Promise<void> {
     const { file } = this.#opened;
     // Only what was written before the sync began is covered, however late the sync ends.

@@ -37,6 +37,10 @@ export class MemoryFileSystem implements FileSystem {
     this.#clock = clock;
   }
 
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
   /** The process that mounted it is dead. Every operation fails from here on. */
   end(): void {
     this.#isEnded = true;

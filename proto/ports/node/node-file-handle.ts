@@ -1,4 +1,4 @@
-/** An open file of the real machine: one promise per operation, and as a rule one call to the thread pool. */
+/** An open file of the real machine: as a rule one promise per operation, and one call to the thread pool. */
 import * as fs from 'node:fs';
 import type { FewAtOnce } from '../few-at-once.ts';
 import { type FileHandle, FileSystemError } from '../file-system.ts';
@@ -13,7 +13,7 @@ export class NodeFileHandle implements FileHandle {
   readonly #path: string;
   readonly #gate: FewAtOnce;
   readonly #inline: InlineWrites;
-  /** The number of its last write among those to all files. */
+  /** The number of its last write among those to all files that could have been made at once. */
   #lastWrite: number | undefined;
 
   constructor(descriptor: number, path: string, gate: FewAtOnce, inline: InlineWrites) {
@@ -31,17 +31,25 @@ export class NodeFileHandle implements FileHandle {
 
   write(buffers: readonly Uint8Array[], position: number): Promise<number> {
     const gathered = gather(buffers);
-    const number = this.#inline.next();
-    const since = number - (this.#lastWrite ?? number);
-    this.#lastWrite = number;
     return this.#call<number>('write', (descriptor, done) => {
       const [first] = gathered;
       if (first === undefined) done(null, 0);
-      else if (this.#inline.allows(gathered, since))
-        this.#writeInline(descriptor, gathered, position, done);
       else if (gathered.length > 1) fs.writev(descriptor, gathered, position, done);
       else fs.write(descriptor, first, 0, first.length, position, done);
     });
+  }
+
+  writeAtOnce(buffers: readonly Uint8Array[], position: number): number {
+    const descriptor = this.#descriptor;
+    const number = this.#inline.next();
+    const since = number - (this.#lastWrite ?? number);
+    this.#lastWrite = number;
+    if (descriptor === undefined || !this.#inline.allows(buffers, since)) return 0;
+    try {
+      return this.#inline.timed(() => fs.writevSync(descriptor, gather(buffers), position));
+    } catch {
+      return 0;
+    }
   }
 
   sync(): Promise<void> {
@@ -72,20 +80,6 @@ export class NodeFileHandle implements FileHandle {
       this.#descriptor = undefined;
       fs.close(open, (error) => done(error ?? null));
     });
-  }
-
-  #writeInline(
-    descriptor: number,
-    buffers: readonly Uint8Array[],
-    position: number,
-    done: Callback<number>,
-  ): void {
-    try {
-      const written = this.#inline.timed(() => fs.writevSync(descriptor, buffers, position));
-      done(null, written);
-    } catch (error) {
-      done(error as NodeJS.ErrnoException, 0);
-    }
   }
 
   #call<Value>(

@@ -8,7 +8,7 @@ import { scratch } from './scratch.ts';
 const small = [Buffer.from('in'), Buffer.from('line')];
 
 describe('on a real disk', () => {
-  /** The first of so many files, after each of them was written to once. */
+  /** The first of so many files, after each of them had its turn. */
   async function firstOf(count: number, inlineBytesMax: number, mode: 'read' | 'write' = 'write') {
     const { root, dispose } = await scratch();
     const fs = nodeFileSystem({ inlineBytesMax });
@@ -19,18 +19,8 @@ describe('on a real disk', () => {
       for (const one of [file, ...files]) await one.close();
       await dispose();
     });
-    for (const one of [file, ...files]) await one.write([Buffer.from('-')], 0).catch(() => 0);
+    for (const one of [file, ...files]) one.writeAtOnce?.(small, 0);
     return { file, path: `${root}/0` };
-  }
-
-  /** An answer of the pool needs a turn of the event loop, which promises alone do not let come. */
-  async function endsInThisTurn(writing: Promise<unknown>): Promise<boolean> {
-    let hasEnded = false;
-    const ended = writing.catch(() => undefined).then(() => (hasEnded = true));
-    for (let step = 0; step < 10; step++) await Promise.resolve();
-    const inThisTurn = hasEnded;
-    await ended;
-    return inThisTurn;
   }
 
   test.each([
@@ -39,17 +29,15 @@ describe('on a real disk', () => {
     { which: 'one of many that is too large', count: 40, bytesMax: 5, isInline: false },
   ])('a write to $which is inline: $isInline', async ({ count, bytesMax, isInline }) => {
     const { file, path } = await firstOf(count, bytesMax);
-    const writing = file.write(small, 1);
-    expect(await endsInThisTurn(writing)).toBe(isInline);
-    expect(await writing).toBe(6);
-    expect(readFileSync(path, 'utf8')).toBe('-inline');
+    expect(file.writeAtOnce?.(small, 0)).toBe(isInline ? 6 : 0);
+    expect(readFileSync(path, 'utf8')).toBe(isInline ? 'inline' : '');
   });
 
-  test('an inline write that fails says so as any other', async () => {
+  test('an inline write that fails leaves it to the usual one to say why', async () => {
     const { file, path } = await firstOf(40, 6, 'read');
-    const writing = file.write(small, 1);
-    expect(await endsInThisTurn(writing)).toBe(true);
-    await expect(writing).rejects.toMatchObject({ errno: 'EBADF', operation: 'write', path });
+    expect(file.writeAtOnce?.(small, 0)).toBe(0);
+    const failure = { errno: 'EBADF', operation: 'write', path };
+    await expect(file.write(small, 0)).rejects.toMatchObject(failure);
   });
 });
 
