@@ -45,6 +45,7 @@ export const unsequenced: BatchSeal = { producerId: -1, producerEpoch: -1, baseS
 const bytesExpectedDefault = 16 * 1024;
 /** Attributes, two deltas and the header count of an ordinary record. */
 const deltaBytesExpected = 6;
+const lowRange = 2 ** 27;
 
 /** One object with its writer: where a thousand are open, each that a record touches has left the caches. */
 export class BatchBuilder extends RecordWriter {
@@ -52,7 +53,9 @@ export class BatchBuilder extends RecordWriter {
   /** Behind the last whole record: what the writer has put there since is none. */
   private end: number = batchHeaderBytes;
   private count = 0;
-  private baseTimestamp = -1;
+  /** The base timestamp, as two small numbers: a large one would be an object of its own. */
+  private baseHigh = 0;
+  private baseLow = 0;
   private timestampDeltaMax = 0;
   private isSealed = false;
 
@@ -90,8 +93,12 @@ export class BatchBuilder extends RecordWriter {
     invariant(Number.isSafeInteger(timestamp) && timestamp >= 0, 'a timestamp is a whole number');
     const least = leastBytes(key) + leastBytes(value);
     if (this.end + least > this.bytesMax) return false;
-    if (this.count === 0) this.baseTimestamp = timestamp;
-    const timestampDelta = timestamp - this.baseTimestamp;
+    if (this.count === 0) {
+      this.baseHigh = Math.floor(timestamp / lowRange) | 0;
+      this.baseLow = (timestamp % lowRange) | 0;
+    }
+    // Whole already. Without this the engine takes the difference of two large numbers for a fraction.
+    const timestampDelta = Math.trunc(timestamp - this.baseTimestamp);
     this.cutTo(this.end);
     this.begin(timestampDelta, this.count, least + deltaBytesExpected);
     this.field(key);
@@ -122,6 +129,10 @@ export class BatchBuilder extends RecordWriter {
     const batch = Buffer.allocUnsafe(batchHeaderBytes + packed.length);
     batch.set(packed, batchHeaderBytes);
     return this.writeHeader(batch, seal.codec.id, seal);
+  }
+
+  private get baseTimestamp(): number {
+    return this.baseHigh * lowRange + this.baseLow;
   }
 
   private writeHeader(batch: Buffer, attributes: number, seal: BatchSeal): Buffer {
