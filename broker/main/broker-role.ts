@@ -194,6 +194,7 @@ export class BrokerRole {
     this.table?.stop();
     this.#surroundings.close();
     this.#metadata.close();
+    this.source.end();
     this.#membership.close();
     this.#links.close();
   }

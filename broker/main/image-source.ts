@@ -9,6 +9,7 @@ import type { ImageChange } from '../membership/metadata-follower.ts';
 import type { MetadataSource } from '../services/metadata-source.ts';
 
 export class ImageSource implements MetadataSource {
+  isOver = false;
   readonly #image: () => MetadataImage;
   readonly #membership: MembershipDriver;
   readonly #watchers = new Set<() => void>();
@@ -60,6 +61,12 @@ export class ImageSource implements MetadataSource {
   took(image: MetadataImage, { bytes, isSnapshot }: ImageChange): void {
     if (isSnapshot) this.#recent.restart(image);
     else this.#recent.add(image, bytes);
+  }
+
+  /** No other image will come. */
+  end(): void {
+    this.isOver = true;
+    this.changed();
   }
 
   /** Something of the above is different. */

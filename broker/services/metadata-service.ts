@@ -12,6 +12,7 @@ import {
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -139,6 +140,9 @@ class MetadataStream {
 
   #tell(): void {
     const { source } = this.#options;
+    // Its callers are given time to finish. One that waited here would miss who leads in its place.
+    if (source.isOver)
+      return this.#stream.cancel(new HighwaterError('SHUTTING_DOWN', 'this broker stops'));
     const { image } = source;
     const facts = factsOf(source);
     const factsText = JSON.stringify(facts);

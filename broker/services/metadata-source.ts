@@ -9,6 +9,8 @@ export interface MetadataSource {
   imageAt(revision: Revision): MetadataImage | undefined;
   /** The broker has lost touch with the controllers: what it says may be old. */
   readonly isStale: boolean;
+  /** The broker stops, and follows the metadata no more: the image stays as it is. */
+  readonly isOver: boolean;
   readonly activeController: NodeId | undefined;
   /** The quorum's term as the active controller told it last. */
   readonly term: Term;

@@ -8,6 +8,7 @@ import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
 export class KnownMetadata implements MetadataSource {
   image: MetadataImage = clusterOf(1, 2);
   isStale = false;
+  readonly isOver = false;
   readonly activeController = undefined;
   readonly term = term(1);
   readonly #recent = new RecentImages();
