@@ -29,7 +29,7 @@ import {
 } from '../../proto/ports/file-system.ts';
 import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
-import { makeDurably } from './log-folders.ts';
+import { flushWayTo } from './log-folders.ts';
 
 /** The newest layout this code reads and the one it writes; described in docs/storage-format.md. */
 export const directoryFormat = 1;
@@ -85,7 +85,7 @@ export class DataDirectory {
     path: string,
     rules: LogRules = everyRule,
   ): Promise<DataDirectory> {
-    if ((await fs.stat(path)) === undefined) await makeDurably(fs, path);
+    if ((await fs.stat(path)) === undefined) await fs.makeDirectory(path);
     const lock = await fs.lock(`${path}/lock`);
     if (lock === undefined) {
       throw new HighwaterError('INVALID_CONFIG', `Another process is using ${path}.`, {
@@ -94,6 +94,8 @@ export class DataDirectory {
     }
     try {
       const identity = await readIdentity(fs, path);
+      // Whoever made it, or wrote its `formation`, may not have flushed that.
+      if (identity === undefined) await flushWayTo(fs, path);
       const cleanStop = await readCleanStop(fs, path);
       return new DataDirectory(fs, path, { identity, cleanStop, lock, rules });
     } catch (caught) {

@@ -1,5 +1,5 @@
 /** Makes the folders of logs, and their names durable (rule B5.1): one flush serves all that were made before it. */
-import type { FileSystem } from '../../proto/ports/file-system.ts';
+import { type FileSystem, FileSystemError } from '../../proto/ports/file-system.ts';
 
 /** One per data directory. */
 export class LogFolders {
@@ -25,15 +25,27 @@ export class LogFolders {
   }
 }
 
-/**
- * A directory that is missing is made with those above it: each of them is an entry that a power loss may take.
- * Its own is flushed in any case: whoever has made it may not be so far.
- */
+/** Makes a folder of the data directory. Its name is flushed in any case: whoever has made it may not be so far. */
 export async function makeDurably(fs: FileSystem, path: string): Promise<void> {
-  const above = path.slice(0, path.lastIndexOf('/')) || '/';
-  if ((await fs.stat(above)) === undefined) await makeDurably(fs, above);
   await fs.makeDirectory(path);
-  await fs.syncDirectory(above);
+  await fs.syncDirectory(above(path));
+}
+
+/** What a directory answers that this process may not read, or whose file system takes no changes. */
+const notOursToFlush = new Set(['EACCES', 'EPERM', 'EROFS', 'EINVAL']);
+
+/** Flushes a directory and those above it: each of them is an entry that a power loss may take. */
+export async function flushWayTo(fs: FileSystem, path: string): Promise<void> {
+  await fs.syncDirectory(path);
+  for (let at = path; at !== '/'; at = above(at)) {
+    await fs.syncDirectory(above(at)).catch((caught: unknown) => {
+      if (!(caught instanceof FileSystemError && notOursToFlush.has(caught.errno))) throw caught;
+    });
+  }
+}
+
+function above(path: string): string {
+  return path.slice(0, Math.max(0, path.lastIndexOf('/'))) || '/';
 }
 
 /**
