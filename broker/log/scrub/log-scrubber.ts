@@ -6,7 +6,7 @@
  * found again while nothing else touches the log.
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { FileSystemError } from '../../../proto/ports/file-system.ts';
+import { type FileSystem, FileSystemError } from '../../../proto/ports/file-system.ts';
 import { checkEpoch } from '../batch-check.ts';
 import { IoPace } from '../io-pace.ts';
 import { copyAside } from '../log-files.ts';
@@ -171,7 +171,12 @@ async function keepBad(
   const writtenMs = Math.floor((await fs.stat(source.path))?.modifiedMs ?? 0);
   const path = `${keptPath}/${logName(key)}-${writtenMs}-${source.baseOffset}-${from}.bytes`;
   const bytes = source.bytes - from;
-  if ((await fs.stat(path))?.bytes === bytes) return path;
+  if ((await fs.stat(path))?.bytes === bytes) {
+    // The process that made it may have died before it flushed that.
+    await flushCopy(fs, path);
+    await fs.syncDirectory(keptPath);
+    return path;
+  }
   // A segment that is written to has another time and length at each search.
   const { keptBad } = state;
   const isKept =
@@ -190,6 +195,15 @@ async function keepBad(
   await fs.syncDirectory(keptPath);
   state.keptBad = { path, cuts };
   return path;
+}
+
+async function flushCopy(fs: FileSystem, path: string): Promise<void> {
+  const copy = await fs.open(path, 'write');
+  try {
+    await copy.sync();
+  } finally {
+    await copy.close();
+  }
 }
 
 /** A file that is not there any more was exchanged or deleted. */

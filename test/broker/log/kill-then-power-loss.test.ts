@@ -1,7 +1,9 @@
 /** What a killed process did to a folder is seen by the next one, and is not durable for that. */
 import { expect, test } from 'vitest';
+import { IoPace } from '../../../broker/log/io-pace.ts';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
 import { allOf, hang, nth, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
@@ -87,4 +89,27 @@ test('deleted records do not come back in a log that begins anew below them', as
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
   expect(world.log().logEndOffset).toBe(0);
+});
+
+test.each([
+  ['bytes', allOf(onOperation('sync'), onPath(/\.bytes$/))],
+  ['name', allOf(onOperation('sync-directory'), onPath(/kept$/))],
+])('a copy of bad bytes is kept though its %s had not been flushed', async (_, atFlush) => {
+  const world = await twoSegments();
+  await world.stop();
+  flipBit(world.disk, `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`, 8 * 100);
+  await world.start();
+  const scrub = () => world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9));
+  const held = world.disk.faults.add(atFlush, hang);
+  scrub().catch(() => undefined);
+  await world.settle();
+  expect(held.hitCount).toBe(1);
+  world.kill();
+  held.remove();
+  await world.start();
+  const path = (await world.run(scrub()))?.damage?.keptPath ?? '';
+  const copy = await world.disk.mount().stat(path);
+  expect(copy?.bytes).toBeGreaterThan(0);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  expect((await world.disk.mount().stat(path))?.bytes).toBe(copy?.bytes);
 });
