@@ -48,7 +48,9 @@ export class ReplicaRepair {
   /** Cuts what is not to be trusted. Durable when it resolves. */
   async cut({ log, isCompacted }: RepairedReplica): Promise<void> {
     this.#refilling.add(logName(log.key));
-    const { damage, logStartOffset } = log;
+    // Deletes nothing, and waits for a deletion that is under way: that may take the start beyond the damage.
+    const logStartOffset = await log.deleteRecords(log.logStartOffset);
+    const { damage } = log;
     if (isCompacted || damage === undefined || damage.at <= logStartOffset) {
       await log.resetTo(logStartOffset);
       return;

@@ -49,3 +49,21 @@ it('a compacted log that is copied onto an empty disk is not cut while it is cop
   const unhosted = new ReplicaRepair(nodeId(2));
   expect(unhosted.judge(replica)).toBe('cut');
 });
+
+it('a deletion that is under way when the damage is cut leaves no watermark below the start', async () => {
+  const world = new LogWorld();
+  world.config = { ...world.config, segmentBytes: 300 };
+  await world.start();
+  const log = await world.create();
+  await world.appendSingly(log, 6, 200);
+  log.setHighWatermark(offset(6));
+  await world.run(log.markDamage(offset(2)));
+  world.stores.flushMs = 100;
+  const deleted = log.deleteRecords(offset(4));
+  await world.settle();
+  expect(log.logStartOffset).toBe(0);
+  const partition = state([1, 2, 3], { isr: nodes(1, 3) });
+  await world.run(new ReplicaRepair(nodeId(2)).cut({ log, partition, isCompacted: false }));
+  await deleted;
+  expect([log.logStartOffset, log.highWatermark, log.logEndOffset]).toEqual([4, 4, 4]);
+});
