@@ -6,12 +6,12 @@ import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
-import { setAside } from './set-aside.ts';
+import { setAsideOnceThereIsRoom } from './set-aside.ts';
 
 interface Place {
   readonly logs: LogDirectory;
   readonly logger: Logger;
-  readonly node: Pick<ReplicaNode, 'fail'>;
+  readonly node: Pick<ReplicaNode, 'clock' | 'fail'>;
 }
 
 /** Logs whose deletions become one. */
@@ -72,7 +72,7 @@ export class LeavingLogs {
     const { logs, node } = this.#place;
     const present = keys.filter((key) => logs.get(key) !== undefined);
     // Not waited for: on a full disk it may take until a deletion behind it has made room.
-    void setAside(this.#place, present).then(
+    void setAsideOnceThereIsRoom(this.#place, present, node.clock).then(
       () => {
         for (const key of keys) this.#aside.delete(logName(key));
         this.#onSetAside(keys);

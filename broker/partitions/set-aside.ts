@@ -1,4 +1,6 @@
 /** Logs that the metadata does not place here, though no committed record took them away: kept (rule B3.17). */
+import type { Clock } from '../../proto/ports/clock.ts';
+import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
@@ -8,6 +10,9 @@ interface Place {
   readonly logger: Logger;
 }
 
+/** After so long a disk that had no room is tried again. */
+const roomRetryMs = 500;
+
 /** All but the wanted ones. Each takes flushes: what is left when the node stops is for its next start. */
 export async function setAsideOthers(
   place: Place,
@@ -16,14 +21,31 @@ export async function setAsideOthers(
 ): Promise<void> {
   const names = new Set(wanted.map(logName));
   const others = [...place.logs.keys()].filter((key) => !names.has(logName(key)));
-  for (const key of others) if (!isStopped()) await setAside(place, [key]);
+  for (const key of others) if (!isStopped()) await setAside(place, key);
 }
 
-export async function setAside({ logs, logger }: Place, keys: readonly LogKey[]): Promise<void> {
+/** While the node runs: a full disk may have no room for a new name, until retention or a deletion makes some. */
+export async function setAsideOnceThereIsRoom(
+  place: Place,
+  keys: readonly LogKey[],
+  clock: Clock,
+): Promise<void> {
   for (const key of keys) {
-    const path = await logs.quarantine(key);
-    if (path === undefined) return;
-    const text = 'A log that the metadata does not place here was set aside.';
-    logger.warn('log-set-aside', text, { log: logName(key), path });
+    while (await setAside(place, key).then(() => false, lacksRoomForName))
+      await new Promise<void>((resolve) => void clock.after(roomRetryMs, resolve));
   }
+}
+
+/** Anything else is thrown, also a flush without room: that is never tried again (rule B5.2). */
+function lacksRoomForName(caught: unknown): true {
+  const isFull = caught instanceof FileSystemError && caught.isFull;
+  if (isFull && ['make-directory', 'rename'].includes(caught.operation)) return true;
+  throw caught;
+}
+
+async function setAside({ logs, logger }: Place, key: LogKey): Promise<void> {
+  const path = await logs.quarantine(key);
+  if (path === undefined) return;
+  const text = 'A log that the metadata does not place here was set aside.';
+  logger.warn('log-set-aside', text, { log: logName(key), path });
 }

@@ -23,7 +23,7 @@ const bills = topicId(uuid(78));
 
 /** Each log of the topic has a record that only the journal holds; then a quorum forgets the topic. */
 async function forgottenWithoutRoom() {
-  const { world, table } = await tableOfNode2({ reserveBytes: 0 });
+  const { world, table, node } = await tableOfNode2({ reserveBytes: 0 });
   const billsCreated = record('topicCreated', {
     ...{ topicId: bills, name: 'bills', isInternal: false, config: new Map() },
     partitions: [state([1, 2])],
@@ -45,7 +45,7 @@ async function forgottenWithoutRoom() {
   const survivor = revision(known.revision + revisionLeap);
   const { image } = replaySnapshot(survivor, snapshotRecords(known));
   table.apply(image);
-  return { world, table, image, noRoom, orders };
+  return { world, table, node, image, noRoom, orders };
 }
 
 it('a log that a recovered quorum has forgotten waits for room on a full disk, and a deletion does not', async () => {
@@ -76,3 +76,21 @@ it('a log that waits to be set aside is kept, and the next at its place stays, w
   expect(kept).toHaveLength(logCount);
   table.stop();
 });
+
+it.each(['make-directory', 'rename'] as const)(
+  'it also waits where `%s` finds no room for its new name',
+  async (operation) => {
+    const { world, table, node, noRoom } = await forgottenWithoutRoom();
+    const failures: unknown[] = [];
+    node.fail = (error) => void failures.push(error);
+    const noName = world.disk.faults.add(onOperation(operation), failWith('ENOSPC'));
+    noRoom.remove();
+    await world.settle(5_000);
+    expect(noName.hitCount).toBeGreaterThan(0);
+    noName.remove();
+    await world.settle(2_000);
+    expect(failures).toEqual([]);
+    expect(await world.disk.mount(world.clock).list('/data/quarantine')).toHaveLength(logCount);
+    table.stop();
+  },
+);
