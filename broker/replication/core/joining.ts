@@ -30,10 +30,7 @@ export function joiners(state: PartitionState, leader: Leader): NodeId[] {
 export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
   const { servedMs, awaited } = leader;
   if (awaited !== undefined && awaited.untilMs <= servedMs) {
-    leader.awaited = undefined;
-    // To have reached a watermark that stood still for it shows nothing: it is judged anew once that has moved.
-    const progress = leader.followers.get(awaited.node);
-    if (progress !== undefined) progress.chase = undefined;
+    endWait(leader, awaited.node);
     return true;
   }
   for (const [node, progress] of candidates(state, leader)) {
@@ -44,6 +41,21 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
     if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + nearMs };
   }
   return false;
+}
+
+/** Who has joined, or could not any more by reaching the watermark, is waited for no longer. */
+export function endNeedlessWait(state: PartitionState, leader: Leader): void {
+  const { awaited } = leader;
+  if (awaited === undefined) return;
+  if (!candidates(state, leader).some(([node]) => node === awaited.node))
+    endWait(leader, awaited.node);
+}
+
+function endWait(leader: Leader, node: NodeId): void {
+  leader.awaited = undefined;
+  // To have reached a watermark that stood still for it shows nothing: it is judged anew once that has moved.
+  const progress = leader.followers.get(node);
+  if (progress !== undefined) progress.chase = undefined;
 }
 
 /**

@@ -8,7 +8,7 @@
 import type { Effect } from './effects.ts';
 import { maybeFinishHandOver } from './hand-over.ts';
 import type { Ticked } from './inputs.ts';
-import { awaitJoiners } from './joining.ts';
+import { awaitJoiners, endNeedlessWait } from './joining.ts';
 import { updateLag } from './lag.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose, onProposalTick } from './proposals.ts';
@@ -61,6 +61,7 @@ export function becomeLeader(
 
 /** Everything that a report, a flush or a committed change may have made possible. */
 export function advance(state: PartitionState, leader: Leader, effects: Effect[]): void {
+  endNeedlessWait(state, leader);
   advanceWatermark(state, leader, effects);
   completeWaiters(state, leader, effects);
   if (leader.handOver !== undefined) maybeFinishHandOver(state, leader, effects);

@@ -118,7 +118,7 @@ export function step(state: PartitionState, input: Input, effects: Effect[]): vo
     case 'follower-reported':
       return onFollowerReported(state, input, effects);
     case 'follower-closed':
-      return onFollowerClosed(state, input);
+      return onFollowerClosed(state, input, effects);
     case 'proposal-answered':
       return onProposalAnswered(state, input, effects);
     case 'hand-over':

@@ -83,13 +83,18 @@ function isAgreed(progress: Progress, reported: FollowerReported): boolean {
 }
 
 /** The stream ended. What the follower had stored is still stored, so it goes on counting. */
-export function onFollowerClosed(state: PartitionState, closed: FollowerClosed): void {
+export function onFollowerClosed(
+  state: PartitionState,
+  closed: FollowerClosed,
+  effects: Effect[],
+): void {
   if (state.role.kind !== 'leader') return;
   const progress = state.role.followers.get(closed.follower);
   if (progress?.brokerEpoch !== closed.brokerEpoch) return;
   if (progress.stream !== closed.stream) return;
   progress.phase = 'closed';
   progress.closedMs = closed.nowMs;
+  if (state.role.awaited?.node === closed.follower) advance(state, state.role, effects);
 }
 
 /**

@@ -3,7 +3,9 @@ import { expect, test } from 'vitest';
 import { nearMs } from '../../../../broker/replication/core/joining.ts';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
-import { leader, nodes, only, produce, report, stored, tick } from './builders.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
+import { brokerEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { leader, metadata, nodes, only, produce, report, stored, take, tick } from './builders.ts';
 
 /** One more record, which both members store. */
 function write(state: PartitionState): void {
@@ -63,4 +65,35 @@ test('also one that stops at the watermark, while another proposal keeps it from
   tick(state, 20 + nearMs, 10);
   write(state);
   expect(state.watermark).toBe(5);
+});
+
+test('one whose stream ends is waited for no longer', () => {
+  const state = chasing(10);
+  write(state);
+  const stream = { follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 };
+  take(state, { kind: 'follower-closed', ...stream, nowMs: 10 });
+  expect(state.watermark).toBe(3);
+});
+
+const withoutThird = {
+  isr: nodes(1, 2),
+  replicas: metadata().replicas.map((one) => ({ ...one, isEligible: one.nodeId !== 3 })),
+};
+
+test('nor one whose broker has begun to stop', () => {
+  const state = chasing(10);
+  write(state);
+  take(state, { kind: 'metadata', metadata: metadata(withoutThird) });
+  expect(state.watermark).toBe(3);
+});
+
+test('nor one that has joined and left again', () => {
+  const state = chasing(10);
+  report(state, 3, 2);
+  const joined = metadata({ partitionEpoch: partitionEpoch(10) });
+  take(state, { kind: 'metadata', metadata: joined });
+  write(state);
+  const left = metadata({ ...withoutThird, partitionEpoch: partitionEpoch(11) });
+  take(state, { kind: 'metadata', metadata: left });
+  expect(state.watermark).toBe(3);
 });
