@@ -8,7 +8,7 @@ import type { MetadataSource } from './metadata-source.ts';
 
 export interface ActiveControllerOptions {
   readonly links: ControllerLinks;
-  readonly source: Pick<MetadataSource, 'activeController' | 'watch'>;
+  readonly source: Pick<MetadataSource, 'activeController' | 'isOver' | 'watch'>;
   readonly clock: Clock;
 }
 
@@ -34,7 +34,8 @@ export class ActiveController {
     let last: HighwaterError | undefined;
     // An attempt may have been applied: only an answer settles that, no failure of a later attempt.
     let isUnsure = false;
-    while (clock.now() < giveUpMs) {
+    // A broker that stops reaches no controller any more: its caller is better off with another one.
+    while (clock.now() < giveUpMs && !source.isOver) {
       const active = source.activeController;
       if (active !== undefined) {
         try {
@@ -51,20 +52,20 @@ export class ActiveController {
     }
     throw new HighwaterError(
       isUnsure ? 'OUTCOME_UNKNOWN' : 'CONTROLLER_NOT_AVAILABLE',
-      'no active controller answered in time',
+      source.isOver ? 'this broker stops' : 'no active controller answered in time',
       { cause: last },
     );
   }
 
-  /** Until another controller than this one is known to be active, but not for long. */
+  /** Until another controller than this one is known to be active or this broker stops, but not for long. */
   #pause(active: NodeId | undefined): Promise<void> {
     const { clock, source } = this.#options;
-    const isOther = (): boolean => {
+    const hasNews = (): boolean => {
       const present = source.activeController;
-      return present !== active && present !== undefined;
+      return source.isOver || (present !== active && present !== undefined);
     };
     // It may have become known while the last one was asked.
-    if (isOther()) return Promise.resolve();
+    if (hasNews()) return Promise.resolve();
     return new Promise((resolve) => {
       const end = (): void => {
         stop();
@@ -73,7 +74,7 @@ export class ActiveController {
       };
       const timer = clock.after(pauseMs, end);
       const stop = source.watch(() => {
-        if (isOther()) end();
+        if (hasNews()) end();
       });
     });
   }

@@ -4,19 +4,22 @@ import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { MetadataSource } from './metadata-source.ts';
 
-/** Rejects with STALE_METADATA if the revision has not arrived by then. */
+/** Rejects with STALE_METADATA if the revision has not arrived by then, with SHUTTING_DOWN once it cannot. */
 export function awaitRevision(
   { source, clock }: { readonly source: MetadataSource; readonly clock: Clock },
   wanted: Revision,
   giveUpMs: number,
 ): Promise<void> {
   if (source.image.revision >= wanted) return Promise.resolve();
+  if (source.isOver) return Promise.reject(stops());
   return new Promise((resolve, reject) => {
     const stop = source.watch(() => {
-      if (source.image.revision < wanted) return;
+      const hasArrived = source.image.revision >= wanted;
+      if (!hasArrived && !source.isOver) return;
       stop();
       timer.cancel();
-      resolve();
+      if (hasArrived) resolve();
+      else reject(stops());
     });
     const timer = clock.after(Math.max(0, giveUpMs - clock.now()), () => {
       stop();
@@ -28,4 +31,8 @@ export function awaitRevision(
       );
     });
   });
+}
+
+function stops(): HighwaterError {
+  return new HighwaterError('SHUTTING_DOWN', 'this broker stops');
 }

@@ -20,7 +20,7 @@ import type { MetadataSource } from './metadata-source.ts';
 export interface EventStreamOptions {
   readonly authorizer: Authorizer;
   readonly links: ControllerLinks;
-  readonly source: Pick<MetadataSource, 'activeController' | 'term'>;
+  readonly source: Pick<MetadataSource, 'activeController' | 'isOver' | 'term'>;
   readonly clock: Clock;
 }
 
@@ -69,13 +69,16 @@ class EventStream {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    const { clock } = this.#options;
+    const { clock, source } = this.#options;
     let heardMs = clock.now();
     while (!this.#isClosed && this.#asked !== undefined) {
       const { reader, follows } = this.#asked;
       const isCaughtUp = await this.#page(reader, follows);
       if (isCaughtUp !== undefined) heardMs = clock.now();
       if (isCaughtUp === true && !follows) return this.#stream.end();
+      // It reaches no controller any more: another broker tells the rest.
+      if (source.isOver)
+        return this.#stream.cancel(new HighwaterError('SHUTTING_DOWN', 'this broker stops'));
       if (clock.now() - heardMs > patienceMs) {
         return this.#stream.cancel(
           new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered'),

@@ -17,7 +17,7 @@ function toldAfter(...failures: HighwaterError[]): Promise<unknown> {
   const call = () => Promise.reject(failures.length > 1 ? failures.shift() : failures[0]);
   const controller = new ActiveController({
     links: { call } as never,
-    source: { activeController: nodeId(1), watch: () => () => undefined },
+    source: { activeController: nodeId(1), isOver: false, watch: () => () => undefined },
     clock: time.clockFor('broker'),
   });
   const message = { path: '/CreateTopic', principal: 'alice', request: Buffer.alloc(0) };

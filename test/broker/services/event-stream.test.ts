@@ -9,13 +9,18 @@ import { revision, type Term, term } from '../../../proto/model/offset.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 
 let bed: MemoryBed;
-let active: { journal: Journal; term: Term; readonly activeController: NodeId };
+let active: {
+  journal: Journal;
+  term: Term;
+  readonly activeController: NodeId;
+  readonly isOver: false;
+};
 let changes: number;
 let told: string[];
 
 beforeEach(() => {
   bed = new MemoryBed();
-  active = { journal: new Journal(), term: term(1), activeController: nodeId(1) };
+  active = { journal: new Journal(), term: term(1), activeController: nodeId(1), isOver: false };
   changes = 0;
   told = [];
   const call = (_to: unknown, _method: unknown, { fromSequence, limit }: JournalQuery) => {

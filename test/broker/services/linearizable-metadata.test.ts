@@ -19,7 +19,7 @@ it('a linearizable question is answered once the broker knows what was committed
   const next = after(known.image, topicWith(state([1, 2])));
   const controller = new ActiveController({
     links: { call: () => Promise.resolve({ revision: next.revision }) } as never,
-    source: { activeController: nodeId(1), watch: () => () => undefined },
+    source: { activeController: nodeId(1), isOver: false, watch: () => () => undefined },
     clock: bed.serverClock,
   });
   const services = { authorizer: openAuthorizer, clock: bed.serverClock, controller };

@@ -1,6 +1,8 @@
 /** A broker that stops in order still has its clients for a second, and hears of nothing in it. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
+import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import { revision } from '../../../proto/model/offset.ts';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -29,4 +31,47 @@ it('a client that follows a broker which stops hears at once of a lead that move
   await time.advance(100);
   await time.complete(send(0), 100);
   expect(followed.state).toBe('stopping');
+});
+
+/** Three brokers, and a client that follows the first of them. */
+async function following() {
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
+  const { time } = world;
+  const [followed] = cluster.brokers as [SimNode];
+  const brokers = cluster.addresses.filter((address) => address.startsWith(followed.host));
+  const follower = await time.complete(openClient(cluster.clientMachine('f'), { brokers }), 30_000);
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[3, 4]] }), 30_000);
+  return { time, cluster, client, followed, follower, brokers };
+}
+
+it('a change that a stopping broker was passing on is soon made through another', async () => {
+  const { time, followed, follower } = await following();
+  followed.restart();
+  for (let change = 0; change < 30; change++)
+    await time.complete(follower.admin.alterTopic('t', { 'retention.ms': 1e9 + change }), 100);
+});
+
+it('who waits for a revision at a broker that stops is told at once to ask elsewhere', async () => {
+  const { time, cluster, followed, brokers } = await following();
+  const channel = cluster.clientMachine('w').connector.connect(brokers.join(), 'control');
+  const request = { topics: [], minRevision: revision(1_000), linearizable: false };
+  const waiting = channel.unary(metadataService.getMetadata, request, { deadlineMs: 10_000 });
+  const refused = expect(waiting).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
+  await time.advance(20);
+  followed.restart();
+  await time.complete(refused, 300);
+});
+
+it('events that a stopping broker was telling go on through another', async () => {
+  const { time, client, followed, follower } = await following();
+  const events = follower.admin.events({ follow: true, subject: 'later' });
+  const first = events[Symbol.asyncIterator]().next();
+  await time.advance(20);
+  followed.restart();
+  await time.advance(200);
+  await time.complete(client.admin.createTopic({ name: 'later', assignment: [[3, 4]] }), 100);
+  expect((await time.complete(first, 300)).value).toMatchObject({ subject: 'later' });
 });
