@@ -31,17 +31,19 @@ export async function makeDurably(fs: FileSystem, path: string): Promise<void> {
   await fs.syncDirectory(above(path));
 }
 
-/** What a directory answers that this process may not read, or whose file system takes no changes. */
-const notOursToFlush = new Set(['EACCES', 'EPERM', 'EROFS', 'EINVAL']);
-
 /** Flushes a directory and those above it: each of them is an entry that a power loss may take. */
 export async function flushWayTo(fs: FileSystem, path: string): Promise<void> {
   await fs.syncDirectory(path);
   for (let at = path; at !== '/'; at = above(at)) {
     await fs.syncDirectory(above(at)).catch((caught: unknown) => {
-      if (!(caught instanceof FileSystemError && notOursToFlush.has(caught.errno))) throw caught;
+      if (!isNotOursToFlush(caught)) throw caught;
     });
   }
+}
+
+/** No failure of the disk: this process may not read the directory, or its file system knows no flushes. */
+function isNotOursToFlush(caught: unknown): boolean {
+  return caught instanceof FileSystemError && caught.errno !== 'EIO' && !caught.isFull;
 }
 
 function above(path: string): string {
