@@ -2,7 +2,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
-import type { MetadataSource } from './metadata-source.ts';
+import { brokerStops, type MetadataSource } from './metadata-source.ts';
 
 /** Rejects with STALE_METADATA if the revision has not arrived by then, with SHUTTING_DOWN once it cannot. */
 export function awaitRevision(
@@ -11,7 +11,7 @@ export function awaitRevision(
   giveUpMs: number,
 ): Promise<void> {
   if (source.image.revision >= wanted) return Promise.resolve();
-  if (source.isOver) return Promise.reject(stops());
+  if (source.isOver) return Promise.reject(brokerStops());
   return new Promise((resolve, reject) => {
     const stop = source.watch(() => {
       const hasArrived = source.image.revision >= wanted;
@@ -19,7 +19,7 @@ export function awaitRevision(
       stop();
       timer.cancel();
       if (hasArrived) resolve();
-      else reject(stops());
+      else reject(brokerStops());
     });
     const timer = clock.after(Math.max(0, giveUpMs - clock.now()), () => {
       stop();
@@ -31,8 +31,4 @@ export function awaitRevision(
       );
     });
   });
-}
-
-function stops(): HighwaterError {
-  return new HighwaterError('SHUTTING_DOWN', 'this broker stops');
 }

@@ -15,7 +15,7 @@ import type { RpcRegistry, RpcStream, RpcStreamHandlers } from '../../proto/port
 import type { Authorizer } from '../access/authorizer.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';
 import { JournalReader, type JournalSource } from '../membership/journal-reader.ts';
-import type { MetadataSource } from './metadata-source.ts';
+import { brokerStops, type MetadataSource } from './metadata-source.ts';
 
 export interface EventStreamOptions {
   readonly authorizer: Authorizer;
@@ -77,8 +77,7 @@ class EventStream {
       if (isCaughtUp !== undefined) heardMs = clock.now();
       if (isCaughtUp === true && !follows) return this.#stream.end();
       // It reaches no controller any more: another broker tells the rest.
-      if (source.isOver)
-        return this.#stream.cancel(new HighwaterError('SHUTTING_DOWN', 'this broker stops'));
+      if (source.isOver) return this.#stream.cancel(brokerStops());
       if (clock.now() - heardMs > patienceMs) {
         return this.#stream.cancel(
           new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered'),

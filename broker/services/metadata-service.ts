@@ -12,7 +12,6 @@ import {
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -27,7 +26,7 @@ import type { Authorizer } from '../access/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
 import { awaitRevision } from './await-revision.ts';
 import { partsOf } from './metadata-parts.ts';
-import type { MetadataSource } from './metadata-source.ts';
+import { brokerStops, type MetadataSource } from './metadata-source.ts';
 import { deltaUpdate, snapshotUpdate, type TopicFilter } from './metadata-view.ts';
 
 export interface MetadataServiceOptions {
@@ -141,8 +140,7 @@ class MetadataStream {
   #tell(): void {
     const { source } = this.#options;
     // Its callers are given time to finish. One that waited here would miss who leads in its place.
-    if (source.isOver)
-      return this.#stream.cancel(new HighwaterError('SHUTTING_DOWN', 'this broker stops'));
+    if (source.isOver) return this.#stream.cancel(brokerStops());
     const { image } = source;
     const facts = factsOf(source);
     const factsText = JSON.stringify(facts);

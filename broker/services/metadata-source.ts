@@ -1,5 +1,6 @@
 /** The broker's view of the cluster, as the services need it. */
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
 
@@ -16,4 +17,9 @@ export interface MetadataSource {
   readonly term: Term;
   /** Calls back after each change of any of these. Returns how to stop that. */
   watch(callback: () => void): () => void;
+}
+
+/** For whoever waits for a source that is over: another broker has what is wanted. */
+export function brokerStops(): HighwaterError {
+  return new HighwaterError('SHUTTING_DOWN', 'this broker stops');
 }
