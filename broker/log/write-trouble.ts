@@ -12,7 +12,7 @@ import type { ActiveSegment } from './segment.ts';
 import type { WriterHost } from './writer-host.ts';
 
 /** After so long a disk that had no room is tried again. */
-const roomRetryMs = 500;
+export const roomRetryMs = 500;
 
 /** Owned by one log's writer. */
 export class WriteTrouble {

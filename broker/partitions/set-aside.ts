@@ -4,14 +4,12 @@ import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
+import { roomRetryMs } from '../log/write-trouble.ts';
 
 interface Place {
   readonly logs: LogDirectory;
   readonly logger: Logger;
 }
-
-/** After so long a disk that had no room is tried again. */
-const roomRetryMs = 500;
 
 /** All but the wanted ones. Each takes flushes: what is left when the node stops is for its next start. */
 export async function setAsideOthers(

@@ -4,7 +4,14 @@ import { IoPace } from '../../../broker/log/io-pace.ts';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import { allOf, hang, nth, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  type FaultPredicate,
+  hang,
+  nth,
+  onOperation,
+  onPath,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -22,17 +29,14 @@ async function twoSegments(): Promise<LogWorld> {
   return world;
 }
 
-/** Kills the process when the work is about to flush the folder, for the `count`th time, and starts the next. */
-async function killAtFlush(
-  world: LogWorld,
-  folder: RegExp,
-  work: () => Promise<unknown>,
-  count = 1,
-) {
-  const held = world.disk.faults.add(
-    allOf(onOperation('sync-directory'), onPath(folder), nth(count)),
-    hang,
-  );
+/** The flush of a folder, for the `count`th time. */
+function flushOf(folder: RegExp, count = 1): FaultPredicate {
+  return allOf(onOperation('sync-directory'), onPath(folder), nth(count));
+}
+
+/** Kills the process when the work has come to an operation, and starts the next. */
+async function killAt(world: LogWorld, operation: FaultPredicate, work: () => Promise<unknown>) {
+  const held = world.disk.faults.add(operation, hang);
   work().catch(() => undefined);
   await world.settle();
   expect(held.hitCount).toBe(1);
@@ -53,14 +57,14 @@ async function losePowerInFirstWrite(world: LogWorld, log = world.log()): Promis
 
 test('the segments of a log that began anew do not come back', async () => {
   const world = await twoSegments();
-  await killAtFlush(world, /-0$/, () => world.log().resetTo(offset(1)), 2);
+  await killAt(world, flushOf(/-0$/, 2), () => world.log().resetTo(offset(1)));
   await losePowerInFirstWrite(world);
   expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
 });
 
 test('the records of a log that was set aside are not in the one that is made at its place', async () => {
   const world = await twoSegments();
-  await killAtFlush(world, /quarantine$/, () => world.directory.quarantine(keyOf(0)));
+  await killAt(world, flushOf(/quarantine$/), () => world.directory.quarantine(keyOf(0)));
   await world.run(world.directory.quarantine(keyOf(0)));
   await world.create();
   await losePowerInFirstWrite(world);
@@ -74,7 +78,7 @@ test('nor are those of a folder that no record knew', async () => {
   await fs.rename(`/data/logs/${logName(keyOf(0))}`, `/data/logs/${logName(keyOf(1))}`);
   await fs.syncDirectory('/data/logs');
   await world.start();
-  await killAtFlush(world, /quarantine$/, () => world.directory.create([keyOf(1)]));
+  await killAt(world, flushOf(/quarantine$/), () => world.directory.create([keyOf(1)]));
   await losePowerInFirstWrite(world, await world.create(1));
   expect(world.log(1).logEndOffset).toBe(0);
 });
@@ -84,7 +88,7 @@ test('deleted records do not come back in a log that begins anew below them', as
   world.log().setHighWatermark(offset(4));
   await world.stop();
   await world.start();
-  await killAtFlush(world, /-0$/, () => world.log().deleteRecords(offset(4)));
+  await killAt(world, flushOf(/-0$/), () => world.log().deleteRecords(offset(4)));
   await world.run(world.log().resetTo(offset(0)));
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
@@ -100,13 +104,7 @@ test.each([
   flipBit(world.disk, `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`, 8 * 100);
   await world.start();
   const scrub = () => world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9));
-  const held = world.disk.faults.add(atFlush, hang);
-  scrub().catch(() => undefined);
-  await world.settle();
-  expect(held.hitCount).toBe(1);
-  world.kill();
-  held.remove();
-  await world.start();
+  await killAt(world, atFlush, scrub);
   const path = (await world.run(scrub()))?.damage?.keptPath ?? '';
   const copy = await world.disk.mount().stat(path);
   expect(copy?.bytes).toBeGreaterThan(0);

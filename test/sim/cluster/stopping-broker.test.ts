@@ -6,20 +6,25 @@ import { revision } from '../../../proto/model/offset.ts';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
-it('a client that follows a broker which stops hears at once of a lead that moves meanwhile', async () => {
+/** Three brokers, and a client that follows the first of them. */
+async function following(assignment = [[3, 4]]) {
   const { world, cluster, client } = await runningCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
   );
   const { time } = world;
   const [followed] = cluster.brokers as [SimNode];
-  const assignment = [
-    [3, 4],
-    [2, 3],
-  ];
-  await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   const brokers = cluster.addresses.filter((address) => address.startsWith(followed.host));
   const follower = await time.complete(openClient(cluster.clientMachine('f'), { brokers }), 30_000);
+  await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
+  return { time, cluster, client, followed, follower, brokers };
+}
+
+it('a client that follows a broker which stops hears at once of a lead that moves meanwhile', async () => {
+  const { time, client, followed, follower } = await following([
+    [3, 4],
+    [2, 3],
+  ]);
   const producer = follower.producer();
   const send = (partition: number) => producer.send({ topic: 't', partition, value: 'v' });
   // Its stream to that broker makes it wait for as long as it may.
@@ -32,20 +37,6 @@ it('a client that follows a broker which stops hears at once of a lead that move
   await time.complete(send(0), 100);
   expect(followed.state).toBe('stopping');
 });
-
-/** Three brokers, and a client that follows the first of them. */
-async function following() {
-  const { world, cluster, client } = await runningCluster(
-    ['controller', 'broker', 'broker', 'broker'],
-    2_000,
-  );
-  const { time } = world;
-  const [followed] = cluster.brokers as [SimNode];
-  const brokers = cluster.addresses.filter((address) => address.startsWith(followed.host));
-  const follower = await time.complete(openClient(cluster.clientMachine('f'), { brokers }), 30_000);
-  await time.complete(client.admin.createTopic({ name: 't', assignment: [[3, 4]] }), 30_000);
-  return { time, cluster, client, followed, follower, brokers };
-}
 
 it('a change that a stopping broker was passing on is soon made through another', async () => {
   const { time, followed, follower } = await following();
