@@ -5,8 +5,9 @@
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
+import { roomRetryMs } from '../log/write-trouble.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
-import { setAsideOnceThereIsRoom } from './set-aside.ts';
+import { makeLogs, setAsideOnceThereIsRoom, setAsideOthers } from './set-aside.ts';
 
 interface Place {
   readonly logs: LogDirectory;
@@ -24,6 +25,8 @@ export class LeavingLogs {
   readonly #last = new Map<string, readonly LogKey[]>();
   /** Logs that are being set aside. No other is made at their place meanwhile, so nothing more is to go there. */
   readonly #aside = new Set<string>();
+  /** Logs that a stray has held up, until they have a replica. */
+  readonly #heldUp = new Set<string>();
 
   /** What is to be deleted next; undefined if nothing more may join it. */
   #deletion: LogKey[] | undefined;
@@ -38,6 +41,28 @@ export class LeavingLogs {
     return this.#last.has(logName(key)) || this.#aside.has(logName(key));
   }
 
+  /** What an earlier process left and is not wanted. A start does not wait for room: only a node that runs makes some. */
+  async sortOut(wanted: readonly LogKey[], isStopped: () => boolean): Promise<void> {
+    const left = await setAsideOthers(this.#place, wanted, isStopped);
+    for (const key of left) this.#aside.add(logName(key));
+    if (left.length > 0) this.#setAside(left, left);
+  }
+
+  /** Makes logs. Where a stray finds no room to leave, its place is asked for again later. */
+  async make(keys: readonly LogKey[]): Promise<void> {
+    const left = await makeLogs(this.#place, keys);
+    for (const name of left.map(logName)) {
+      this.#aside.add(name);
+      this.#heldUp.add(name);
+    }
+    if (left.length > 0) this.#place.node.clock.after(roomRetryMs, () => this.#release(left));
+  }
+
+  /** Told once. Its replica begins as at a start, however late: an earlier process may have led it. */
+  wasHeldUp(key: LogKey): boolean {
+    return this.#heldUp.delete(logName(key));
+  }
+
   /**
    * Returns the removal of all these, which is to come. What was only forgotten is set aside, and not deleted.
    * Deletions that wait become one: each takes flushes of its own, and new replicas wait behind all of them.
@@ -46,7 +71,7 @@ export class LeavingLogs {
     const keys = leaving.filter((key) => !this.#aside.has(logName(key)));
     if (isForgotten) {
       for (const key of keys) this.#aside.add(logName(key));
-      return () => Promise.resolve(this.#setAside(keys));
+      return () => Promise.resolve(this.#setAside(keys, this.#present(keys)));
     }
     // A replica that is asked for in between is not to wait for thousands more.
     if ((this.#deletion?.length ?? 0) + keys.length > joinedMax) this.#deletion = undefined;
@@ -63,22 +88,26 @@ export class LeavingLogs {
   async #delete(deletion: LogKey[]): Promise<void> {
     if (this.#deletion === deletion) this.#deletion = undefined;
     this.#begun(deletion);
-    const { logs } = this.#place;
-    const present = deletion.splice(0).filter((key) => logs.get(key) !== undefined);
-    if (present.length > 0) await logs.delete(present);
+    const present = this.#present(deletion.splice(0));
+    if (present.length > 0) await this.#place.logs.delete(present);
   }
 
-  #setAside(keys: readonly LogKey[]): void {
-    const { logs, node } = this.#place;
-    const present = keys.filter((key) => logs.get(key) !== undefined);
+  #present(keys: readonly LogKey[]): LogKey[] {
+    return keys.filter((key) => this.#place.logs.get(key) !== undefined);
+  }
+
+  #setAside(keys: readonly LogKey[], present: readonly LogKey[]): void {
+    const { node } = this.#place;
     // Not waited for: on a full disk it may take until a deletion behind it has made room.
     void setAsideOnceThereIsRoom(this.#place, present, node.clock).then(
-      () => {
-        for (const key of keys) this.#aside.delete(logName(key));
-        this.#onSetAside(keys);
-      },
+      () => this.#release(keys),
       (error: unknown) => node.fail(error),
     );
+  }
+
+  #release(keys: readonly LogKey[]): void {
+    for (const key of keys) this.#aside.delete(logName(key));
+    this.#onSetAside(keys);
   }
 
   #begun(keys: readonly LogKey[]): void {

@@ -28,7 +28,6 @@ import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
 import { openReplica, type ReplicaHost } from './open-replica.ts';
 import { brokersDiffer, keyOfHosted, logConfigOf, partitionMetadata } from './partition-facts.ts';
 import { ReplicaRepair } from './replica-repair.ts';
-import { setAsideOthers } from './set-aside.ts';
 
 export interface PartitionTableOptions extends ReplicaHost {
   readonly logs: LogDirectory;
@@ -77,7 +76,7 @@ export class PartitionTable {
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
     const wanted = Array.from(partitionsOn(image, this.#options.nodeId), keyOfHosted);
-    const sorted = setAsideOthers(this.#options, wanted, () => this.#image === undefined);
+    const sorted = this.#leaving.sortOut(wanted, () => this.#image === undefined);
     const opened = sorted.then(() => this.#open(wanted, true));
     // A stop waits for this as for other work: the logs are closed behind it.
     this.#work = opened.catch(() => undefined);
@@ -256,7 +255,7 @@ export class PartitionTable {
   async #open(keys: readonly LogKey[], isStart: boolean): Promise<void> {
     const { logs } = this.#options;
     const missing = keys.filter((key) => this.#present(key) && logs.get(key) === undefined);
-    if (missing.length > 0) await logs.create(missing);
+    if (missing.length > 0) await this.#leaving.make(missing);
     for await (const key of inTurns(keys, this.#options.node.clock)) {
       const present = this.#present(key);
       const log = present && logs.get(key);
@@ -268,7 +267,7 @@ export class PartitionTable {
       if (verdict === 'wait') continue;
       if (verdict === 'cut') await this.#repair.cut(replica);
       const now = verdict === 'cut' ? this.#present(key) : present;
-      if (now !== undefined) this.#host(log, now.topic, now.partition, isStart);
+      if (now !== undefined) this.#host(log, now, this.#leaving.wasHeldUp(key) || isStart);
     }
   }
 
@@ -282,7 +281,7 @@ export class PartitionTable {
       : undefined;
   }
 
-  #host(log: PartitionLog, topic: TopicImage, partition: PartitionState, isStart: boolean): void {
+  #host(log: PartitionLog, { topic, partition }: HostedPartition, isStart: boolean): void {
     log.configure(logConfigOf(topic));
     this.#repair.hosted({ log, partition, isCompacted: topic.settings.compacts });
     const streams = this.#former.streamsOf(log.key);

@@ -11,15 +11,21 @@ interface Place {
   readonly logger: Logger;
 }
 
-/** All but the wanted ones. Each takes flushes: what is left when the node stops is for its next start. */
+/**
+ * All but the wanted ones; resolves to those for whose new name the disk has no room. Each takes flushes:
+ * what is left when the node stops is for its next start.
+ */
 export async function setAsideOthers(
   place: Place,
   wanted: readonly LogKey[],
   isStopped: () => boolean,
-): Promise<void> {
+): Promise<LogKey[]> {
   const names = new Set(wanted.map(logName));
   const others = [...place.logs.keys()].filter((key) => !names.has(logName(key)));
-  for (const key of others) if (!isStopped()) await setAside(place, key);
+  const left: LogKey[] = [];
+  for (const key of others)
+    if (!isStopped() && (await lacksRoom(setAside(place, key)))) left.push(key);
+  return left;
 }
 
 /** While the node runs: a full disk may have no room for a new name, until retention or a deletion makes some. */
@@ -29,9 +35,24 @@ export async function setAsideOnceThereIsRoom(
   clock: Clock,
 ): Promise<void> {
   for (const key of keys) {
-    while (await setAside(place, key).then(() => false, lacksRoomForName))
+    while (await lacksRoom(setAside(place, key)))
       await new Promise<void>((resolve) => void clock.after(roomRetryMs, resolve));
   }
+}
+
+/** Makes logs; resolves to those at whose place a stray lies, for whose new name the disk has no room. */
+export async function makeLogs({ logs }: Place, keys: readonly LogKey[]): Promise<LogKey[]> {
+  const strays = new Set(logs.strays);
+  const free = keys.filter((key) => !strays.has(logName(key)));
+  if (free.length > 0) await logs.create(free);
+  const left: LogKey[] = [];
+  for (const key of keys)
+    if (strays.has(logName(key)) && (await lacksRoom(logs.create([key])))) left.push(key);
+  return left;
+}
+
+function lacksRoom(work: Promise<unknown>): Promise<boolean> {
+  return work.then(() => false, lacksRoomForName);
 }
 
 /** Anything else is thrown, also a flush without room: that is never tried again (rule B5.2). */

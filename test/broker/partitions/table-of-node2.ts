@@ -10,8 +10,7 @@ import { noPeers } from '../../support/no-peers.ts';
 import { LogWorld } from '../log/log-world.ts';
 
 /** The replicas of node 2, which reaches nobody. */
-export async function tableOfNode2(limits: Partial<LogLimits> = {}) {
-  const world = new LogWorld();
+export async function tableOfNode2(limits: Partial<LogLimits> = {}, world = new LogWorld()) {
   world.limits = limits;
   const logs = await world.start();
   const { clock } = world;
