@@ -183,7 +183,7 @@ export class PartitionTable {
     );
     if (!hasOthers) return driver.log.badFiles.putBack(damage.path);
     if (this.find(topicId, partition) !== driver) return;
-    this.#repair.damaged({ key: driver }); // First: the end of a refill would take the mark away.
+    this.#repair.forget({ key: driver }); // First: the end of a refill would take the mark away.
     await driver.log.markDamage(damage.at);
     await this.#openAgain(driver, false);
   }
@@ -244,8 +244,9 @@ export class PartitionTable {
   /** The replicas are not to be here any more: their logs go, those too that nobody has opened. */
   #drop(keys: readonly LogKey[]): void {
     if (keys.length === 0) return;
-    for (const { topicId, partition } of keys) {
-      const driver = this.find(topicId, partition);
+    for (const key of keys) {
+      this.#repair.forget({ key });
+      const driver = this.find(key.topicId, key.partition);
       if (driver !== undefined) this.#takeOut(driver, 'stop');
     }
     this.#enqueue(this.#leaving.add(keys, this.#hasForgotten));

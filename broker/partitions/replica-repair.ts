@@ -60,8 +60,8 @@ export class ReplicaRepair {
     await log.truncateTo(damage.at, { keepAside: false });
   }
 
-  /** Bad bytes were found in it: what was copied before does not count. */
-  damaged(log: Pick<PartitionLog, 'key'>): void {
+  /** Bad bytes were found in it, or it goes: what was copied before does not count. */
+  forget(log: Pick<PartitionLog, 'key'>): void {
     this.#refilling.delete(logName(log.key));
   }
 

@@ -1,11 +1,20 @@
 /** What a replica with damage does before it takes part again. */
 import { expect, it } from 'vitest';
 import { ReplicaRepair } from '../../../broker/partitions/replica-repair.ts';
+import type { PartitionState } from '../../../proto/generated/highwater/metadata/v1/records.ts';
+import { record } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { nodes, state } from '../../proto/metadata/metadata-builders.ts';
+import {
+  after,
+  clusterOf,
+  nodes,
+  state,
+  theTopic,
+} from '../../proto/metadata/metadata-builders.ts';
 import { batch } from '../log/batches.ts';
 import { LogWorld } from '../log/log-world.ts';
+import { tableOfNode2 } from './table-of-node2.ts';
 
 it('damage that is found while a replica is filled again is cut like the first', async () => {
   const world = new LogWorld();
@@ -18,7 +27,7 @@ it('damage that is found while a replica is filled again is cut like the first',
   const replica = { log, partition, isCompacted: false };
 
   await world.run(log.markDamage(offset(4)));
-  repair.damaged(log);
+  repair.forget(log);
   expect(repair.judge(replica)).toBe('cut');
   await world.run(repair.cut(replica));
   for (let at = 4; at < 6; at++) log.append([batch({ baseOffset: at })]);
@@ -26,7 +35,7 @@ it('damage that is found while a replica is filled again is cut like the first',
   expect(repair.judge(replica)).toBe('host');
 
   await world.run(log.markDamage(offset(2)));
-  repair.damaged(log);
+  repair.forget(log);
   expect(repair.judge(replica)).toBe('cut');
   await world.run(repair.cut(replica));
   expect(log.logEndOffset).toBe(2);
@@ -66,4 +75,29 @@ it('a deletion that is under way when the damage is cut leaves no watermark belo
   await world.run(new ReplicaRepair(nodeId(2)).cut({ log, partition, isCompacted: false }));
   await deleted;
   expect([log.logStartOffset, log.highWatermark, log.logEndOffset]).toEqual([4, 4, 4]);
+});
+
+it('a replica that went while it was filled again leaves nothing to the next at its place', async () => {
+  const { world, table } = await tableOfNode2();
+  const compacted = (partition: PartitionState) =>
+    record('topicCreated', {
+      ...{ topicId: theTopic, name: 'orders', isInternal: false, partitions: [partition] },
+      config: new Map([['cleanup.policy', 'compact']]),
+    });
+  const outOfSync = state([1, 2, 3], { isr: nodes(1, 3) });
+  const suspect = { ...outOfSync, suspects: nodes(2) };
+  const refilling = after(clusterOf(1, 2, 3), compacted(suspect));
+  await world.run(table.start(refilling));
+  const deleted = after(refilling, record('topicDeleted', { topicId: theTopic }));
+  for (const image of [deleted, after(deleted, compacted(outOfSync))]) table.apply(image);
+  await world.run(table.settled());
+  const log = world.directory.get({ topicId: theTopic, partition: suspect.partition });
+  log?.append([batch({ baseOffset: 0 })]);
+  await world.settle();
+  expect(log?.logEndOffset).toBe(1);
+
+  table.apply(after(deleted, compacted(suspect)));
+  await world.run(table.settled());
+  expect(log?.logEndOffset).toBe(0);
+  table.stop();
 });
