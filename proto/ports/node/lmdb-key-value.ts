@@ -5,6 +5,10 @@
  * single transaction in flight, so that their order is the order of the calls. Overlapping syncs are
  * off: with them a put that was rejected is visible, and the promise of its flush never settles
  * (seen after EIO). After an error or a flush that hangs the store takes nothing more (rule B5.2).
+ *
+ * What a killed process left of a `synced` store needs no flush when it is opened. Without overlapping syncs a
+ * commit flushes its pages first, and only then becomes visible, by one write with O_DSYNC. A kill does not part
+ * that write from its flush on a local disk, and the lock of the directory is held until it has returned.
  */
 import { closeSync, fdatasyncSync, fsyncSync, mkdirSync, openSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
