@@ -117,7 +117,11 @@ async function carryOut(life: LogLifecycle, left: LogBounds, changes: LogChanges
   state.journalFrom = context.journal.nextSequence;
   state.isTruncating = context.rules.decidesCutFirst;
   if (state.isTruncating) await life.saveRecord(changes);
-  await trimFiles(filesOf(life), left);
+  await trimFiles(filesOf(life), left).catch((caught: unknown) => {
+    // Also for want of room: the log is not as it was, and the next start would cut what it stored from here on.
+    context.onFatal(caught);
+    throw caught;
+  });
   state.isTruncating = false;
   await life.saveRecord(context.rules.decidesCutFirst ? new LogChanges() : changes);
 }

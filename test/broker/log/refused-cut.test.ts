@@ -1,4 +1,4 @@
-/** A cut that fails leaves a log whose write has failed as it was: it takes nothing before its repair. */
+/** A cut that fails: a log whose write has failed takes nothing before its repair, nor does one that is half cut. */
 import { expect, test } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
 import { allOf, failWith, nth, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
@@ -27,3 +27,21 @@ test('what is accepted behind a cut that found no room is not dropped by the rep
   await world.settle();
   expect(log.storedEnd).toBe(3);
 });
+
+test.each(['truncate', 'sync'] as const)(
+  'a cut whose `%s` finds no room behind its decision is fatal: the next start would cut what is stored meanwhile',
+  async (operation) => {
+    const world = new LogWorld();
+    await world.start();
+    const log = await world.create();
+    await world.appendSingly(log, 3, 100);
+    await world.run(log.flush());
+    world.disk.faults.add(allOf(onOperation(operation), nth(1)), failWith('ENOSPC'));
+    const cut = log.truncateTo(offset(1), { keepAside: false });
+    await expect(world.run(cut)).rejects.toMatchObject({ errno: 'ENOSPC' });
+    const answer = log.append([batch({ baseOffset: 3 })]);
+    expect(answer).toEqual({ kind: 'refused', code: 'STORAGE_ERROR' });
+    await world.crash();
+    expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
+  },
+);
