@@ -63,7 +63,9 @@ export async function cutLog(
     life.goOnWith(segments);
     await context.indexes.remove(life.key, end.segmentBase);
     const request = { key: life.key, segments, config: life.config, end: end.offset };
-    if (context.rules.cutsProducers) state.producers = await replayProducers(context, request);
+    // The files are cut, and memory has to follow. Who needs the producers next reads them again, and tells a failure.
+    if (context.rules.cutsProducers)
+      state.producers = await replayProducers(context, request).catch(() => undefined);
     life.resetMemory(end.offset);
     return end.offset;
   });

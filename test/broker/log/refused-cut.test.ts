@@ -1,7 +1,13 @@
 /** A cut that fails: a log whose write has failed takes nothing before its repair, nor does one that is half cut. */
 import { expect, test } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
-import { allOf, failWith, nth, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  failWith,
+  nth,
+  onOperation,
+  onPath,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';
 
@@ -45,3 +51,25 @@ test.each(['truncate', 'sync'] as const)(
     expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
   },
 );
+
+test('a log ends where it was cut, though its producers could not be read behind that', async () => {
+  const world = new LogWorld();
+  world.config = { ...world.config, segmentBytes: 300 };
+  await world.start();
+  await world.appendSingly(await world.create(), 3, 200);
+  await world.stop();
+  await world.start();
+  const log = world.log();
+  const oldest = allOf(onOperation('open'), onPath(/0\.log$/), nth(1));
+  const fault = world.disk.faults.add(oldest, failWith('ENOSPC'));
+  await world.run(log.truncateTo(offset(2), { keepAside: false }).catch(() => undefined));
+  expect(fault.hitCount).toBe(1);
+  log.refusalOf(0); // Has the producers read again.
+  await world.settle();
+  expect(log.append([batch({ baseOffset: log.logEndOffset })]).kind).toBe('accepted');
+  await world.settle();
+  const { storedEnd } = log;
+  await world.crash();
+  expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: storedEnd }]);
+  expect(storedEnd).toBe(3);
+});
