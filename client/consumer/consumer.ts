@@ -29,8 +29,6 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #run: Run | undefined;
   /** Records that handlers of a failed run still have: they are handed out anew, and so is what came before. */
   readonly #leftBehind = new WeakSet<object>();
-  /** Records that handlers had when a seek went back before them: what precedes them is not handled any more. */
-  readonly #beforeSeek = new WeakSet<object>();
   #closing: Promise<void> | undefined;
 
   constructor(parts: ClientParts, options: ConsumerOptions, onClosed: () => void) {
@@ -98,7 +96,8 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * the partition has gone to another member: the record will be handled there again. What is committed is
    * not handed out again here, also where the loop was left in the middle of it. One of several handlers
    * side by side cannot say that everything before is handled: there it commits what all of them have
-   * finished of its partition. So it is with a handler that began before a seek back.
+   * finished of its partition. So it is with a handler that began before a seek; what a loop got before
+   * one is refused with STALE_GENERATION.
    */
   async commit(handled?: ReadRecord | ReadBatch): Promise<void> {
     const { holder, committer } = this.#parts;
@@ -107,16 +106,17 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
       throw invalidRequest('commit: expected a record or a batch that this consumer handed out');
     // Of a topic that was deleted and made again, only what was read of the same one.
     const held = holder.named(handled).filter(({ topic }) => topic.topicId === handled.topicId);
-    const isOutOfOrder = this.#run?.isSideBySide === true || this.#beforeSeek.has(handled);
-    if (this.#leftBehind.has(handled) || (isOutOfOrder && held.length === 0))
-      throw notHeld(handled);
-    if (isOutOfOrder) return this.#parts.commitFinished(held);
     const [owned] = held;
+    if (this.#leftBehind.has(handled)) throw notHeld(handled);
     const last = checkedOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
     const end = offsetAfter(last, 1);
-    if (owned === undefined || !owned.hasReached(end)) {
-      throw notHeld(handled, { offset: last });
-    }
+    if (owned === undefined) throw notHeld(handled, { offset: last });
+    const isBeforeSeek = owned.isBeforeSeek(ReadRecord.placeOf(handled).course, end);
+    if (this.#run !== undefined && (this.#run.isSideBySide || isBeforeSeek))
+      return this.#parts.commitFinished(held);
+    // What a loop has finished is only what it has asked past: it may read ahead.
+    if (isBeforeSeek) throw beforeSeek(handled, last);
+    if (!owned.hasReached(end)) throw notHeld(handled, { offset: last });
     const epoch = leaderEpoch(Math.max(0, Number(handled.leaderEpoch)));
     const upTo = { offset: end, leaderEpoch: epoch };
     const { underWay } = this.#loops;
@@ -159,11 +159,6 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const offset = checkedOffset(place.offset);
     for (const owned of this.#chosen([place])) {
       if (owned.isClosed) throw notHeld(place);
-      for (const record of this.#run?.atWork() ?? []) {
-        const isHere =
-          record.topicId === owned.topic.topicId && record.partition === owned.partition;
-        if (isHere && record.offset >= offset) this.#beforeSeek.add(record);
-      }
       this.#parts.holder.readAnew(owned, () => owned.moveTo({ offset, epoch: undefined }));
     }
   }
@@ -234,4 +229,9 @@ function notHeld(
   return new HighwaterError('STALE_GENERATION', `this member does not hold ${topic}/${partition}`, {
     facts: { topic, partition, ...facts },
   });
+}
+
+function beforeSeek({ topic, partition }: TopicPartition, offset: number): HighwaterError {
+  const text = `offset ${offset} of ${topic}/${partition} was handed out before a seek; commits follow from there`;
+  return new HighwaterError('STALE_GENERATION', text, { facts: { topic, partition, offset } });
 }

@@ -34,6 +34,7 @@ export class OwnedPartition {
   committed: Offset | undefined;
   /** Another one after each seek: a commit of an earlier course says nothing of what this one has committed. */
   course = Symbol('course');
+  #hasMoved = false;
   isPaused = false;
   /** When it went on after a pause: what had waited until then is not slow. */
   resumedMs = Number.NEGATIVE_INFINITY;
@@ -64,6 +65,11 @@ export class OwnedPartition {
   /** True of an end within what was handed out in this course, also if that is to be handed out again. */
   hasReached(end: Offset): boolean {
     return end >= this.from && end <= Math.max(this.next.offset, this.#reachedBefore);
+  }
+
+  /** True of what was handed out before a seek, unless that went right behind it: it tells nothing of this course. */
+  isBeforeSeek(course: symbol | undefined, end: Offset): boolean {
+    return this.#hasMoved && course !== this.course && end !== this.from;
   }
 
   /** A cursor that begins at the next record to hand out. */
@@ -104,6 +110,7 @@ export class OwnedPartition {
     this.committed = undefined;
     this.#stretch = undefined;
     this.course = Symbol('course');
+    this.#hasMoved = true;
     this.from = start.offset;
     this.#reachedBefore = start.offset;
     this.#skippedTo = start.offset;

@@ -203,10 +203,15 @@ export class RecordSource {
     if (current === undefined) return undefined;
     const { chunk } = current;
     for (;;) {
-      const from = this.#owned()?.next.offset;
+      const owned = this.#owned();
       const header = chunk.headers[current.at];
-      if (from === undefined || header === undefined) break;
-      const batch = new ReadBatch({ ...chunk.place, from }, chunk.bytes, header);
+      if (owned === undefined || header === undefined) break;
+      const from = owned.next.offset;
+      const batch = new ReadBatch(
+        { ...chunk.place, from, course: owned.course },
+        chunk.bytes,
+        header,
+      );
       if (!batch.isControl && header.lastOffset >= from) return batch;
       current.at++;
     }

@@ -26,10 +26,10 @@ export class ReadRecord {
   readonly leaderEpoch: number;
   /** Of its own, as all that it says: copies of the record, to a worker too, keep it. */
   readonly offset: bigint;
-  readonly #topicId: TopicId;
+  readonly #place: BatchPlace;
 
   constructor(place: BatchPlace, cursor: RecordCursor) {
-    this.#topicId = place.topicId;
+    this.#place = place;
     this.topic = place.topic;
     this.partition = place.partition;
     this.timestamp = cursor.timestamp;
@@ -42,7 +42,12 @@ export class ReadRecord {
 
   /** Which topic of that name: one that is deleted and made again is another. */
   get topicId(): string {
-    return this.#topicId;
+    return this.#place.topicId;
+  }
+
+  /** Where a record or a batch was read. */
+  static placeOf(read: ReadRecord | ReadBatch): BatchPlace {
+    return read instanceof ReadRecord ? read.#place : read.place;
   }
 
   /** The value as UTF-8 text; empty if there is none. */
@@ -80,6 +85,8 @@ export interface BatchPlace {
   readonly from: Offset;
   /** Exclusive. */
   readonly to: Offset | undefined;
+  /** Of a consumer's partition: another one after each seek. */
+  readonly course?: symbol;
 }
 
 /** One batch: the unit of bulk reading. */

@@ -1,6 +1,6 @@
 /** Seeks that meet something else: a partition that moves, or one that begins again. */
 import { afterEach, expect, it } from 'vitest';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import { ReadBatch, type ReadRecord } from '../../../client/reader/read-record.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/next-record.ts';
@@ -129,4 +129,42 @@ it('a handler of before a seek back commits nothing of what is to be handled aga
   await cluster.time.advance(1_000);
   expect(handled).toEqual(['0', '1', '2', '3', '4', '1']);
   expect(cluster.commits).toEqual([1, 2, 3, 4, 2]);
+});
+
+it.each(['record', 'batch', 'record of a batch'])(
+  'a loop that reads ahead cannot commit a %s of before a seek back, also once it has come past it again',
+  async (kind) => {
+    const { hw } = await clusterWith(6);
+    const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+    const loop = kind === 'record' ? consumer : consumer.batches();
+    const items: AsyncIterator<ReadRecord | ReadBatch, unknown> = loop[Symbol.asyncIterator]();
+    const lastOf = async (count: number): Promise<ReadRecord | ReadBatch> => {
+      for (let taken = 1; taken < count; taken++) await cluster.run(items.next());
+      const last = await cluster.run(items.next());
+      if (last.done === true) throw new Error('there are more');
+      const { value } = last;
+      const [record] = kind === 'record of a batch' && value instanceof ReadBatch ? value : [];
+      return record ?? value;
+    };
+    const old = await lastOf(4);
+    consumer.seek({ ...place, offset: 1n });
+    const replayed = await lastOf(1);
+    await lastOf(3);
+    await expect(cluster.run(consumer.commit(old))).rejects.toMatchObject({
+      code: 'STALE_GENERATION',
+    });
+    await cluster.run(consumer.commit(replayed));
+    expect(cluster.commits).toEqual([2]);
+  },
+);
+
+it('a handler that seeks forward may commit its record, and the run goes on', async () => {
+  const { hw } = await clusterWith(6);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  const run = consumer.run(async (record) => {
+    if (record.offset === 0n) consumer.seek({ ...place, offset: 4n });
+    await consumer.commit(record);
+  });
+  await Promise.race([run, cluster.time.advance(1_000)]);
+  expect(cluster.commits).toEqual([5, 6]);
 });
