@@ -24,6 +24,7 @@ import { keyNamed, keysNamed, lagFacts, lagsOf } from '../group/group-lag.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { checkClientName } from './client-name.ts';
 import { failureOf } from './failure.ts';
+import { groupPage } from './group-page.ts';
 import { MemberStream, topicPartitionsOf } from './member-stream.ts';
 
 export interface GroupServiceOptions {
@@ -63,7 +64,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
     allowed(context, 'read', request.group);
     return fetchOffsets(options, request);
   });
-  registry.unary(groupService.listGroups, async (_request, context) => {
+  registry.unary(groupService.listGroups, async (request, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
     const lists = await Promise.all(
       coordinator.shards().map((shard) =>
@@ -74,7 +75,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
         })),
       ),
     );
-    return { groups: lists.flat().sort((a, b) => (a.group < b.group ? -1 : 1)) };
+    return groupPage(lists.flat(), request);
   });
   registry.unary(groupService.describeGroup, async ({ group }, context) => {
     allowed(context, 'read', group);

@@ -3,6 +3,7 @@ import {
   type DescribeGroupResponse,
   type GroupLag,
   groupService,
+  type ListGroupsResponse,
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
@@ -57,9 +58,17 @@ export interface GroupPartitionInfo {
   readonly lagMs: number | undefined;
 }
 
+interface PageAsked {
+  readonly after: string;
+  readonly deadlineMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
 const timeoutMsDefault = 30_000;
 /** A broker that lives tells its groups at once, and one that does not is fenced by then. */
 const listMsDefault = 10_000;
+/** Of the longest names less than 3 MB. */
+const listedAtOnce = 10_000;
 
 export class GroupAdmin {
   readonly #parts: ClientParts;
@@ -68,24 +77,29 @@ export class GroupAdmin {
     this.#parts = parts;
   }
 
-  /** All groups: every broker tells of those that it coordinates. */
+  /**
+   * All groups: every broker tells of those that it coordinates. All are asked for each page, so that a group
+   * is not missed because it went to a broker that had told its last.
+   */
   async list(limits: CallLimits = {}): Promise<GroupSummaryInfo[]> {
     const { machine, metadata } = this.#parts;
     const { timeoutMs = listMsDefault } = checkedOptions(limits, 'limits');
     const deadlineMs = machine.clock.now() + timeoutMs;
-    for (;;) {
+    const groups = new Map<string, GroupSummaryInfo>();
+    let after: string | undefined = '';
+    while (after !== undefined) {
+      const asking: PageAsked = { after, deadlineMs, signal: limits.signal };
       const isLed = await metadata.reached(isCoordinated, deadlineMs, limits.signal);
       if (!isLed)
         throw new HighwaterError('LEADER_NOT_AVAILABLE', 'some groups have no coordinator');
       const brokers = [...metadata.view.brokers.values()].filter((broker) => !broker.fenced);
-      const lists = await Promise.all(
-        brokers.map((broker) => this.#coordinatedBy(broker, deadlineMs, limits.signal)),
-      );
+      const pages = await Promise.all(brokers.map((broker) => this.#coordinatedBy(broker, asking)));
       // The groups of one that has gone meanwhile are coordinated by others now, which have to be asked anew.
-      if (lists.includes(undefined)) continue;
-      const groups = new Map(lists.flatMap((list) => list ?? []).map((one) => [one.group, one]));
-      return [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1));
+      if (!pages.every((page) => page !== undefined)) continue;
+      for (const page of pages) for (const one of page.groups) groups.set(one.group, one);
+      after = wholeUpTo(pages);
     }
+    return [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1));
   }
 
   async describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
@@ -118,9 +132,8 @@ export class GroupAdmin {
   /** Undefined once the broker is fenced: nobody waits for its answer then. */
   async #coordinatedBy(
     broker: Broker,
-    deadlineMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<readonly GroupSummaryInfo[] | undefined> {
+    { after, deadlineMs, signal }: PageAsked,
+  ): Promise<ListGroupsResponse | undefined> {
     const { calls, machine, metadata } = this.#parts;
     const isGone = (): boolean => metadata.view.brokers.get(broker.nodeId)?.fenced !== false;
     const gone = new AbortController();
@@ -129,13 +142,12 @@ export class GroupAdmin {
     });
     const stopListening = abortWith(gone, signal);
     try {
-      const { groups } = await calls.call(
+      return await calls.call(
         groupService.listGroups,
-        {},
+        { after, maxGroups: listedAtOnce },
         { timeoutMs: deadlineMs - machine.clock.now(), signal: gone.signal },
         () => addressOf(broker),
       );
-      return groups;
     } catch (caught) {
       if (isGone() && signal?.aborted !== true) return undefined;
       const { code, message } = HighwaterError.from(caught);
@@ -173,6 +185,12 @@ function checkedLimits(limits: CallLimits): CallLimits {
 function isCoordinated({ topicsByName }: ClusterView): boolean {
   const partitions = topicsByName.get(groupsTopic)?.partitions ?? [];
   return partitions.every(({ leader }) => leader !== undefined);
+}
+
+/** The name up to which every broker has told its groups; undefined: to their end. */
+function wholeUpTo(pages: readonly ListGroupsResponse[]): string | undefined {
+  const ends = pages.flatMap(({ groups, hasMore }) => (hasMore ? groups.slice(-1) : []));
+  return ends.map(({ group }) => group).sort()[0];
 }
 
 function groupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[]): GroupInfo {

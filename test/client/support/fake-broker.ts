@@ -50,7 +50,7 @@ export class FakeBroker {
     this.#registerQuorum();
     this.#registerProduce();
     this.#registerFetch();
-    coordinateGroups(this.#server, cluster);
+    coordinateGroups(this.#server, cluster, id);
     void this.#server.listen(`b${id}`, 9092);
   }
 

@@ -48,6 +48,8 @@ export class FakeCluster {
   readonly toldHeld: number[] = [];
   /** Leaves the member that joined last this many partitions of each topic, given in these generations or the first. */
   leave: (partitions: number, ...given: readonly number[]) => void = () => undefined;
+  /** The names of the groups that each broker tells of. */
+  readonly listed = new Map<number, readonly string[]>();
   /** The broker that coordinates every group. */
   coordinator = 1;
   /** Commits are refused for the time being while this is false. */

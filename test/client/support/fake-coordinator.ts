@@ -1,3 +1,4 @@
+import { groupPage } from '../../../broker/services/group-page.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
@@ -8,13 +9,19 @@ import type { FakeCluster } from './fake-cluster.ts';
  * The group service of one broker. It gives a member all partitions when
  * it joins, and keeps it for ever: no silence is too long for it.
  */
-export function coordinateGroups(server: RpcServer, cluster: FakeCluster): void {
+export function coordinateGroups(server: RpcServer, cluster: FakeCluster, id: number): void {
   server.unary(groupService.findCoordinator, async () => ({
     nodeId: nodeId(cluster.coordinator),
     host: `b${cluster.coordinator}`,
     port: 9092,
   }));
-  server.unary(groupService.listGroups, async () => ({ groups: [] }));
+  server.unary(groupService.listGroups, async (request) => {
+    const names = cluster.listed.get(id) ?? [];
+    return groupPage(
+      names.map((group) => ({ group, state: 'empty', members: 0 })),
+      request,
+    );
+  });
   server.unary(groupService.deleteGroup, async ({ group }) => {
     if (cluster.committed.size === 0)
       throw new HighwaterError('UNKNOWN_GROUP', `no group ${group}`);

@@ -623,25 +623,36 @@ export const FetchOffsetsResponse = {
   },
 };
 
+/** The groups that this broker coordinates, by name. All at once may be more than a message holds. */
 export interface ListGroupsRequest {
+  /** Only those behind this name: the last one of the page before. */
+  readonly after: string;
+  /** 0: all. 10,000 of the longest names stay below 4 MiB. */
+  readonly maxGroups: number;
 }
 
 export const ListGroupsRequest = {
   write(message: ListGroupsRequest, writer: Writer): Writer {
+    if (message.after.length > 0) writer.uint32(10).string(message.after);
+    if (message.maxGroups !== 0) writer.uint32(16).uint32(message.maxGroups);
     return writer;
   },
   encode(message: ListGroupsRequest): readonly Uint8Array[] {
     return [ListGroupsRequest.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): ListGroupsRequest {
+    let after_: string = '';
+    let maxGroups_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
+        case 10: after_ = reader.string(); break;
+        case 16: maxGroups_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return {  };
+    return { after: after_, maxGroups: maxGroups_ };
   },
   decode(bytes: Uint8Array): ListGroupsRequest {
     return guarded('ListGroupsRequest', bytes, (reader) => ListGroupsRequest.read(reader, reader.len));
@@ -650,11 +661,14 @@ export const ListGroupsRequest = {
 
 export interface ListGroupsResponse {
   readonly groups: readonly GroupSummary[];
+  /** Others come behind the last one. */
+  readonly hasMore: boolean;
 }
 
 export const ListGroupsResponse = {
   write(message: ListGroupsResponse, writer: Writer): Writer {
     for (const item of message.groups) GroupSummary.write(item, writer.uint32(10).fork()).ldelim();
+    if (message.hasMore) writer.uint32(16).bool(message.hasMore);
     return writer;
   },
   encode(message: ListGroupsResponse): readonly Uint8Array[] {
@@ -662,15 +676,17 @@ export const ListGroupsResponse = {
   },
   read(reader: Reader, end: number): ListGroupsResponse {
     const groups_: GroupSummary[] = [];
+    let hasMore_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: bounded(groups_.length, 'groups', 100000); groups_.push(GroupSummary.read(reader, nested(reader))); break;
+        case 16: hasMore_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { groups: groups_ };
+    return { groups: groups_, hasMore: hasMore_ };
   },
   decode(bytes: Uint8Array): ListGroupsResponse {
     return guarded('ListGroupsResponse', bytes, (reader) => ListGroupsResponse.read(reader, reader.len));
