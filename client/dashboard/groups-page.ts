@@ -11,10 +11,11 @@ export function createGroupsPage(): View {
   const status = make('p', { class: 'quiet', role: 'status' }, 'Asking the coordinators…');
   const list = make('div', {});
   let timer: ReturnType<typeof setTimeout> | undefined;
-  let isClosed = false;
+  const closed = new AbortController();
+  const { signal } = closed;
   const load = async (): Promise<void> => {
     try {
-      const { count: all, groups } = await ask<GroupsAnswer>('/api/groups');
+      const { count: all, groups } = await ask<GroupsAnswer>('/api/groups', { signal });
       const shown = all > groups.length ? `, the first ${groups.length} of them here` : '';
       setText(status, all === 0 ? 'There are no groups yet.' : `${plural(all, 'group')}${shown}`);
       fill(list, ...groups.map(groupSection));
@@ -24,7 +25,7 @@ export function createGroupsPage(): View {
         `The coordinators could not be asked: ${error instanceof Error ? error.message : ''}`,
       );
     }
-    if (!isClosed) timer = setTimeout(() => void load(), againMs);
+    if (!signal.aborted) timer = setTimeout(() => void load(), againMs);
   };
   void load();
   return {
@@ -32,7 +33,7 @@ export function createGroupsPage(): View {
     title: 'Groups',
     update: () => undefined,
     close() {
-      isClosed = true;
+      closed.abort();
       clearTimeout(timer);
     },
   };

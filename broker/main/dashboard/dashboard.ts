@@ -62,15 +62,15 @@ export class Dashboard {
       request.once('close', leave);
     });
     this.#question(http, '/api/records', async (request, response) => {
-      const left = new AbortController();
-      response.once('close', () => left.abort());
+      const left = leftOf(response);
       const client = await this.#clients.of(tokenOf(request.headers));
       const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
-      serveJson(response, 200, await readRecords(client, question, clock, left.signal));
+      serveJson(response, 200, await readRecords(client, question, clock, left));
     });
     this.#question(http, '/api/groups', async (request, response) => {
+      const left = leftOf(response);
       const client = await this.#clients.of(tokenOf(request.headers));
-      serveJson(response, 200, await readGroups(client));
+      serveJson(response, 200, await readGroups(client, left));
     });
     // A node by itself offers nothing: who runs the cluster answers this in front of it.
     this.#question(http, '/api/controls', (_request, response) =>
@@ -116,6 +116,13 @@ export class Dashboard {
       throw new HighwaterError('PERMISSION_DENIED', 'the Host header names another machine');
     checkReader(this.#options.authorizer, headers);
   }
+}
+
+/** Aborted when nobody waits for the answer any more. */
+function leftOf(response: ServerResponse): AbortSignal {
+  const left = new AbortController();
+  response.once('close', () => left.abort());
+  return left.signal;
 }
 
 function pathOf(request: IncomingMessage): string {

@@ -9,7 +9,7 @@ it('says how many groups there are, also where it shows fewer', async () => {
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
   const names = Array.from({ length: 51 }, (_, at) => `group-${at + 10}`);
   for (const group of names) await client.groups.reset(group, { topic: 'orders', to: 'earliest' });
-  const { count, groups } = await readGroups(client);
+  const { count, groups } = await readGroups(client, new AbortController().signal);
   expect([count, groups.length]).toEqual([51, 50]);
 });
 
@@ -26,6 +26,6 @@ it('a group that is deleted while it is asked about is no more, and the others a
     await groups.delete('gone');
     return found;
   };
-  const shown = await readGroups(client);
+  const shown = await readGroups(client, new AbortController().signal);
   expect(shown.groups.map(({ group }) => group)).toEqual(['stays']);
 });
