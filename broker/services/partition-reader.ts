@@ -113,7 +113,7 @@ export class PartitionReader {
       case 'refused':
         return this.failed(verdict.code);
       case 'position-lost':
-        return this.failed('POSITION_LOST', { divergedAt: verdict.divergedAt });
+        return this.failed('POSITION_LOST', { divergedAt: this.#earliest(verdict.divergedAt) });
     }
   }
 
@@ -142,6 +142,14 @@ export class PartitionReader {
     if (this.#fetched !== undefined && 'read' in this.#fetched) this.#fetched.read.giveBack();
     this.#fetched = undefined;
     this.#cuts = this.replica.state.log.cuts;
+  }
+
+  /** The token may name a record below that place which is lost too: older records lie there, and were not read. */
+  #earliest(divergedAt: Offset): Offset {
+    const request = { offset: this.#next, position: undefined, token: this.#token() };
+    const verdict = decideRead(this.replica.judgedState, request);
+    const isEarlier = verdict.kind === 'position-lost' && verdict.divergedAt < divergedAt;
+    return isEarlier ? verdict.divergedAt : divergedAt;
   }
 
   #token(): Position | undefined {

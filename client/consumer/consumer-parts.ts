@@ -47,7 +47,7 @@ export class ConsumerParts {
     }));
     this.reads = new PartitionReads({
       parts,
-      // The committed position carries its epoch, which says more than a session token would.
+      // Positions carry their epochs, and each cursor makes its token of what it has received.
       session: new Session(),
       readFrom: settings.readFrom,
       rack: settings.rack === '' ? undefined : settings.rack,

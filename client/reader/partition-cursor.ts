@@ -2,7 +2,7 @@
 import type { PartitionBatches, PartitionRead } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
-import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session/session.ts';
@@ -112,8 +112,18 @@ export function readOf(cursor: PartitionCursor, session: Session): PartitionRead
 function tokenOf(cursor: PartitionCursor, session: Session): SessionPosition | undefined {
   const { topic, partition, to, toEpoch, isEndAwaited } = cursor;
   const seen = session.positionOf(topic.topicId, partition);
-  if (to === undefined || toEpoch === undefined || isEndAwaited !== true) return seen;
+  if (to === undefined) return seen ?? beginningOf(cursor.stretch);
+  if (toEpoch === undefined || isEndAwaited !== true) return seen;
   // The end says nothing of what this session has seen in an earlier epoch, which may be lost.
   const saysMore = seen !== undefined && (seen.offset >= to || seen.leaderEpoch < toEpoch);
   return saysMore ? seen : { offset: to, leaderEpoch: toEpoch };
+}
+
+/**
+ * The first record that was received of the last epoch. A token names its epoch exactly, as a position does not: a
+ * broker that has never heard of it says that the histories part there, also where no older record follows.
+ */
+function beginningOf(stretch: PartitionCursor['stretch']): SessionPosition | undefined {
+  if (stretch === undefined) return undefined;
+  return { offset: offset(stretch.from + 1), leaderEpoch: leaderEpoch(stretch.epoch) };
 }

@@ -68,3 +68,23 @@ it('it is told of a second cut while it waits at the place of the first', async 
   cluster.elect(topic, 0, 3, 1);
   expect((await cluster.run(second, 10_000)).facts).toMatchObject({ divergedAt: '10' });
 });
+
+it('it is told where just as many older records lie in the place of all that it read of an epoch', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 20);
+  const topic = cluster.topics.get('orders');
+  const [partition] = topic?.partitions ?? [];
+  if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+  const asLong = [...partition.batches];
+  cluster.elect(topic, 0, 2, 1);
+  await write({ cluster, hw }, 100, 110);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  const records = consumer[Symbol.asyncIterator]();
+  for (let taken = 0; taken < 20; taken++) await cluster.run(nextRecord(records));
+  partition.batches = asLong;
+  partition.epochStarts.pop();
+  cluster.elect(topic, 0, 1);
+  const error = await cluster.run(rejection(records.next()), 10_000);
+  expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
+  expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
+});

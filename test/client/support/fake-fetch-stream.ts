@@ -61,6 +61,12 @@ export class FakeFetchStream {
         throw new HighwaterError('POSITION_LOST', 'cut off', { facts: { divergedAt } });
       }
       const start = partition.starts.get(this.#broker.id) ?? partition.start;
+      const { token } = read;
+      const isKept = token !== undefined && token.offset > start && token.offset <= partition.end;
+      if (isKept && !partition.epochStarts.some(({ epoch }) => epoch === token.leaderEpoch))
+        throw new HighwaterError('POSITION_LOST', 'replaced', {
+          facts: { divergedAt: token.offset - 1 },
+        });
       if (read.offset < start || read.offset > partition.end)
         throw new HighwaterError('OFFSET_OUT_OF_RANGE', 'not kept, or beyond', {
           facts: { logStartOffset: start },

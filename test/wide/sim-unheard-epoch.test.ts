@@ -1,0 +1,47 @@
+/** A member has read an epoch that the next leader has never heard of, judged by real brokers. */
+import { expect, it } from 'vitest';
+import { nextRecord } from '../client/support/next-record.ts';
+import { rejection } from '../client/support/rejection.ts';
+import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+
+it.each([
+  ['fewer', 1],
+  ['as many', 2],
+])(
+  'it goes on where the epoch began, if that leader has %s older records there',
+  async (_, count) => {
+    const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+    const { world, cluster, client } = await runningCluster(roles, 2_000);
+    const { time } = world;
+    const [first, second] = cluster.brokers;
+    if (first === undefined || second === undefined) throw new Error('there are three brokers');
+    const config = { 'min.insync.replicas': 1 };
+    const topic = { name: 't', assignment: [[first.id, second.id]], config };
+    await time.complete(client.admin.createTopic(topic), 30_000);
+    const write = async (value: string, records: number): Promise<void> => {
+      const producer = client.producer({ acks: 'all' });
+      for (let sent = 0; sent < records; sent++)
+        await time.complete(producer.send({ topic: 't', value }), 30_000);
+    };
+    const replace = async (lost: typeof first, next: typeof first): Promise<void> => {
+      lost.kill();
+      next.start();
+      await time.advance(2_000);
+      const election = { leader: next.id, unclean: true };
+      await time.complete(client.admin.elect({ topic: 't', partition: 0 }, election), 30_000);
+    };
+    await write('shared', 1);
+    second.kill();
+    await write('older', count);
+    await replace(first, second);
+    await write('lost', 2);
+    const consumer = client.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
+    const records = consumer[Symbol.asyncIterator]();
+    for (let taken = 0; taken < 3; taken++) await time.complete(nextRecord(records), 30_000);
+    await replace(second, first);
+    const error = await time.complete(rejection(records.next()), 30_000);
+    expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '1' } });
+    const next = await time.complete(nextRecord(consumer[Symbol.asyncIterator]()), 30_000);
+    expect([next.offset, next.text()]).toEqual([1n, 'older']);
+  },
+);
