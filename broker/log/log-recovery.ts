@@ -18,8 +18,9 @@ import { type LogKey, logName } from './log-key.ts';
 import { freshRecord, type LogRecord } from './log-record.ts';
 import { forgetCompaction, LogChanges, removableTo } from './log-store.ts';
 import { replayProducers } from './producer-replay.ts';
-import { fromOldest, reaches, shortened } from './recovery-start.ts';
+import { flushedBytesOf, fromOldest, reaches, shortened } from './recovery-start.ts';
 import { type FoundEnd, judgeEnd, type RecoveryInput } from './recovery-verdict.ts';
+import { RewrittenFile } from './rewritten-file.ts';
 import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
 import { scanSegment, unreadable } from './segment-scan.ts';
 import { SegmentSet } from './segment-set.ts';
@@ -38,9 +39,6 @@ export interface RecoveryReport {
   /** Copies of the cut bytes, where they were damage. */
   readonly keptPaths: readonly string[];
 }
-
-/** The disk takes longer stretches while they are checked; shorter ones are flushed once they are judged. */
-const earlyFlushBytesMin = 8 * 1024 * 1024;
 
 /** Recovers one log. */
 export async function recoverLog(
@@ -61,12 +59,12 @@ export async function recoverLog(
     // The decision was durable before the files were touched: all that is left is to carry it out.
     const removeTo = removableTo(context.store, { ...known, key });
     await trimFiles(place, { removeTo, end: known.recoveryPoint });
-    const found = await scan(context, known, await listSegmentFiles(context.fs, folder));
+    const found = await scan(context, known, await listSegmentFiles(fs, folder), known);
     return finish(context, place, { key, known, found, verdict: 'whole', suspicion: undefined });
   }
   const isReachable = stored !== 'damaged' && !input.isGone && reaches(files, known);
   const from = isReachable ? known : fromOldest(known, files);
-  const found = await scan(context, from, files);
+  const found = await scan(context, from, files, known);
   const isKnownGood = isReachable && !input.isSuspect;
   const verdict = await judgeEnd(context, { input, found, files, isKnownGood });
   const suspicion = isReachable
@@ -79,17 +77,20 @@ export async function recoverLog(
   return finish(context, place, outcome).catch(async (caught: unknown) => {
     // The disk cannot read a place below what was checked: the good part ends there.
     unreadable(caught);
-    const left = await scan(context, fromOldest(known, files), await listSegmentFiles(fs, folder));
+    const filesLeft = await listSegmentFiles(fs, folder);
+    const left = await scan(context, fromOldest(known, files), filesLeft, known);
     if (left.reason === undefined) throw caught;
     const shorter = shortened(known, left.epochs);
     return finish(context, place, { ...outcome, known: shorter, found: left, verdict: 'damaged' });
   });
 }
 
+/** Checks what lies behind the recovery point of `from`, and writes again what lies behind that of `known`. */
 async function scan(
   context: LogContext,
   from: LogRecord,
   files: readonly SegmentFile[],
+  known: LogRecord,
 ): Promise<FoundEnd> {
   let end = from.recoveryPoint;
   let epochs: EpochHistory = from.epochs.filter((entry) => entry.startOffset <= end.offset);
@@ -115,12 +116,12 @@ async function scan(
     scanned.push(file);
     const lease = await context.handles.lease(file.path, 'write');
     try {
-      const scanning = scanSegment(lease.handle, range, ({ header }) => {
+      const flushedTo = context.rules.rewritesRecovered ? flushedBytesOf(file, known) : file.bytes;
+      const rewritten = new RewrittenFile(lease.handle, flushedTo);
+      const result = await scanSegment(rewritten, range, ({ header }) => {
         epochs = withBatch(epochs, header.leaderEpoch, header.baseOffset);
         return 'go-on';
-      });
-      const isLong = range.to - range.from >= earlyFlushBytesMin;
-      const [result] = await Promise.all([scanning, isLong ? syncFile(context, file) : undefined]);
+      }).finally(() => rewritten.settled());
       bytesScanned += result.position - range.from;
       const reached = offset(result.nextOffset ?? end.offset);
       end = { offset: reached, segmentBase: file.baseOffset, position: result.position };

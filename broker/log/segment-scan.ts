@@ -62,7 +62,7 @@ export async function scanFile(
 
 /** Scans a range of one segment. */
 export async function scanSegment(
-  file: FileHandle,
+  file: Pick<FileHandle, 'read'>,
   range: ScanRange,
   visit: VisitBatch,
 ): Promise<ScanEnd> {
@@ -120,7 +120,7 @@ export async function scanSegment(
 
 /** Reads a piece; before a place that the disk cannot read a shorter one, while the next batch may fit. */
 async function readPiece(
-  file: FileHandle,
+  file: Pick<FileHandle, 'read'>,
   target: Buffer,
   next: { readonly position: number; readonly needed: number },
 ): Promise<{ readonly count: number; readonly wanted: number }> {

@@ -114,6 +114,7 @@ const log: Described<RuleOf<'log'>> = {
   finishesWrites: ['B5.1', 'a short write is taken for a whole one'],
   flushesNames: ['B5.1', 'a file counts as flushed without its name'],
   flushesOnce: ['B5.2', 'a failed flush is tried again'],
+  rewritesRecovered: ['B5.2', 'a start believes the page cache after a failed flush'],
   keepsReserve: ['B5.3', 'a full disk is noticed by its writes'],
   cutsBack: ['B5.3', 'what a failed write left stays'],
   checksReads: ['B5.4', 'bytes go from disk to readers unchecked'],

@@ -26,6 +26,8 @@ export interface LogRules {
   readonly flushesNames: boolean;
   /** A failed flush is not tried again (rule B5.2). */
   readonly flushesOnce: boolean;
+  /** What a start finds above the recovery point is written again: a flush of it may have failed (rule B5.2). */
+  readonly rewritesRecovered: boolean;
   /** A full disk refuses before anything is accepted (rule B5.3). */
   readonly keepsReserve: boolean;
   /** What a failed write left in the file goes at once (rule B5.3). */
@@ -87,6 +89,7 @@ export const everyRule: LogRules = Object.freeze({
   finishesWrites: true,
   flushesNames: true,
   flushesOnce: true,
+  rewritesRecovered: true,
   keepsReserve: true,
   cutsBack: true,
   checksReads: true,

@@ -66,20 +66,21 @@ export class MemoryFile {
     this.#remember('resize', nothing, length);
   }
 
-  /** Makes the changes up to a sequence durable, except those that a failed sync has given up. */
+  /** Makes the changes up to a sequence durable, except those that a failed sync has given up: they are lost now. */
   sync(upTo: number): void {
     const rest: UnsyncedChange[] = [];
     for (const change of this.#unsynced) {
-      if (change.isUndefined || change.sequence > upTo) rest.push(change);
+      if (change.sequence > upTo) rest.push(change);
+      else if (change.isUndefined) this.#unsyncedBytes -= change.bytes.length;
       else this.#harden(change);
     }
     this.#unsynced = rest;
   }
 
-  /** A sync failed: the changes it covered stay visible, and no later sync writes them. */
+  /** A sync failed: the bytes it covered stay visible, and no later sync writes them. A length is the file system's. */
   giveUp(upTo: number): void {
     for (const change of this.#unsynced) {
-      if (change.sequence <= upTo) change.isUndefined = true;
+      if (change.sequence <= upTo && change.kind === 'write') change.isUndefined = true;
     }
   }
 

@@ -119,7 +119,7 @@ describe('a disk that fails', () => {
 
   test('a stop after a storage error leaves no clean mark', async () => {
     const { world, log } = await started();
-    world.disk.faults.add(allOf(onOperation('write'), segmentFiles), {
+    const broken = world.disk.faults.add(allOf(onOperation('write'), segmentFiles), {
       kind: 'fail',
       errno: 'EIO',
     });
@@ -127,6 +127,7 @@ describe('a disk that fails', () => {
     await world.settle();
     expect(world.fatal).toMatchObject({ errno: 'EIO' });
     await world.stop();
+    broken.remove();
     await world.start();
     expect(world.directory.recovered).toMatchObject([{ logEndOffset: 5 }]);
   });

@@ -1,4 +1,4 @@
-/** What a killed process did to a folder is seen by the next one, and is not durable for that. */
+/** What a killed process did to a file or a folder is seen by the next one, and is not durable for that. */
 import { expect, test } from 'vitest';
 import { IoPace } from '../../../broker/log/io-pace.ts';
 import { logName } from '../../../broker/log/log-key.ts';
@@ -7,6 +7,7 @@ import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
 import {
   allOf,
   type FaultPredicate,
+  failWith,
   hang,
   nth,
   onOperation,
@@ -54,6 +55,25 @@ async function losePowerInFirstWrite(world: LogWorld, log = world.log()): Promis
   held.remove();
   await world.start();
 }
+
+test.each(['EIO', 'ENOSPC'] as const)(
+  'what a flush gave up with %s is not built upon by the next start',
+  async (errno) => {
+    const world = await twoSegments();
+    world.disk.faults.add(allOf(onOperation('sync'), nth(1)), failWith(errno));
+    world.log().append([batch({ baseOffset: 4 })]);
+    await world.settle();
+    expect(world.fatal).toBeDefined();
+    await world.crash();
+    world.log().append([batch({ baseOffset: 5 })]);
+    await world.settle();
+    expect(world.log().storedEnd).toBe(6);
+    world.powerLoss(new SeededRandom(1), 'drop');
+    await world.start();
+    const read = world.log().read({ from: offset(4), upTo: offset(5), maxBytes: 10_000 });
+    expect((await world.run(Promise.resolve(read))).buffers).toEqual([batch({ baseOffset: 4 })]);
+  },
+);
 
 test('the segments of a log that began anew do not come back', async () => {
   const world = await twoSegments();

@@ -62,6 +62,8 @@ async function failedFlush(walk: LogWalk, at: number): Promise<void> {
   fault.remove();
   if (fault.hitCount === 0) return;
   walk.count('flush failed');
+  // The next process may come first, and is shown those bytes.
+  if (random.below(2) === 0) await crash(walk, 'kill');
   await crash(walk, 'power');
 }
 
