@@ -132,7 +132,16 @@ export class FollowerFeed implements SlotFeed {
     const slot = new FeedSlot(this, replica, open);
     this.#slots.set(open.slot, slot);
     this.#byReplica.set(replica, slot);
-    const start = feedStart(replica.log, open);
+    const { role } = replica.state;
+    // The follower has heard first how the round ended. Refused, it would pause, and every ack with it.
+    if (role.kind === 'promised' && role.epoch === open.leaderEpoch)
+      replica.onceMoved(() => this.#findStart(slot, open));
+    else this.#findStart(slot, open);
+  }
+
+  #findStart(slot: FeedSlot, open: OpenReplica): void {
+    if (this.#slots.get(slot.number) !== slot) return;
+    const start = feedStart(slot.replica.log, open);
     if (start === undefined) this.#opened(slot, open);
     else
       start.then(

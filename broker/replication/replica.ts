@@ -2,12 +2,14 @@
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Input } from './core/inputs.ts';
+import type { PartitionState } from './core/state.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
 export interface Replica {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
+  readonly state: Pick<PartitionState, 'role'>;
   readonly watermark: Offset;
   /** By the clock of its node. */
   readonly nowMs: number;
@@ -15,6 +17,8 @@ export interface Replica {
   feedSlots: readonly { readonly bytesUnderWay: number; touched(): void }[];
   /** Takes one input; effects run before it returns, unless it is called from one. */
   step(input: Input): void;
+  /** Calls back once, when the watermark has moved, or the role or the lease has changed. */
+  onceMoved(callback: () => void): void;
   /** Deletes records below an offset, for good. */
   deleteRecords(to: Offset): Promise<Offset>;
   /** Checks batches from the leader and takes them; false: they are damaged or do not fit. */

@@ -43,7 +43,8 @@ export function fed(
       },
     };
     const own = { topicId: theTopic, partition: partitionNumber(partition), watermark: offset(0) };
-    return { ...own, log, step: () => undefined, feedSlots: [] } as unknown as Replica;
+    const state = { role: { kind: 'leader' } };
+    return { ...own, log, state, step: () => undefined, feedSlots: [] } as unknown as Replica;
   });
   const feed = new FollowerFeed({
     follower,
