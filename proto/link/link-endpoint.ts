@@ -7,8 +7,9 @@
  *
  * A link is dialled when a stream is opened and there is none. The first attempt after a link that
  * held is immediate, so that a dead process is found refused at once; attempts after failures are
- * spaced by a growing wait, during which opened streams simply wait. Whoever re-opens its stream
- * whenever it closes therefore needs no pacing of its own for peers that cannot be reached.
+ * spaced by a growing wait, during which opened streams simply wait, and which ends when a new
+ * incarnation of the peer dials here. Whoever re-opens its stream whenever it closes therefore needs
+ * no pacing of its own for peers that cannot be reached.
  */
 import { invariant } from '../model/invariant.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -68,7 +69,7 @@ class Endpoint implements LinkEndpoint {
   constructor(options: LinkEndpointOptions) {
     this.#options = options;
     this.#timings = { ...defaultLinkTimings, ...options.timings };
-    this.#pacing = createDialPacing(this.#timings, options.random);
+    this.#pacing = createDialPacing(this.#timings, options.clock, options.random);
     this.#whereabouts = new Whereabouts(options.named ?? []);
     this.#presence = new LinkPresence(options.clock, options.identity.nodeId);
     this.#log = new LinkLog(options.clock, options.logger);
@@ -123,19 +124,16 @@ class Endpoint implements LinkEndpoint {
     const session = this.#newSession(to, (down) => {
       this.#dialled.delete(key);
       if (down.peer === undefined) this.#whereabouts.missed(to);
-      this.#pacing.ended(key, { upMs: down.upMs, now: this.#options.clock.now() });
+      this.#pacing.ended(to, down.upMs);
     });
     this.#dialled.set(key, session);
-    const dial = (): void => {
+    this.#pacing.whenDue(to, () => {
       if (session.isDown) return;
       const network =
         to.nodeId === this.#options.identity.nodeId ? this.#loop : this.#options.network;
       const at = this.#whereabouts.of(to);
       session.dialling(network.dial(at, session), at === to);
-    };
-    const waitMs = this.#pacing.waitMs(key, this.#options.clock.now());
-    if (waitMs === 0) dial();
-    else this.#options.clock.after(waitMs, dial);
+    });
     return session;
   }
 
@@ -160,6 +158,7 @@ class Endpoint implements LinkEndpoint {
       onUp: (up, peer) => {
         this.#log.up(peer, up.remote);
         this.#presence.up(peer);
+        if (dialled === undefined) this.#pacing.dialledBy(peer);
       },
       onDown: (down, reason, detail) => {
         this.#sessions.delete(down);

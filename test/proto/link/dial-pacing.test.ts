@@ -1,0 +1,60 @@
+/** The wait before a node that could not be reached is dialled again. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { acceptAll, recorder } from './link-world.ts';
+import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
+
+const timings = { backoffMsMin: 10_000, backoffMsMax: 10_000 };
+
+let world: MemoryWorld;
+beforeEach(() => {
+  world = createMemoryWorld();
+});
+afterEach(async () => {
+  await world.close();
+});
+
+test.each(['before', 'after'])(
+  'a node that starts and dials is dialled at once, for a stream opened %s that',
+  async (when) => {
+    const a = await world.node(1, { timings });
+    acceptAll(a, 'control');
+    const address = { ...world.nobody(2), port: a.address.port };
+    const [refused, seen] = [recorder(), recorder()];
+    a.endpoint.open(address, 'raft', refused);
+    await world.until(() => refused.closed.length === 1);
+    if (when === 'before') a.endpoint.open(address, 'raft', seen);
+    const b = await world.node(2);
+    acceptAll(b, 'raft');
+    b.endpoint.open(a.address, 'control', recorder());
+    await world.settle();
+    if (when === 'after') a.endpoint.open(address, 'raft', seen);
+    await world.settle();
+    expect(seen.opened).toEqual([b.identity]);
+    // The wait that was cut short leads to no second dial.
+    await world.time.advance(timings.backoffMsMax);
+    expect(a.lines.filter(({ event }) => event === 'link-up')).toHaveLength(2);
+  },
+);
+
+test('a node that cannot be dialled ends the wait only the first time that it dials', async () => {
+  const a = await world.node(1, { timings });
+  acceptAll(a, 'control');
+  let refusals = 0;
+  const open = (): void => {
+    const onClose = (reason: string): void => {
+      if (reason !== 'refused') return;
+      refusals++;
+      open();
+    };
+    a.endpoint.open(world.nobody(2), 'raft', { ...recorder(), onClose });
+  };
+  open();
+  for (let link = 0; link < 3; link++) {
+    await world.settle();
+    const same = await world.node(2);
+    same.endpoint.open(a.address, 'control', recorder());
+    await world.settle();
+    await world.time.complete(same.endpoint.close(), 100);
+  }
+  expect(refusals).toBe(2);
+});
