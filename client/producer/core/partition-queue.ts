@@ -33,6 +33,8 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
   #inFlight = 0;
   /** A batch was refused: see invariant 2. */
   #isSettling = false;
+  /** What is in flight went to a former leader, whose refusal is no reason to keep the present one waiting. */
+  #hasNewLeader = false;
   #failures = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
@@ -163,6 +165,7 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
   leaderChanged(): void {
     this.#notBeforeMs = Number.NEGATIVE_INFINITY;
     this.#failures = 0;
+    this.#hasNewLeader = this.#inFlight > 0;
   }
 
   /** Fails what is past its deadline. What is in flight keeps its place until it is answered. */
@@ -203,7 +206,10 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
 
   /** Once everything in flight is answered: who is sent again, who fails (invariants 2 to 4). */
   #settle(nowMs: number, pauseMs: number): readonly BatchFailed<Waiters>[] {
-    if (!this.#isSettling || this.#inFlight > 0) return [];
+    if (this.#inFlight > 0) return [];
+    const notBeforeMs = this.#hasNewLeader ? nowMs : nowMs + pauseMs;
+    this.#hasNewLeader = false;
+    if (!this.#isSettling) return [];
     this.#isSettling = false;
     const failed: BatchFailed<Waiters>[] = [];
     let isFirst = true;
@@ -220,7 +226,7 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
       }
       if (verdict === 'again') {
         // What failed for good says nothing against the next batch: only a retry waits.
-        this.#notBeforeMs = nowMs + pauseMs;
+        this.#notBeforeMs = notBeforeMs;
         isFirst = false;
         continue;
       }
