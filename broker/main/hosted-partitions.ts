@@ -19,6 +19,7 @@ export function hostedPartitions(
     const state =
       topic === undefined ? undefined : partitionOf(image(), topic.topicId, name.partition);
     const facts: Record<string, string> = { revision: String(image().revision) };
+    if (state?.successor !== undefined) facts['successor'] = String(state.successor);
     if (state?.leader === undefined) return facts;
     const broker = image().brokers.get(state.leader);
     return {

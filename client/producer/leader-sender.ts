@@ -100,6 +100,11 @@ export class LeaderSender {
     this.#pumpSoon();
   }
 
+  /** Opens the stream before there is anything to send. */
+  connect(): void {
+    this.#stream();
+  }
+
   /** The partition has another leader: what is on its way here counts as maybe written. */
   abandon(partition: PartitionProducer): void {
     this.#ready.delete(partition);

@@ -1,5 +1,6 @@
 /** Who sends for each partition, as the pushed metadata says; and the pass over what waits too long. */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
@@ -53,6 +54,13 @@ export class Leaders {
   /** The metadata has changed. */
   refresh(): void {
     for (const partition of this.#partitions) this.#assign(partition);
+  }
+
+  /** A refusal may name who is about to lead: the connection to it is made while the lead moves. */
+  expectSuccessor({ facts }: HighwaterError): void {
+    const broker = this.#options.metadata.view.brokers.get(Number(facts['successor']) as NodeId);
+    if (broker !== undefined && this.#end === undefined)
+      this.#senderTo(addressOf(broker)).connect();
   }
 
   /** No leader owed an answer when this turn began: what one turn sends to several leaders leaves together. */

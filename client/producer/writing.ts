@@ -69,9 +69,11 @@ export function createWriting(
       hooks.unresolved.delete(batch);
       buffer.drain();
     },
-    // In a turn of its own: it may use the producer.
-    retried: ({ topic, partition }, error) =>
-      machine.clock.soon(() => void tellRetry({ topic: topic.name, partition, error })),
+    retried: ({ topic, partition }, error) => {
+      leaders.expectSuccessor(error);
+      // In a turn of its own: it may use the producer.
+      machine.clock.soon(() => void tellRetry({ topic: topic.name, partition, error }));
+    },
     identityWanted: (partition) => identities.provide(partition),
   };
   const topics = new WrittenTopics(metadata, {
