@@ -1,6 +1,7 @@
 /**
  * How long a broker has said nothing, and whether it lives: one that is silent for too long is asked a
- * question on the same connection. Kept over its connections, so that each may learn from the last.
+ * question on the same connection. Kept over its connections, so that each may learn from the last; what
+ * was learnt is forgotten once the broker has answered promptly for a while.
  */
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { RpcChannel, RpcHeaders } from '../../proto/ports/rpc.ts';
@@ -12,17 +13,21 @@ const patienceMax = 8;
 export class BrokerSilence {
   readonly #clock: Clock;
   readonly #headers: RpcHeaders;
+  readonly #shortestMs: number;
   readonly #longestMs: number;
   /** Grows when there was no answer: on a slow link a message takes long, and what follows waits for it. */
   #allowedMs: number;
   #isAsking = false;
   #sentMs = Number.NEGATIVE_INFINITY;
   #heardMs = Number.NEGATIVE_INFINITY;
+  /** Since then every answer was prompt. */
+  #promptSinceMs: number | undefined;
 
   constructor(clock: Clock, headers: RpcHeaders, allowedMs: number) {
     this.#clock = clock;
     this.#headers = headers;
     this.#allowedMs = allowedMs;
+    this.#shortestMs = allowedMs;
     this.#longestMs = patienceMax * allowedMs;
   }
 
@@ -32,7 +37,7 @@ export class BrokerSilence {
   }
 
   heard(): void {
-    this.#heardMs = this.#clock.now();
+    this.#answered(this.lastedMs(this.#clock.now()));
   }
 
   /** Since it last had something to answer, or answered. */
@@ -46,10 +51,20 @@ export class BrokerSilence {
     this.#isAsking = true;
     const isAlive = await answers(channel, this.#headers, this.#allowedMs / 2);
     this.#isAsking = false;
-    if (isAlive) this.heard();
+    if (isAlive) this.#answered(this.#clock.now() - nowMs);
     // The question waits behind what was sent: an answer to that says as much.
     if (this.#heardMs >= nowMs) return false;
     this.#allowedMs = Math.min(2 * this.#allowedMs, this.#longestMs);
+    this.#promptSinceMs = undefined;
     return true;
+  }
+
+  /** Patience that came of a cut would make every later one last so much longer. */
+  #answered(afterMs: number): void {
+    const nowMs = this.#clock.now();
+    this.#heardMs = nowMs;
+    if (this.#promptSinceMs === undefined || afterMs >= this.#shortestMs / 2)
+      this.#promptSinceMs = nowMs;
+    if (nowMs - this.#promptSinceMs >= this.#longestMs) this.#allowedMs = this.#shortestMs;
   }
 }
