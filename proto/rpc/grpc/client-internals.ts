@@ -1,12 +1,18 @@
 /**
  * The places where a grpc-js channel has no public option for what Highwater needs (grpc-js 1.14). A connection that
  * is being made to somebody who does not answer, be it by TCP or TLS, outlives the channel that began it, and its
- * process with it. And a server without a name is asked for by its address, which TLS does not allow: Node warns of it.
+ * process with it. So does one that was made, until the server has closed its side too. And a server without a name is
+ * asked for by its address, which TLS does not allow: Node warns of it.
  *
  * Feature-detected: a grpc-js without these fields works as it does by itself.
  */
+import type { Socket } from 'node:net';
 import type { Channel, ChannelCredentials } from '@grpc/grpc-js';
 import { isAddress } from '../../model/host-port.ts';
+import type { Clock } from '../../ports/clock.ts';
+
+/** How long the connection of a closed channel may take to end in order. */
+const lingerMs = 1_000;
 
 interface SecureConnector {
   readonly connectionOptions?: { servername?: string };
@@ -19,6 +25,7 @@ interface CredentialsInternals {
 interface Connector {
   /** The address is what `net.connect` is given. */
   connect(address: object, ...others: readonly unknown[]): Promise<unknown>;
+  tcpConnect?(...given: readonly unknown[]): Promise<Socket>;
 }
 
 interface ChannelInternals {
@@ -43,16 +50,18 @@ export function omitAddressNames(credentials: ChannelCredentials): void {
   };
 }
 
-/** Follows the connections that a channel is making. The result ends them, and those that would begin. */
-export function followConnecting(channel: Channel): () => void {
+/** Follows the connections that a channel makes. The result ends them, and those that would begin. */
+export function followConnections(channel: Channel, clock: Clock): () => void {
   const pool = (channel as unknown as ChannelInternals).internalChannel?.subchannelPool;
   const find = pool?.getOrCreateSubchannel?.bind(pool);
   if (pool === undefined || find === undefined) return () => undefined;
   const followed = new WeakSet<Connector>();
   const attempts = new Set<AbortController>();
+  const sockets = new Set<Socket>();
   let isEnded = false;
   const follow = (connector: Connector): void => {
     followed.add(connector);
+    followSockets(connector, sockets);
     const connect = connector.connect.bind(connector);
     connector.connect = (address, ...others) => {
       if (isEnded) return Promise.reject(new Error('the channel is closed'));
@@ -71,5 +80,21 @@ export function followConnecting(channel: Channel): () => void {
   return () => {
     isEnded = true;
     for (const attempt of attempts) attempt.abort();
+    for (const socket of sockets) {
+      const linger = clock.after(lingerMs, () => socket.destroy());
+      socket.once('close', () => linger.cancel());
+    }
+  };
+}
+
+/** Keeps the sockets of a connector in the set for as long as they are open. */
+function followSockets(connector: Connector, sockets: Set<Socket>): void {
+  const connect = connector.tcpConnect?.bind(connector);
+  if (connect === undefined) return;
+  connector.tcpConnect = async (...given) => {
+    const socket = await connect(...given);
+    sockets.add(socket);
+    socket.once('close', () => sockets.delete(socket));
+    return socket;
   };
 }

@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.ts';
 import { type Logger, silentLogger } from '../../ports/logger.ts';
 import type { RpcChannel, RpcConnector } from '../../ports/rpc.ts';
 import { CallChannel } from '../call/call-channel.ts';
-import { followConnecting, omitAddressNames } from './client-internals.ts';
+import { followConnections, omitAddressNames } from './client-internals.ts';
 import { GrpcClientTransport } from './client-transport.ts';
 import { proveRopeSupport } from './rope-support.ts';
 
@@ -50,7 +50,7 @@ export class GrpcConnector implements RpcConnector {
       settings === undefined ? ChannelCredentials.createInsecure() : credentialsOf(settings);
     omitAddressNames(credentials);
     const channel = new Channel(address, credentials, this.#channelOptions(settings));
-    const endConnecting = followConnecting(channel);
+    const endConnections = followConnections(channel, clock);
     return new CallChannel({
       address,
       clock,
@@ -58,7 +58,7 @@ export class GrpcConnector implements RpcConnector {
       open: (call, listener) => new GrpcClientTransport(channel, call, listener),
       closeConnection: () => {
         channel.close();
-        endConnecting();
+        endConnections();
         return Promise.resolve();
       },
     });

@@ -1,5 +1,6 @@
-/** A channel that is closed while its connection is being made: to a machine that drops packets that takes minutes. */
+/** A channel that is closed while its connection is being made or ended: where packets are dropped that takes minutes. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { echo } from '../raw-methods.ts';
@@ -20,6 +21,20 @@ it('leaves no socket behind that would keep its process', async () => {
   await channel.close();
   expect(socket.destroyed).toBe(true);
   expect(await answer).toBe('none');
+});
+
+it('does not keep its socket for a server that never hears of the end', async () => {
+  bed = new GrpcBed();
+  bed.server.unary(echo, (request) => Promise.resolve(request));
+  const channel = await bed.start();
+  const begun = firstSocket();
+  await channel.unary(echo, Buffer.from('here?'), { deadlineMs });
+  const socket = await begun;
+  const closed = once(socket, 'close');
+  bed.forgetConnections();
+  await channel.close();
+  await closed;
+  expect(socket.destroyed).toBe(true);
 });
 
 /** The next socket of this process that begins to connect. */

@@ -52,6 +52,10 @@ export class GrpcBed implements RpcBed {
     this.#relay.cut();
   }
 
+  forgetConnections(): void {
+    this.#relay.forget();
+  }
+
   later(callback: () => void): void {
     setImmediate(callback);
   }

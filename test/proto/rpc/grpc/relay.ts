@@ -7,7 +7,7 @@ export class Relay {
   #target = 0;
 
   constructor() {
-    this.#server = createServer((socket) => {
+    this.#server = createServer({ allowHalfOpen: true }, (socket) => {
       const upstream = connect(this.#target, '127.0.0.1');
       for (const one of [socket, upstream]) {
         this.#sockets.add(one);
@@ -31,6 +31,11 @@ export class Relay {
   /** Resets every connection; later ones are relayed again. */
   cut(): void {
     for (const socket of this.#sockets) socket.resetAndDestroy();
+  }
+
+  /** Nothing passes on the present connections any more, not even their end, and nobody is told. */
+  forget(): void {
+    for (const socket of this.#sockets) socket.unpipe().pause();
   }
 
   async close(): Promise<void> {
