@@ -10,9 +10,7 @@ import type { Socket } from 'node:net';
 import type { Channel, ChannelCredentials } from '@grpc/grpc-js';
 import { isAddress } from '../../model/host-port.ts';
 import type { Clock } from '../../ports/clock.ts';
-
-/** How long the connection of a closed channel may take to end in order. */
-const lingerMs = 1_000;
+import { linger } from './linger.ts';
 
 interface SecureConnector {
   readonly connectionOptions?: { servername?: string };
@@ -80,10 +78,7 @@ export function followConnections(channel: Channel, clock: Clock): () => void {
   return () => {
     isEnded = true;
     for (const attempt of attempts) attempt.abort();
-    for (const socket of sockets) {
-      const linger = clock.after(lingerMs, () => socket.destroy());
-      socket.once('close', () => linger.cancel());
-    }
+    for (const socket of sockets) linger(socket, clock);
   };
 }
 

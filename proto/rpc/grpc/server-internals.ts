@@ -10,6 +10,7 @@
  * Everything is feature-detected: a grpc-js without these fields works, with the library's defaults,
  * and `missing` says what was not found. Tests assert that nothing is missing.
  */
+import type { Socket } from 'node:net';
 import type { Server } from '@grpc/grpc-js';
 import type { Listener } from '../../ports/node/connection-shares.ts';
 
@@ -19,12 +20,13 @@ export interface ServerSession {
     | {
         readonly encrypted?: boolean;
         resetAndDestroy?(): unknown;
+        /** Returns the socket itself, which a session does not show otherwise. */
+        once(event: 'close', listener: () => void): Socket;
       }
     | undefined;
   readonly state?: { readonly effectiveLocalWindowSize?: number } | undefined;
   setLocalWindowSize?(bytes: number): void;
-  destroy(): void;
-  once(event: 'close', listener: () => void): unknown;
+  destroy(...given: readonly unknown[]): void;
 }
 
 /** What is used of an HTTP/2 stream of a server. */

@@ -93,7 +93,7 @@ export class GrpcServer implements RpcServer {
       unaryDeadlineMsMax: this.#bounds.unaryDeadlineMsMax ?? limits.rpcUnaryDeadlineMsMax,
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
-    this.#sessions = new Sessions();
+    this.#sessions = new Sessions(options.clock);
     this.#received = new HeldBytes(
       this.#bounds.receiveBytesMax ?? limits.rpcReceiveBytesMax,
       (remote) => this.#tellOf('unfinished messages', remote),

@@ -1,10 +1,17 @@
+import type { Clock } from '../../ports/clock.ts';
+import { linger } from './linger.ts';
 import type { ServerSession } from './server-internals.ts';
 
 /** The open connections of a server. */
 export class Sessions {
+  readonly #clock: Clock;
   readonly #open = new Set<ServerSession>();
 
   #isRefusing = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   get openCount(): number {
     return this.#open.size;
@@ -23,8 +30,15 @@ export class Sessions {
 
   opened(session: ServerSession): void {
     if (this.#isRefusing) return reset(session);
+    const socket = session.socket?.once('close', () => this.#open.delete(session));
+    if (socket === undefined) return;
     this.#open.add(session);
-    session.once('close', () => this.#open.delete(session));
+    // So the keepalive ends a session, and no event tells of it before the socket has closed.
+    const destroy = session.destroy.bind(session);
+    session.destroy = (...given) => {
+      destroy(...given);
+      linger(socket, this.#clock);
+    };
   }
 }
 

@@ -22,13 +22,17 @@ export const realClock: Clock = {
 /** A gRPC server and a client of it, with a relay between them that can cut connections. */
 export class GrpcBed implements RpcBed {
   readonly server: GrpcServer;
-  readonly connector = new GrpcConnector({ clock: realClock });
+  readonly connector: GrpcConnector;
   readonly #channels: RpcChannel[] = [];
   readonly #relay = new Relay();
   /** Port of the server itself, once it is started. */
   port = 0;
 
-  constructor(options: Partial<GrpcServerOptions> = {}) {
+  constructor(
+    options: Partial<GrpcServerOptions> = {},
+    connector = new GrpcConnector({ clock: realClock }),
+  ) {
+    this.connector = connector;
     this.server = new GrpcServer({ clock: realClock, ...options });
   }
 
