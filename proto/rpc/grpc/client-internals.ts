@@ -6,11 +6,10 @@
  *
  * Feature-detected: a grpc-js without these fields works as it does by itself.
  */
-import type { Socket } from 'node:net';
 import type { Channel, ChannelCredentials } from '@grpc/grpc-js';
 import { isAddress } from '../../model/host-port.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { linger } from './linger.ts';
+import { type ClosingSocket, linger } from './linger.ts';
 
 interface SecureConnector {
   readonly connectionOptions?: { servername?: string };
@@ -23,7 +22,7 @@ interface CredentialsInternals {
 interface Connector {
   /** The address is what `net.connect` is given. */
   connect(address: object, ...others: readonly unknown[]): Promise<unknown>;
-  tcpConnect?(...given: readonly unknown[]): Promise<Socket>;
+  tcpConnect?(...given: readonly unknown[]): Promise<ClosingSocket>;
 }
 
 interface ChannelInternals {
@@ -55,7 +54,7 @@ export function followConnections(channel: Channel, clock: Clock): () => void {
   if (pool === undefined || find === undefined) return () => undefined;
   const followed = new WeakSet<Connector>();
   const attempts = new Set<AbortController>();
-  const sockets = new Set<Socket>();
+  const sockets = new Set<ClosingSocket>();
   let isEnded = false;
   const follow = (connector: Connector): void => {
     followed.add(connector);
@@ -83,7 +82,7 @@ export function followConnections(channel: Channel, clock: Clock): () => void {
 }
 
 /** Keeps the sockets of a connector in the set for as long as they are open. */
-function followSockets(connector: Connector, sockets: Set<Socket>): void {
+function followSockets(connector: Connector, sockets: Set<ClosingSocket>): void {
   const connect = connector.tcpConnect?.bind(connector);
   if (connect === undefined) return;
   connector.tcpConnect = async (...given) => {

@@ -10,9 +10,9 @@
  * Everything is feature-detected: a grpc-js without these fields works, with the library's defaults,
  * and `missing` says what was not found. Tests assert that nothing is missing.
  */
-import type { Socket } from 'node:net';
 import type { Server } from '@grpc/grpc-js';
 import type { Listener } from '../../ports/node/connection-shares.ts';
+import type { ClosingSocket } from './linger.ts';
 
 /** What is used of an HTTP/2 session. */
 export interface ServerSession {
@@ -21,7 +21,7 @@ export interface ServerSession {
         readonly encrypted?: boolean;
         resetAndDestroy?(): unknown;
         /** Returns the socket itself, which a session does not show otherwise. */
-        once(event: 'close', listener: () => void): Socket;
+        once(event: 'close', listener: () => void): ClosingSocket;
       }
     | undefined;
   readonly state?: { readonly effectiveLocalWindowSize?: number } | undefined;
