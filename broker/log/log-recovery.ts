@@ -121,7 +121,8 @@ async function scan(
       const result = await scanSegment(rewritten, range, ({ header }) => {
         epochs = withBatch(epochs, header.leaderEpoch, header.baseOffset);
         return 'go-on';
-      }).finally(() => rewritten.settled());
+      });
+      await rewritten.settled();
       bytesScanned += result.position - range.from;
       const reached = offset(result.nextOffset ?? end.offset);
       end = { offset: reached, segmentBase: file.baseOffset, position: result.position };
