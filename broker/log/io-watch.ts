@@ -21,10 +21,15 @@ export class IoWatch {
   readonly #began = new Map<number, number>();
   #lastBegun = 0;
   #timer: Timer | undefined;
-  #isToldStalled = false;
+  #isStalled = false;
 
   constructor(options: IoWatchOptions) {
     this.#options = options;
+  }
+
+  /** From `onStalled` until the disk has answered what was so late. */
+  get isStalled(): boolean {
+    return this.#isStalled;
   }
 
   /** The promise as it is; watched until it settles. */
@@ -46,7 +51,7 @@ export class IoWatch {
   /** The operation has ended, well or badly. */
   ended(begun: number): void {
     this.#began.delete(begun);
-    if (this.#began.size === 0) this.#isToldStalled = false;
+    if (this.#began.size === 0) this.#isStalled = false;
   }
 
   /** Nothing is told any more. */
@@ -75,8 +80,9 @@ export class IoWatch {
     for (const began of this.#began.values()) {
       const ms = clock.now() - began;
       if (ms >= 2 * stalledMs) this.#options.onDead(ms);
-      else if (ms >= stalledMs && !this.#isToldStalled) {
-        this.#isToldStalled = true;
+      else if (ms < stalledMs) this.#isStalled = false;
+      else if (!this.#isStalled) {
+        this.#isStalled = true;
         this.#options.onStalled(ms);
       }
       return; // The first is the oldest.

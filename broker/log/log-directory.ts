@@ -70,6 +70,11 @@ export class LogDirectory {
     return new LogDirectory(options, start.context, start);
   }
 
+  /** The disk has not answered for too long: the node is to be fenced until it does (rule B5.9). */
+  get isStalled(): boolean {
+    return this.#context.watch.isStalled;
+  }
+
   /** All logs, in order of topic id and partition. */
   keys(): Iterable<LogKey> {
     return this.#context.store.keys();

@@ -52,7 +52,7 @@ export interface LogDirectoryOptions {
   readonly rules?: LogRules;
   /** Settings of the topic that a log belongs to; asked when a log is first used. */
   configOf(key: LogKey): LogConfig;
-  /** A disk operation takes too long: the node should fence itself before it is too late. */
+  /** A disk operation takes too long: the directory `isStalled` from here on. */
   onStalled?(ms: number): void;
   /** Called once: storage has failed, nothing is acknowledged any more, the node must end. */
   onFatal(caught: unknown): void;

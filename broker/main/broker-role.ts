@@ -217,6 +217,7 @@ export class BrokerRole {
       // What is not applied to the replicas yet is not applied.
       appliedRevision: () => (this.#isReady ? this.#metadata.image.revision : revision(0)),
       storageStamp: () => this.#memory.stamp,
+      isDiskFailing: () => this.#options.logs.isStalled,
       listener: {
         onGranted: (brokerEpoch) => this.#remember({ ...this.#memory, brokerEpoch, bootId }),
         onRegistered: (brokerEpoch, revision) => {

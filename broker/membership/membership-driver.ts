@@ -53,6 +53,7 @@ export interface MembershipOptions {
   /** Facts that each heartbeat tells. */
   readonly appliedRevision: () => Revision;
   readonly storageStamp: () => number;
+  readonly isDiskFailing: () => boolean;
   readonly listener: MembershipListener;
 }
 
@@ -260,7 +261,7 @@ export class MembershipDriver {
       revision: this.#options.appliedRevision(),
       wantsShutdown,
       storageStamp: this.#options.storageStamp(),
-      diskFailing: false,
+      diskFailing: this.#options.isDiskFailing(),
     };
     links.call(at, controlMethods.heartbeat, message, sessionMs).then(
       (response) => this.#answered(at, sentMs, response),
