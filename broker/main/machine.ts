@@ -90,7 +90,9 @@ export function createNodeMachine(
     threadPoolSize: threads === undefined ? undefined : Number.parseInt(threads, 10) || 1,
     inlineBytesMax: Number(settings.get('inline-write-bytes')),
   });
-  const stores = lmdbKeyValueOpener({ clock });
+  // A commit that hangs ends the node when any other flush would.
+  const flushMsMax = 2 * Number(settings.get('disk-stall-ms'));
+  const stores = lmdbKeyValueOpener({ clock, flushMsMax });
   const isLossy = environment['HIGHWATER_TEST_DISK'] === 'lossy';
   const certificates = openCertificates(settings, node);
   const asksClients = settings.get('tls-client-auth') !== 'none';

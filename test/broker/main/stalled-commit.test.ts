@@ -1,0 +1,23 @@
+/** How long a node waits for its disk is one setting, whether a flush hangs or a commit (rule B5.9). */
+import { expect, it } from 'vitest';
+import { createNodeMachine } from '../../../broker/main/machine.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
+import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { putOf } from '../../proto/ports/key-value.conformance.ts';
+import { scratch } from '../../proto/ports/node/scratch.ts';
+import { loneNodeSettings } from './lone-node.ts';
+
+it('a commit is given up after twice disk-stall-ms', async ({ onTestFinished }) => {
+  const { root, dispose } = await scratch();
+  onTestFinished(dispose);
+  // Any time has passed before the disk can be heard.
+  const after: Clock['after'] = (_, callback) => {
+    queueMicrotask(callback);
+    return { cancel() {} };
+  };
+  const settings = loneNodeSettings(root, { 'disk-stall-ms': '60000' });
+  const { keyValue } = createNodeMachine(settings, {}, { ...nodeClock, after });
+  const store = await keyValue.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
+  await expect(store.commit([putOf('key', 'value')])).rejects.toThrow('no flush within 120000 ms');
+  await store.close();
+});
