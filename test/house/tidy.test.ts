@@ -1,4 +1,4 @@
-import { basename, dirname } from 'node:path';
+import { basename, dirname, posix } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { projectFiles, sourceFiles, textOf } from './sources.ts';
 
@@ -81,7 +81,9 @@ describe('every folder', () => {
     const missing = [...counts]
       .filter(
         ([folder, count]) =>
-          count > 3 && folder.split('/')[0] !== 'test' && !files.includes(`${folder}/README.md`),
+          count > 3 &&
+          folder.split('/')[0] !== 'test' &&
+          !files.includes(posix.join(folder, 'README.md')),
       )
       .map(([folder]) => folder);
     expect(missing, 'a few lines in README.md: what it is, what each file is for').toEqual([]);
