@@ -22,7 +22,7 @@ export default defineConfig({
         test: {
           name: 'tests',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/wide/**', 'test/browser/**', ...alone],
+          exclude: ['test/wide/**', 'test/browser/**', 'test/disks/**', ...alone],
           // Modules keep no state that matters here, and to load them anew for each file took half of the time.
           isolate: false,
         },
