@@ -135,18 +135,24 @@ export class FollowerFeed implements SlotFeed {
     const { role } = replica.state;
     // The follower has heard first how the round ended. Refused, it would pause, and every ack with it.
     if (role.kind === 'promised' && role.epoch === open.leaderEpoch)
-      replica.onceMoved(() => this.#findStart(slot, open));
+      replica.onceMoved(() => this.#afterRound(slot, open));
+    else this.#findStart(slot, open);
+  }
+
+  /** A replica that has stopped meanwhile answers nothing, and the one in its place knows of no opening. */
+  #afterRound(slot: FeedSlot, open: OpenReplica): void {
+    if (this.#slots.get(slot.number) !== slot) return;
+    if (slot.replica.state.role.kind === 'stopped') this.#giveUp(slot);
     else this.#findStart(slot, open);
   }
 
   #findStart(slot: FeedSlot, open: OpenReplica): void {
-    if (this.#slots.get(slot.number) !== slot) return;
     const start = feedStart(slot.replica.log, open);
     if (start === undefined) this.#opened(slot, open);
     else
       start.then(
         (base) => this.#opened(slot, open, base),
-        () => this.#readFailed(slot),
+        () => this.#giveUp(slot),
       );
   }
 
@@ -249,13 +255,13 @@ export class FollowerFeed implements SlotFeed {
           follower: this.follower,
           error,
         });
-        this.#readFailed(slot);
+        this.#giveUp(slot);
       },
     );
   }
 
   /** It opens again: without an answer it would wait for batches for ever. */
-  #readFailed(slot: FeedSlot): void {
+  #giveUp(slot: FeedSlot): void {
     if (this.#slots.get(slot.number) === slot) this.#refuse(slot);
     this.#schedule();
   }

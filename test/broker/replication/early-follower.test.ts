@@ -22,7 +22,7 @@ async function openedInRound(epoch: number) {
   link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch });
   await world.settle();
   const answers = () => link.frames.flatMap(({ opened }) => opened.map((one) => one.answer?.kind));
-  return { driver, link, tell, answers };
+  return { world, driver, link, tell, answers };
 }
 
 it('its stream starts as soon as the leader has heard too', async () => {
@@ -37,6 +37,16 @@ it('it is refused once another is known to lead', async () => {
   await tell(2);
   expect(answers()).toEqual(['refused']);
 });
+
+it.each(['stop', 'log-failed'] as const)(
+  'it is refused once the replica has ended by `%s`: another may lead in its place',
+  async (kind) => {
+    const { world, driver, answers } = await openedInRound(2);
+    driver.step({ kind });
+    await world.settle();
+    expect(answers()).toEqual(['refused']);
+  },
+);
 
 it('an opening of another epoch is refused at once', async () => {
   const { answers } = await openedInRound(1);
