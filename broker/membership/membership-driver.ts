@@ -14,6 +14,7 @@ import type { Clock } from '../../proto/ports/clock.ts';
 import { DueTimer } from '../../proto/ports/due-timer.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { type ControllerLinks, isPassing } from './controller-links.ts';
+import { heartbeatMsMax } from './core/lease.ts';
 import {
   dueAt,
   initialMembership,
@@ -57,8 +58,11 @@ export interface MembershipOptions {
   readonly listener: MembershipListener;
 }
 
-/** Between two ticks at least: controllers that answer at once, and know nothing, are not asked all the time. */
-const tickMsMin = 50;
+/**
+ * Between two ticks, unless the settings want heartbeats more often: controllers that answer at once, and know
+ * nothing, are not asked all the time.
+ */
+const restMsMax = 50;
 
 export class MembershipDriver {
   readonly #options: MembershipOptions;
@@ -179,7 +183,10 @@ export class MembershipDriver {
   }
 
   #arm(): void {
-    if (!this.#isClosed) this.#timer.arm(Math.max(dueAt(this.#state), this.#tickedMs + tickMsMin));
+    if (this.#isClosed) return;
+    const state = this.#state;
+    const restMs = Math.min(restMsMax, state.heartbeatMs, heartbeatMsMax(state));
+    this.#timer.arm(Math.max(dueAt(state), this.#tickedMs + restMs));
   }
 
   #run(effect: MembershipEffect): void {

@@ -10,6 +10,7 @@ import { SimCluster } from './sim-cluster.ts';
 export function calmCluster(
   roles: ClusterSwarm['roles'],
   rules?: NodeRules,
+  patience?: Partial<Pick<ClusterSwarm, 'sessionMs' | 'heartbeatMs' | 'electionMs'>>,
 ): {
   readonly world: World;
   readonly cluster: SimCluster;
@@ -19,7 +20,7 @@ export function calmCluster(
     ...drawClusterSwarm(new SeededRandom(1)),
     roles,
     ...{ hasSkew: false, flushMs: 1, latencyMs: 1, jitterMs: 0, crashMode: 'prefix' },
-    ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300 },
+    ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300, ...patience },
     ...{ bounds: undefined, compacted: undefined },
   };
   return { world, cluster: new SimCluster(world, swarm, rules) };
