@@ -146,7 +146,7 @@ function createDashboard(
   });
   const facts = () => ({
     image: image(),
-    isStale: broker?.source.isStale ?? false,
+    isStale: broker?.source.isStale ?? activeController() === undefined,
     controller: activeController(),
     term: term(),
   });
