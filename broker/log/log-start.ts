@@ -52,8 +52,6 @@ export interface LogDirectoryOptions {
   readonly rules?: LogRules;
   /** Settings of the topic that a log belongs to; asked when a log is first used. */
   configOf(key: LogKey): LogConfig;
-  /** A disk operation takes too long: the directory `isStalled` from here on. */
-  onStalled?(ms: number): void;
   /** Called once: storage has failed, nothing is acknowledged any more, the node must end. */
   onFatal(caught: unknown): void;
 }
@@ -219,7 +217,6 @@ function prepare(options: LogDirectoryOptions, fatal: FatalLatch): StartParts {
     stalledMs: limits.stalledMs,
     onStalled: (ms) => {
       options.logger.warn('storage-stalled', 'The disk has not answered for a while.', { ms });
-      options.onStalled?.(ms);
     },
     onDead: (ms) => {
       if (!rules.endsOnHang) return;

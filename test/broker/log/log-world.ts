@@ -109,15 +109,17 @@ export class LogWorld {
     return LogDirectory.open({
       directory,
       clock,
-      logger: silentLogger,
+      logger: {
+        ...silentLogger,
+        warn: (event, _message, fields) => {
+          if (event === 'storage-stalled') this.stalledMs = Number(fields?.['ms']);
+        },
+      },
       meta,
       index,
       limits: this.limits,
       rules: this.rules,
       configOf: () => this.config,
-      onStalled: (ms) => {
-        this.stalledMs = ms;
-      },
       onFatal: (caught) => {
         // A process that is dead already has nothing to say.
         if (clock === this.#clock && !this.#isDead) this.fatal = caught;
