@@ -1,12 +1,12 @@
 /** An opening's answer, between the core's form and the wire's. */
 import type { OpenAnswer as WireAnswer } from '../../proto/generated/highwater/peer/v1/replication.ts';
-import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { AnswerOpen, OpenAnswer } from './core/effects.ts';
 
 /** The core's answer as it is sent. */
-export function encodeOpenAnswer(slot: number, effect: AnswerOpen, logStart: Offset): WireAnswer {
+export function encodeOpenAnswer(slot: number, effect: AnswerOpen): WireAnswer {
   const { stream, leaderEpoch } = effect;
-  return { slot, stream, leaderEpoch, answer: encodeKind(effect.answer, logStart) };
+  return { slot, stream, leaderEpoch, answer: encodeKind(effect.answer) };
 }
 
 /** Whoever asked opens again, here or elsewhere. */
@@ -14,7 +14,7 @@ export function refusedOpen(slot: number, stream: number, leaderEpoch: LeaderEpo
   return { slot, stream, leaderEpoch, answer: { kind: 'refused', value: 'NOT_LEADER' } };
 }
 
-function encodeKind(answer: OpenAnswer, logStart: Offset): WireAnswer['answer'] {
+function encodeKind(answer: OpenAnswer): WireAnswer['answer'] {
   switch (answer.kind) {
     case 'start':
       return {
@@ -22,7 +22,6 @@ function encodeKind(answer: OpenAnswer, logStart: Offset): WireAnswer['answer'] 
         value: {
           epochStart: answer.epochStart,
           highWatermark: answer.watermark,
-          logStart,
           from: answer.from,
         },
       };

@@ -72,7 +72,7 @@ export class FollowerFeed implements SlotFeed {
   answerOpen(replica: Replica, answer: AnswerOpen): void {
     const slot = this.#byReplica.get(replica);
     if (slot === undefined || slot.stream !== answer.stream) return;
-    this.#answers.push(encodeOpenAnswer(slot.number, answer, replica.log.startOffset));
+    this.#answers.push(encodeOpenAnswer(slot.number, answer));
     if (answer.answer.kind === 'start') {
       const pacedBelow = this.#options.isAdded(replica) ? replica.log.endOffset : offset(0);
       slot.start(answer.answer.from, answer.leaderEpoch, pacedBelow);

@@ -13,7 +13,7 @@ it('what was never committed is not taken for committed by the next start', asyn
       const answer = { kind: 'reset', value: { logStart: offset(10) } } as const;
       return send({ opened: [{ ...opened, answer }] });
     }
-    const start = { epochStart: offset(0), logStart: offset(0), from: offset(0) };
+    const start = { epochStart: offset(0), from: offset(0) };
     const value = { ...start, highWatermark: offset(0) };
     send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
     const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));

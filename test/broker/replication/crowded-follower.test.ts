@@ -12,7 +12,7 @@ const records = 6;
 /** All of six records of 1,200 bytes that the stream lacks, at once, a frame each. */
 function sendAll({ slot, stream, logEnd, leaderEpoch: epoch }: Opening, send: SendFrame): void {
   const highWatermark = offset(0);
-  const value = { from: logEnd, epochStart: offset(0), highWatermark, logStart: offset(0) };
+  const value = { from: logEnd, epochStart: offset(0), highWatermark };
   send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
   for (let at = Number(logEnd); at < records; at++) {
     const bytes = batch({ baseOffset: at, payload: 1_200, epoch: 1 });

@@ -14,7 +14,7 @@ it('the replica stops with the batches before it, to be opened again, and its no
       return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
     }
     const begin = offset(0);
-    const value = { epochStart: begin, logStart: begin, from: begin, highWatermark: begin };
+    const value = { epochStart: begin, from: begin, highWatermark: begin };
     send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
     const bytes = Buffer.concat(
       [0, 10].map((baseOffset) => batch({ baseOffset, count: 10, epoch })),

@@ -52,7 +52,7 @@ it('a start above the watermark that the follower knows comes with a higher one,
   const endpoint = scriptedLeader(
     ({ slot, stream, logEnd, leaderEpoch: epoch }, send) => {
       const none = offset(0);
-      const value = { from: logEnd, epochStart: none, highWatermark: none, logStart: none };
+      const value = { from: logEnd, epochStart: none, highWatermark: none };
       send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
       for (let at = 0; at < 6; at++) {
         const bytes = batch({ baseOffset: at, payload: 100, epoch: 1 });

@@ -14,8 +14,9 @@ let sendBatch: (baseOffset: number) => void;
 /** A follower whose stream has begun, and that has told so. */
 async function follower() {
   const onOpening = ({ slot, stream, leaderEpoch: epoch }: Opening, send: SendFrame): void => {
-    const value = { ...start, logStart: offset(0) };
-    send({ opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value } }] });
+    send({
+      opened: [{ slot, stream, leaderEpoch: epoch, answer: { kind: 'start', value: start } }],
+    });
     sendBatch = (baseOffset) => {
       const bytes = batch({ baseOffset, payload: 1_200, epoch: 1 });
       const place = { slot, stream, leaderEpoch: epoch, baseOffset: offset(baseOffset) };

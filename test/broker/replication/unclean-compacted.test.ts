@@ -23,7 +23,7 @@ it('it copies anew from a leader that was elected uncleanly, once, and keeps asi
     const opened = { slot, stream, leaderEpoch: epoch };
     const highWatermark = offset(4);
     const epochStart = offset(epoch === 1 ? 0 : 4);
-    const value = { epochStart, logStart: offset(0), from: logEnd, highWatermark };
+    const value = { epochStart, from: logEnd, highWatermark };
     send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
     const bytes = Buffer.concat((epoch === 1 ? compacted : whole).slice(logEnd, logEnd + 2));
     const sent = { ...opened, baseOffset: logEnd, highWatermark, bytes: bytes.length };

@@ -53,7 +53,7 @@ async function threeRecords() {
     }
     if (epoch === 2) return;
     const begin = offset(0);
-    const value = { epochStart: begin, logStart: begin, from: begin, highWatermark: begin };
+    const value = { epochStart: begin, from: begin, highWatermark: begin };
     send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
     const bytes = Buffer.concat([0, 1, 2].map((baseOffset) => batch({ baseOffset, epoch: 1 })));
     const sent = { ...opened, baseOffset: begin, highWatermark: offset(3), bytes: bytes.length };

@@ -11,7 +11,7 @@ import { scriptedLeader } from './scripted-leader.ts';
 const leader = () =>
   scriptedLeader(({ slot, stream, leaderEpoch: epoch }, send) => {
     const opened = { slot, stream, leaderEpoch: epoch };
-    const start = { epochStart: offset(0), logStart: offset(0), from: offset(0) };
+    const start = { epochStart: offset(0), from: offset(0) };
     const value = { ...start, highWatermark: offset(3) };
     send({ opened: [{ ...opened, answer: { kind: 'start', value } }] });
     const bytes = batch({ baseOffset: 0, count: 3, epoch: leaderEpoch(1) });

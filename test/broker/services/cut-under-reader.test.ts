@@ -16,7 +16,7 @@ async function cutFollower() {
       const value = { epoch: leaderEpoch(1), endOffset: offset(1) };
       return send({ opened: [{ ...opened, answer: { kind: 'diverging', value } }] });
     }
-    const start = { epochStart: logEnd, logStart: offset(0), from: logEnd, highWatermark: logEnd };
+    const start = { epochStart: logEnd, from: logEnd, highWatermark: logEnd };
     send({ opened: [{ ...opened, answer: { kind: 'start', value: start } }] });
     const added = [0, 1, 2].slice(logEnd);
     const bytes = Buffer.concat(added.map((baseOffset) => batch({ baseOffset, epoch })));

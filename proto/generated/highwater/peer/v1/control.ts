@@ -234,7 +234,6 @@ export interface HeartbeatResponse {
   readonly mayShutDown: boolean;
   /** The stamp to store next. */
   readonly nextStorageStamp: number;
-  readonly activeController?: NodeId | undefined;
   readonly sessionMs: number;
   readonly revision: Revision;
   /** The quorum's, as this controller knows it. */
@@ -248,7 +247,6 @@ export const HeartbeatResponse = {
     if (message.fenced) writer.uint32(24).bool(message.fenced);
     if (message.mayShutDown) writer.uint32(32).bool(message.mayShutDown);
     if (message.nextStorageStamp !== 0) writeWhole(writer.uint32(40), 'uint64', message.nextStorageStamp);
-    if (message.activeController !== undefined) writer.uint32(48).uint32(message.activeController);
     if (message.sessionMs !== 0) writer.uint32(56).uint32(message.sessionMs);
     if (message.revision !== 0) writeWhole(writer.uint32(64), 'uint64', message.revision);
     if (message.term !== 0) writeWhole(writer.uint32(72), 'uint64', message.term);
@@ -263,7 +261,6 @@ export const HeartbeatResponse = {
     let fenced_: boolean = false;
     let mayShutDown_: boolean = false;
     let nextStorageStamp_: number = 0;
-    let activeController_: NodeId | undefined = undefined;
     let sessionMs_: number = 0;
     let revision_: Revision = 0 as Revision;
     let term_: Term = 0 as Term;
@@ -275,7 +272,6 @@ export const HeartbeatResponse = {
         case 24: fenced_ = reader.bool(); break;
         case 32: mayShutDown_ = reader.bool(); break;
         case 40: nextStorageStamp_ = whole(reader, 'uint64', 'next_storage_stamp'); break;
-        case 48: activeController_ = branded(makeNodeId, reader.uint32(), 'active_controller'); break;
         case 56: sessionMs_ = reader.uint32(); break;
         case 64: revision_ = branded(makeRevision, whole(reader, 'uint64', 'revision'), 'revision'); break;
         case 72: term_ = branded(makeTerm, whole(reader, 'uint64', 'term'), 'term'); break;
@@ -283,7 +279,7 @@ export const HeartbeatResponse = {
       }
     }
     arrived(reader, end);
-    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, activeController: activeController_, sessionMs: sessionMs_, revision: revision_, term: term_ };
+    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_ };
   },
   decode(bytes: Uint8Array): HeartbeatResponse {
     return guarded('HeartbeatResponse', bytes, (reader) => HeartbeatResponse.read(reader, reader.len));

@@ -277,7 +277,6 @@ export interface StreamStart {
   /** The leader's log end at its election. */
   readonly epochStart: Offset;
   readonly highWatermark: Offset;
-  readonly logStart: Offset;
   /** Where the batches begin: the follower's end. */
   readonly from: Offset;
 }
@@ -286,7 +285,6 @@ export const StreamStart = {
   write(message: StreamStart, writer: Writer): Writer {
     if (message.epochStart !== 0) writeWhole(writer.uint32(8), 'uint64', message.epochStart);
     if (message.highWatermark !== 0) writeWhole(writer.uint32(16), 'uint64', message.highWatermark);
-    if (message.logStart !== 0) writeWhole(writer.uint32(24), 'uint64', message.logStart);
     if (message.from !== 0) writeWhole(writer.uint32(32), 'uint64', message.from);
     return writer;
   },
@@ -296,20 +294,18 @@ export const StreamStart = {
   read(reader: Reader, end: number): StreamStart {
     let epochStart_: Offset = 0 as Offset;
     let highWatermark_: Offset = 0 as Offset;
-    let logStart_: Offset = 0 as Offset;
     let from_: Offset = 0 as Offset;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: epochStart_ = branded(makeOffset, whole(reader, 'uint64', 'epoch_start'), 'epoch_start'); break;
         case 16: highWatermark_ = branded(makeOffset, whole(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
-        case 24: logStart_ = branded(makeOffset, whole(reader, 'uint64', 'log_start'), 'log_start'); break;
         case 32: from_ = branded(makeOffset, whole(reader, 'uint64', 'from'), 'from'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { epochStart: epochStart_, highWatermark: highWatermark_, logStart: logStart_, from: from_ };
+    return { epochStart: epochStart_, highWatermark: highWatermark_, from: from_ };
   },
   decode(bytes: Uint8Array): StreamStart {
     return guarded('StreamStart', bytes, (reader) => StreamStart.read(reader, reader.len));
