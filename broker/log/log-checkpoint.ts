@@ -5,7 +5,7 @@
  */
 import type { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
-import { writtenPlace } from './log-places.ts';
+import { bytesBelow, writtenPlace } from './log-places.ts';
 import type { LogPlace } from './log-record.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges } from './log-store.ts';
@@ -87,10 +87,7 @@ export function noteFiles(state: LogState, segments: SegmentSet): void {
 /** What lies behind a place: at the recovery point, what recovery would read. */
 export function bytesAbove(segments: SegmentSet, point: LogPlace): number {
   let bytes = 0;
-  for (const segment of segments.all()) {
-    if (segment.baseOffset > point.segmentBase) bytes += segment.bytes;
-    else if (segment.baseOffset === point.segmentBase) bytes += segment.bytes - point.position;
-  }
+  for (const segment of segments.all()) bytes += segment.bytes - bytesBelow(segment, point);
   return bytes;
 }
 

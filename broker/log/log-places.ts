@@ -61,3 +61,12 @@ async function scanTo(
   const reached = offset(end.nextOffset ?? segment.baseOffset);
   return found ?? { offset: reached, segmentBase: segment.baseOffset, position: end.position };
 }
+
+/** So many bytes of a segment lie below a place. */
+export function bytesBelow(
+  segment: { readonly baseOffset: number; readonly bytes: number },
+  place: LogPlace,
+): number {
+  if (segment.baseOffset === place.segmentBase) return place.position;
+  return segment.baseOffset < place.segmentBase ? segment.bytes : 0;
+}

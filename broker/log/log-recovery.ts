@@ -15,10 +15,11 @@ import { defaultLogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { type FilesPlace, keepAside, trimFiles } from './log-files.ts';
 import { type LogKey, logName } from './log-key.ts';
+import { bytesBelow } from './log-places.ts';
 import { freshRecord, type LogRecord } from './log-record.ts';
 import { forgetCompaction, LogChanges, removableTo } from './log-store.ts';
 import { replayProducers } from './producer-replay.ts';
-import { flushedBytesOf, fromOldest, reaches, shortened } from './recovery-start.ts';
+import { fromOldest, reaches, shortened } from './recovery-start.ts';
 import { type FoundEnd, judgeEnd, type RecoveryInput } from './recovery-verdict.ts';
 import { RewrittenFile } from './rewritten-file.ts';
 import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
@@ -116,7 +117,9 @@ async function scan(
     scanned.push(file);
     const lease = await context.handles.lease(file.path, 'write');
     try {
-      const flushedTo = context.rules.rewritesRecovered ? flushedBytesOf(file, known) : file.bytes;
+      const flushedTo = context.rules.rewritesRecovered
+        ? bytesBelow(file, known.recoveryPoint)
+        : file.bytes;
       const rewritten = new RewrittenFile(lease.handle, flushedTo);
       const result = await scanSegment(rewritten, range, ({ header }) => {
         epochs = withBatch(epochs, header.leaderEpoch, header.baseOffset);

@@ -20,12 +20,6 @@ export function reaches(files: readonly SegmentFile[], record: LogRecord): boole
   return file.bytes >= point.position;
 }
 
-/** So many bytes of a file lie below the recovery point. */
-export function flushedBytesOf(file: SegmentFile, { recoveryPoint: point }: LogRecord): number {
-  if (file.baseOffset === point.segmentBase) return point.position;
-  return file.baseOffset < point.segmentBase ? file.bytes : 0;
-}
-
 /**
  * The record with the recovery point moved to the oldest file: everything is checked again. The start
  * stays where it is: where the oldest files are missing nothing of the rest is used, since a log that

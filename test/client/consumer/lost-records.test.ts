@@ -24,29 +24,30 @@ it('the next loop is told of it where the one before was left in the middle of a
 });
 
 it.each([
-  ['', false],
-  [', also after a pause', true],
+  ['', { count: 40, cut: 3, isPaused: false }],
+  [', also after a pause', { count: 40, cut: 3, isPaused: true }],
+  [', also just as many', { count: 20, cut: 1, isPaused: false }],
 ])(
   'it is told where older records lie in the place of all that it read of an epoch%s',
-  async (_, isPaused) => {
+  async (_, { count, cut, isPaused }) => {
     cluster = new FakeCluster();
-    const hw = await withRecords(cluster, 40);
+    const hw = await withRecords(cluster, count);
     const topic = cluster.topics.get('orders');
     const [partition] = topic?.partitions ?? [];
     if (topic === undefined || partition === undefined) throw new Error('there is a topic');
-    const longer = [...partition.batches];
-    cluster.elect(topic, 0, 2, 3);
+    const older = [...partition.batches];
+    cluster.elect(topic, 0, 2, cut);
     await write({ cluster, hw }, 100, 110);
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const records = consumer[Symbol.asyncIterator]();
     for (let taken = 0; taken < 20; taken++) await cluster.run(nextRecord(records));
     if (isPaused) consumer.pause();
     // The first leader is back with all that it had, and has never heard of the second.
-    partition.batches = longer;
+    partition.batches = older;
     partition.epochStarts.pop();
     cluster.elect(topic, 0, 1);
-    consumer.resume();
-    const error = await cluster.run(rejection(records.next()));
+    if (isPaused) consumer.resume();
+    const error = await cluster.run(rejection(records.next()), 10_000);
     expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
     expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
   },
@@ -67,24 +68,4 @@ it('it is told of a second cut while it waits at the place of the first', async 
   await cluster.time.advance(50);
   cluster.elect(topic, 0, 3, 1);
   expect((await cluster.run(second, 10_000)).facts).toMatchObject({ divergedAt: '10' });
-});
-
-it('it is told where just as many older records lie in the place of all that it read of an epoch', async () => {
-  cluster = new FakeCluster();
-  const hw = await withRecords(cluster, 20);
-  const topic = cluster.topics.get('orders');
-  const [partition] = topic?.partitions ?? [];
-  if (topic === undefined || partition === undefined) throw new Error('there is a topic');
-  const asLong = [...partition.batches];
-  cluster.elect(topic, 0, 2, 1);
-  await write({ cluster, hw }, 100, 110);
-  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
-  const records = consumer[Symbol.asyncIterator]();
-  for (let taken = 0; taken < 20; taken++) await cluster.run(nextRecord(records));
-  partition.batches = asLong;
-  partition.epochStarts.pop();
-  cluster.elect(topic, 0, 1);
-  const error = await cluster.run(rejection(records.next()), 10_000);
-  expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
-  expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
 });
