@@ -36,6 +36,15 @@ export async function warmMemory(directory: string, bytes: number): Promise<void
   await held.letGo();
 }
 
+/**
+ * The same without waiting, for rounds of a tenth of a second. Few of them meet the moment at which memory is given
+ * back, whoever runs them, and the median leaves those out; the wait would be twenty times the round.
+ */
+export async function warmMemoryAtOnce(directory: string, bytes: number): Promise<void> {
+  const held = await HeldMemory.take(directory, bytes);
+  await held[Symbol.asyncDispose]();
+}
+
 /** The same for a round that is still being prepared: it can have them once they are let go. */
 export class HeldMemory implements AsyncDisposable {
   readonly #beganMs = performance.now();

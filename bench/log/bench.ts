@@ -4,7 +4,7 @@ import { readdirSync, rmSync } from 'node:fs';
 import type { Bench, BenchContext, BenchOutcome, Goal } from '../harness/bench.ts';
 import { interleave, isSettled, ratios, settle } from '../harness/rounds.ts';
 import { median } from '../harness/statistics.ts';
-import { memoryIsWarm, warmMemory } from '../harness/warm-memory.ts';
+import { memoryIsWarm, warmMemoryAtOnce } from '../harness/warm-memory.ts';
 import { startWorker, type Worker } from '../harness/worker.ts';
 import { groupBytes, type LogAnswer, type LogRequest, windowBytes } from './requests.ts';
 
@@ -93,7 +93,7 @@ async function rate(
 ): Promise<{ readonly rate: number; readonly answer: LogAnswer }> {
   const path = await context.freshDirectory('log');
   const request = make(path);
-  await warmMemory(path, bytesOf(request));
+  await warmMemoryAtOnce(path, bytesOf(request));
   const answer = await worker.ask(request);
   for (const fault of answer.faults) context.invalid(fault);
   rmSync(path, { recursive: true, force: true });
