@@ -13,6 +13,7 @@ import { silentLogger } from '../../proto/ports/logger.ts';
 import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
+import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from './batches.ts';
@@ -116,7 +117,9 @@ function fillWindow(
       }
       if (log.storedEnd >= count) resolve();
     };
-    log.listen({ onStored: refill, onFailure: ({ code }) => reject(new Error(code)) });
+    // Not inside the call: the next write begins behind it, and is under way meanwhile, as that of the reference is.
+    const refillSoon = oncePerTurn(nodeClock, refill);
+    log.listen({ onStored: refillSoon, onFailure: ({ code }) => reject(new Error(code)) });
     refill();
   });
 }
