@@ -77,12 +77,11 @@ export function decodeGroupRecord(
     }
     case 'member': {
       if (kind !== 'm' || name === undefined) return undefined;
-      const { instance, clientHost, rack, topics, topicPattern, sessionTimeoutMs } = body.value;
+      const { instance, clientHost, topics, topicPattern, sessionTimeoutMs } = body.value;
       const member: Member = {
         member: name,
         instance,
         clientHost,
-        rack,
         subscription: { topics, pattern: topicPattern },
         sessionTimeoutMs,
         held: new Map(
@@ -152,11 +151,10 @@ function offsetPlace(
 }
 
 function memberMessage(member: Member) {
-  const { instance, clientHost, rack, subscription, sessionTimeoutMs } = member;
+  const { instance, clientHost, subscription, sessionTimeoutMs } = member;
   return {
     instance,
     clientHost,
-    rack,
     topics: subscription.topics,
     topicPattern: subscription.pattern,
     sessionTimeoutMs,

@@ -123,15 +123,14 @@ export class MemberStream {
 
   #hello(hello: MemberHello): void {
     try {
-      const { group, member, instance, rack, assignor, generation } = hello;
+      const { group, member, instance, assignor, generation } = hello;
       this.#options.allow(group);
-      const names = { member, instance, rack, host: hello.clientHost };
+      const names = { member, instance, host: hello.clientHost };
       for (const [what, name] of Object.entries(names)) checkClientName(what, name, 0);
       const shard = this.#options.coordinator.shardOf(group);
       const joining = {
         member,
         instance,
-        rack,
         assignor,
         generation,
         clientHost: hello.clientHost,

@@ -50,7 +50,7 @@ export class ConsumerParts {
       // Positions carry their epochs, and each cursor makes its token of what it has received.
       session: new Session(),
       readFrom: settings.readFrom,
-      rack: settings.rack === '' ? undefined : settings.rack,
+      rack: settings.rack,
       level: 'session',
       prefetchBytesMax: settings.prefetchBytesMax,
       isOpenEnded: true,

@@ -182,11 +182,10 @@ export class GroupMembership {
   }
 
   #hello(): MemberMessage {
-    const { group, topics, topicPattern, instance, assignor, rack, sessionTimeoutMs } =
-      this.#settings;
+    const { group, topics, topicPattern, instance, assignor, sessionTimeoutMs } = this.#settings;
     const { member } = this;
     const clientHost = this.#parts.channels.headers['highwater-client'] ?? '';
-    const hello = { group, member, instance, topics, topicPattern, assignor, rack, clientHost };
+    const hello = { group, member, instance, topics, topicPattern, assignor, clientHost };
     return {
       message: {
         kind: 'hello',

@@ -39,7 +39,6 @@ export interface Member {
   /** Name of a static member; empty for the others. */
   readonly instance: string;
   readonly clientHost: string;
-  readonly rack: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
   /** What it was told that it may hold and has not released. */

@@ -38,7 +38,6 @@ export interface Joining {
   readonly member: string;
   readonly instance: string;
   readonly clientHost: string;
-  readonly rack: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
   /** Empty: the group's, or uniform. */
@@ -93,7 +92,6 @@ export function decideJoin(
     member: joining.member,
     instance: joining.instance,
     clientHost: joining.clientHost,
-    rack: joining.rack,
     subscription: joining.subscription,
     sessionTimeoutMs: joining.sessionTimeoutMs,
     held: heldAfter(group, before, joining.member),
@@ -197,8 +195,8 @@ function namesBytes(group: GroupState, joining: Joining): number {
   return bytes;
 }
 
-function bytesOf({ member, instance, clientHost, rack, subscription }: Member | Joining): number {
-  const names = [member, instance, clientHost, rack, subscription.pattern, ...subscription.topics];
+function bytesOf({ member, instance, clientHost, subscription }: Member | Joining): number {
+  const names = [member, instance, clientHost, subscription.pattern, ...subscription.topics];
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
 
@@ -246,8 +244,7 @@ function isSame(known: Member, joining: Joining): boolean {
     isSameSubscription(known, joining) &&
     known.sessionTimeoutMs === joining.sessionTimeoutMs &&
     known.instance === joining.instance &&
-    known.clientHost === joining.clientHost &&
-    known.rack === joining.rack
+    known.clientHost === joining.clientHost
   );
 }
 

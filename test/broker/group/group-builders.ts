@@ -34,7 +34,6 @@ export function joining(
     member,
     instance: '',
     clientHost: '',
-    rack: '',
     subscription: { topics, pattern: '' },
     sessionTimeoutMs: 10_000,
     assignor: '',

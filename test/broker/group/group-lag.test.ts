@@ -15,7 +15,7 @@ function groupOf(members: number): GroupState {
   const group = emptyGroup('readers');
   for (let at = 0; at < members; at++)
     group.members.set(`member ${at}`, {
-      ...{ member: `member ${at}`, instance: '', clientHost: '', rack: '' },
+      ...{ member: `member ${at}`, instance: '', clientHost: '' },
       subscription: { topics: [], pattern: '.*' },
       ...{ sessionTimeoutMs: 15_000, held: new Map(), target: new Set() },
     });

@@ -12,7 +12,6 @@ it('a member that holds more partitions than a message from outside may name is 
       member: 'm',
       instance: '',
       clientHost: '',
-      rack: '',
       subscription: { topics: ['a'], pattern: '' },
       sessionTimeoutMs: 10_000,
       held: new Map(keys.map((key) => [key, { given: 1, revoked: undefined }])),

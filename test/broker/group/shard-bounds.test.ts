@@ -9,7 +9,8 @@ it('what one turn decides counts against the bound before it is appended', async
   const line = new Line();
   // A stream hands over all hellos that have come in one turn, and each has the whole member written anew.
   const hellos = (): void => {
-    for (let at = 0; at < 200; at++) shard.join('g', joining('m1', names, { rack: `${at}` }), line);
+    for (let at = 0; at < 200; at++)
+      shard.join('g', joining('m1', names, { clientHost: `${at}` }), line);
   };
   expect(hellos).toThrow(expect.objectContaining({ code: 'OVERLOADED' }));
   await time.advance(1);

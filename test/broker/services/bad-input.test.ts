@@ -126,9 +126,9 @@ describe('a broker', () => {
   });
 
   it('refuses a member whose own names are long or odd (F20)', async () => {
-    const hello = { group: 'g', member: 'm', instance: '', rack: '', assignor: '', clientHost: '' };
+    const hello = { group: 'g', member: 'm', instance: '', assignor: '', clientHost: '' };
     const more = { topics: [], topicPattern: '', sessionTimeoutMs: 0, generation: 0 };
-    for (const name of ['member', 'instance', 'rack', 'clientHost'] as const) {
+    for (const name of ['member', 'instance', 'clientHost'] as const) {
       const closedWith: unknown[] = [];
       const stream = channel.stream(groupService.join, {
         onMessage() {},

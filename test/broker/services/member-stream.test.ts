@@ -55,7 +55,6 @@ const hello = {
   group: 'g',
   member: 'm',
   instance: '',
-  rack: '',
   assignor: '',
   clientHost: '',
   topics: [],

@@ -119,7 +119,6 @@ export interface MemberHello {
   readonly assignor: string;
   /** From 1 second to 10 minutes; 0 means 15 seconds. */
   readonly sessionTimeoutMs: number;
-  readonly rack: string;
   readonly clientHost: string;
   /** The latest that this member was told of the group. One that was deleted since goes on behind it. */
   readonly generation: number;
@@ -134,7 +133,6 @@ export const MemberHello = {
     if (message.topicPattern.length > 0) writer.uint32(42).string(message.topicPattern);
     if (message.assignor.length > 0) writer.uint32(50).string(message.assignor);
     if (message.sessionTimeoutMs !== 0) writer.uint32(56).uint32(message.sessionTimeoutMs);
-    if (message.rack.length > 0) writer.uint32(66).string(message.rack);
     if (message.clientHost.length > 0) writer.uint32(74).string(message.clientHost);
     if (message.generation !== 0) writeWhole(writer.uint32(80), 'uint64', message.generation);
     return writer;
@@ -150,7 +148,6 @@ export const MemberHello = {
     let topicPattern_: string = '';
     let assignor_: string = '';
     let sessionTimeoutMs_: number = 0;
-    let rack_: string = '';
     let clientHost_: string = '';
     let generation_: number = 0;
     while (reader.pos < end) {
@@ -163,14 +160,13 @@ export const MemberHello = {
         case 42: topicPattern_ = reader.string(); break;
         case 50: assignor_ = reader.string(); break;
         case 56: sessionTimeoutMs_ = reader.uint32(); break;
-        case 66: rack_ = reader.string(); break;
         case 74: clientHost_ = reader.string(); break;
         case 80: generation_ = whole(reader, 'uint64', 'generation'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { group: group_, member: member_, instance: instance_, topics: topics_, topicPattern: topicPattern_, assignor: assignor_, sessionTimeoutMs: sessionTimeoutMs_, rack: rack_, clientHost: clientHost_, generation: generation_ };
+    return { group: group_, member: member_, instance: instance_, topics: topics_, topicPattern: topicPattern_, assignor: assignor_, sessionTimeoutMs: sessionTimeoutMs_, clientHost: clientHost_, generation: generation_ };
   },
   decode(bytes: Uint8Array): MemberHello {
     return guarded('MemberHello', bytes, (reader) => MemberHello.read(reader, reader.len));

@@ -79,7 +79,6 @@ export const GroupHead = {
 export interface MemberState {
   readonly instance: string;
   readonly clientHost: string;
-  readonly rack: string;
   readonly topics: readonly string[];
   readonly topicPattern: string;
   readonly sessionTimeoutMs: number;
@@ -93,7 +92,6 @@ export const MemberState = {
   write(message: MemberState, writer: Writer): Writer {
     if (message.instance.length > 0) writer.uint32(10).string(message.instance);
     if (message.clientHost.length > 0) writer.uint32(18).string(message.clientHost);
-    if (message.rack.length > 0) writer.uint32(26).string(message.rack);
     for (const item of message.topics) writer.uint32(34).string(item);
     if (message.topicPattern.length > 0) writer.uint32(42).string(message.topicPattern);
     if (message.sessionTimeoutMs !== 0) writer.uint32(48).uint32(message.sessionTimeoutMs);
@@ -107,7 +105,6 @@ export const MemberState = {
   read(reader: Reader, end: number): MemberState {
     let instance_: string = '';
     let clientHost_: string = '';
-    let rack_: string = '';
     const topics_: string[] = [];
     let topicPattern_: string = '';
     let sessionTimeoutMs_: number = 0;
@@ -118,7 +115,6 @@ export const MemberState = {
       switch (tag) {
         case 10: instance_ = reader.string(); break;
         case 18: clientHost_ = reader.string(); break;
-        case 26: rack_ = reader.string(); break;
         case 34: bounded(topics_.length, 'topics'); topics_.push(reader.string()); break;
         case 42: topicPattern_ = reader.string(); break;
         case 48: sessionTimeoutMs_ = reader.uint32(); break;
@@ -128,7 +124,7 @@ export const MemberState = {
       }
     }
     arrived(reader, end);
-    return { instance: instance_, clientHost: clientHost_, rack: rack_, topics: topics_, topicPattern: topicPattern_, sessionTimeoutMs: sessionTimeoutMs_, held: held_, target: target_ };
+    return { instance: instance_, clientHost: clientHost_, topics: topics_, topicPattern: topicPattern_, sessionTimeoutMs: sessionTimeoutMs_, held: held_, target: target_ };
   },
   decode(bytes: Uint8Array): MemberState {
     return guarded('MemberState', bytes, (reader) => MemberState.read(reader, reader.len));
