@@ -15,6 +15,7 @@ import { errorOfFailure } from '../connection/failure.ts';
 import { commitNote } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
+import type { ReadEpochs } from './core/read-epochs.ts';
 import type { GroupLine } from './group-line.ts';
 import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts';
 
@@ -22,6 +23,8 @@ interface Pending {
   readonly owned: OwnedPartition;
   /** Of the partition when the commit was asked for. */
   readonly course: symbol;
+  /** Of that course. */
+  readonly epochs: ReadEpochs;
   upTo: HandledUpTo;
   readonly waiters: { resolve(): void; reject(error: HighwaterError): void }[];
 }
@@ -57,12 +60,12 @@ export class OffsetCommitter {
 
   /** Commits that everything below is handled. */
   commit(owned: OwnedPartition, upTo: HandledUpTo): Promise<void> {
-    const { course } = owned;
+    const { course, epochs } = owned;
     const known = this.#pending.get(course);
     if (known === undefined && isCommitted({ owned, course, upTo })) return Promise.resolve();
     if (known === undefined) this.#count(owned, 1);
     return new Promise((resolve, reject) => {
-      const pending = known ?? { owned, course, upTo, waiters: [] };
+      const pending = known ?? { owned, course, epochs, upTo, waiters: [] };
       if (upTo.offset > pending.upTo.offset) pending.upTo = upTo;
       pending.waiters.push({ resolve, reject });
       this.#pending.set(course, pending);
@@ -128,12 +131,12 @@ export class OffsetCommitter {
         batch = await this.#continuing(batch, identity);
       if (batch.length === 0) return;
       const offsets = batch.map(
-        ({ owned, upTo }): OffsetCommit => ({
+        ({ owned, epochs, upTo }): OffsetCommit => ({
           topicId: owned.topic.topicId,
           topic: '',
           partition: partitionNumber(owned.partition),
           position: upTo,
-          note: commitNote(owned.partitionsThen),
+          note: commitNote(owned.partitionsThen, epochs.below(upTo.offset)),
         }),
       );
       const { results } = await this.#line.call(
@@ -177,7 +180,7 @@ function continues({ owned, upTo }: Pending, found: Offset | undefined): boolean
   return found >= committed && found <= upTo.offset;
 }
 
-function isCommitted({ owned, course, upTo }: Omit<Pending, 'waiters'>): boolean {
+function isCommitted({ owned, course, upTo }: Omit<Pending, 'epochs' | 'waiters'>): boolean {
   return owned.course === course && owned.committed !== undefined && upTo.offset <= owned.committed;
 }
 

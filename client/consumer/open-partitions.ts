@@ -12,9 +12,10 @@ import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientParts } from '../client-parts.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 import { placeAt, resolveStart, type StartPlace } from '../reader/start-offsets.ts';
-import { partitionsThen } from './commit-note.ts';
+import { partitionsThen, stretchOf } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
+import { ReadEpochs, type Stretch } from './core/read-epochs.ts';
 import type { GroupLine } from './group-line.ts';
 import type { OffsetCommitter } from './offset-committer.ts';
 import { OwnedPartition, partitionKeyOf } from './owned-partition.ts';
@@ -35,6 +36,12 @@ export interface OpenOptions {
   readonly generation: () => number;
   /** As this member found them when it began. */
   readonly topicsBefore: ClusterView['topicsById'];
+}
+
+/** Where the group goes on, and what it has read last before that. */
+interface Committed {
+  readonly start: StartPlace;
+  readonly stretch: Stretch | undefined;
 }
 
 const topicMs = 10_000;
@@ -73,7 +80,7 @@ export async function openPartitions(
 async function open(
   options: OpenOptions,
   one: Given & { readonly beganWith: number | undefined },
-  at: StartPlace | undefined,
+  at: Committed | undefined,
 ): Promise<OwnedPartition> {
   const topic = await topicOf(options, one);
   const { parts, settings, signal } = options;
@@ -82,10 +89,11 @@ async function open(
   const { beganWith = before } = one;
   // All of a partition that was made since was written after the group had asked for the latest.
   const isNew = one.partition >= Math.min(before, beganWith);
-  const start = at ?? (await resolveStart(target, isNew ? 'earliest' : settings.from));
+  const start = at?.start ?? (await resolveStart(target, isNew ? 'earliest' : settings.from));
   const owned = new OwnedPartition(topic, one.partition, one.given, start);
   owned.partitionsThen = beganWith;
-  owned.committed = at?.offset;
+  owned.committed = at?.start.offset;
+  owned.epochs = new ReadEpochs(at?.stretch);
   return owned;
 }
 
@@ -106,11 +114,14 @@ async function pin({ committer, settings }: OpenOptions, owned: OwnedPartition):
   if (owned.next.offset > 0 || settings.from === 'latest') await committer.pin(owned);
 }
 
-function placesOf(commits: readonly OffsetCommit[]): ReadonlyMap<string, StartPlace> {
-  const found = new Map<string, StartPlace>();
-  for (const { topicId, partition, position } of commits) {
+function placesOf(commits: readonly OffsetCommit[]): ReadonlyMap<string, Committed> {
+  const found = new Map<string, Committed>();
+  for (const { topicId, partition, position, note } of commits) {
     if (position === undefined) continue;
-    found.set(partitionKeyOf(topicId, partition), placeAt(position));
+    found.set(partitionKeyOf(topicId, partition), {
+      start: placeAt(position),
+      stretch: stretchOf(note),
+    });
   }
   return found;
 }

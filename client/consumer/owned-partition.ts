@@ -6,6 +6,7 @@ import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { StartPlace } from '../reader/start-offsets.ts';
 import type { TopicPartition } from './consumer-options.ts';
 import { type HandledUpTo, OffsetTracker } from './core/offset-tracker.ts';
+import { ReadEpochs } from './core/read-epochs.ts';
 
 export class OwnedPartition {
   readonly key: string;
@@ -17,8 +18,8 @@ export class OwnedPartition {
   partitionsThen: number;
   /** Undefined while it is not read: paused, or given up by the reads. */
   cursor: PartitionCursor | undefined;
-  /** As the last cursor left it: by it the next one notices that an epoch was lost as a whole. */
-  #stretch: PartitionCursor['stretch'];
+  /** By them the next cursor, and the next member, notices that an epoch was lost as a whole. */
+  epochs = new ReadEpochs();
   tracker = new OffsetTracker();
   /** Of before the last moves, with records that are still being handled. */
   readonly #before = new Set<OffsetTracker>();
@@ -74,15 +75,13 @@ export class OwnedPartition {
 
   /** A cursor that begins at the next record to hand out. */
   openCursor(nowMs: number, drawn: number): PartitionCursor {
-    const stretch = this.#stretch;
     this.cursor = {
       topic: this.topic,
       partition: partitionNumber(this.partition),
       to: undefined,
       next: this.next.offset,
       epoch: this.next.epoch,
-      // One that was only received says nothing of the records before it.
-      stretch: stretch !== undefined && stretch.from < this.next.offset ? stretch : undefined,
+      stretch: this.epochs.below(this.next.offset),
       connection: undefined,
       isHeard: false,
       startedMs: nowMs,
@@ -101,14 +100,13 @@ export class OwnedPartition {
   closeCursor(): PartitionCursor | undefined {
     const { cursor } = this;
     this.cursor = undefined;
-    if (cursor !== undefined) this.#stretch = cursor.stretch;
     return cursor;
   }
 
   /** Goes on elsewhere: what is under way is forgotten, and commits begin anew. */
   moveTo(start: StartPlace): void {
     this.committed = undefined;
-    this.#stretch = undefined;
+    this.epochs = new ReadEpochs();
     this.course = Symbol('course');
     this.#hasMoved = true;
     this.from = start.offset;

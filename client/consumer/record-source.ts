@@ -212,7 +212,10 @@ export class RecordSource {
         chunk.bytes,
         header,
       );
-      if (!batch.isControl && header.lastOffset >= from) return batch;
+      if (!batch.isControl && header.lastOffset >= from) {
+        owned.epochs.read(header.leaderEpoch, Math.max(header.baseOffset, from));
+        return batch;
+      }
       current.at++;
     }
     this.#chunk = undefined;

@@ -5,11 +5,14 @@ import { rejection } from '../client/support/rejection.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 
 it.each([
-  ['fewer', 1],
-  ['as many', 2],
+  ['it', 'fewer', 1],
+  ['it', 'as many', 2],
+  ['its successor', 'fewer', 1],
+  ['its successor', 'as many', 2],
+  ['its successor', 'more', 4],
 ])(
-  'it goes on where the epoch began, if that leader has %s older records there',
-  async (_, count) => {
+  '%s goes on where the epoch began, if that leader has %s older records there',
+  async (who, _, count) => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await runningCluster(roles, 2_000);
     const { time } = world;
@@ -35,10 +38,20 @@ it.each([
     await write('older', count);
     await replace(first, second);
     await write('lost', 2);
-    const consumer = client.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
-    const records = consumer[Symbol.asyncIterator]();
-    for (let taken = 0; taken < 3; taken++) await time.complete(nextRecord(records), 30_000);
+    const join = () => client.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
+    let consumer = join();
+    let records = consumer[Symbol.asyncIterator]();
+    for (let taken = 0; taken < 3; taken++) {
+      const record = await time.complete(nextRecord(records), 30_000);
+      if (who !== 'it') await time.complete(consumer.commit(record), 30_000);
+    }
+    if (who !== 'it') await time.complete(consumer.close(), 30_000);
     await replace(second, first);
+    await write('later', 3);
+    if (who !== 'it') {
+      consumer = join();
+      records = consumer[Symbol.asyncIterator]();
+    }
     const error = await time.complete(rejection(records.next()), 30_000);
     expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '1' } });
     const next = await time.complete(nextRecord(consumer[Symbol.asyncIterator]()), 30_000);
