@@ -32,7 +32,6 @@ import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import { checkProducedBatch } from '../../proto/wire/produce-check.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { Traffic } from '../metrics/traffic.ts';
-import type { ProduceResult } from '../replication/core/effects.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
@@ -223,7 +222,6 @@ function append(
     header,
     { acks, deadlineMs, expectedOffset: write.expectedOffset },
     (result) => {
-      if (isTaken(result)) options.traffic.produced(batch.length, header.recordCount);
       if (result.kind !== 'failed') return decide(topic.topicId, receiptOf(result));
       const leader = options.partitions.leaderFacts(write);
       const { expectedOffset } = write;
@@ -231,14 +229,10 @@ function append(
       decide(topic.topicId, refusalOf(result, { leader, logEndOffset, expectedOffset }));
     },
   );
-  if (replica.state.log.end > endBefore && write.records.length === 0)
-    one.batches.appendedBytes += batch.length;
-}
-
-/** The log has it now, and had not before. */
-function isTaken(result: ProduceResult): boolean {
-  if (result.kind === 'failed') return result.outcome === 'maybe-written';
-  return !result.receipt.isDuplicate;
+  // No answer tells whether the log has taken it now: a duplicate may time out as the first one did.
+  if (replica.state.log.end <= endBefore) return;
+  options.traffic.produced(batch.length, header.recordCount);
+  if (write.records.length === 0) one.batches.appendedBytes += batch.length;
 }
 
 /** What the log has already is no new batch, whatever the topic takes and the clock says by now (rule 6.9). */

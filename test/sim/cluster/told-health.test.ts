@@ -122,6 +122,25 @@ it('a follower that stands still lags by the bytes that it lacks, which wait in 
   expect([await lag(3), await metric(leader, 'queue_bytes{queue="followers"}')]).toEqual([0, 0]);
 });
 
+it('a record that is sent again and again while its level is not reached is counted once', async () => {
+  const { time, client, leader, follower, metric } = await withTopic();
+  const config = { 'semi.sync.timeout.ms': 100 };
+  await time.complete(
+    client.admin.createTopic({ name: 'pair', assignment: [[2, 3]], config }),
+    30_000,
+  );
+  const producer = client.producer({ acks: 'semi-sync' });
+  const send = () => producer.send({ topic: 'pair', value: 'v' });
+  await time.complete(send(), 30_000);
+  const before = (await metric(leader, 'produced_records_total')) ?? 0;
+  follower.pause();
+  const sending = send();
+  await time.advance(1_000);
+  follower.resume();
+  await time.complete(sending, 30_000);
+  expect(await metric(leader, 'produced_records_total')).toBe(before + 1);
+});
+
 it('what a slow disk has not stored is told as its queue', async () => {
   const { time, leader, send, metric } = await withTopic();
   leader.slowDown(200);
