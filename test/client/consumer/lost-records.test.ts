@@ -69,3 +69,30 @@ it('it is told of a second cut while it waits at the place of the first', async 
   cluster.elect(topic, 0, 3, 1);
   expect((await cluster.run(second, 10_000)).facts).toMatchObject({ divergedAt: '10' });
 });
+
+it('a later member goes back to where its group began to read an epoch that is lost', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 40);
+  const topic = cluster.topics.get('orders');
+  const [partition] = topic?.partitions ?? [];
+  if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+  const longer = [...partition.batches];
+  cluster.elect(topic, 0, 2, 3);
+  await write({ cluster, hw }, 100, 110);
+  const join = () => hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  // The second begins in the middle of that epoch.
+  for (const count of [15, 5]) {
+    const member = join();
+    const records = member[Symbol.asyncIterator]();
+    for (let taken = 0; taken < count; taken++)
+      await cluster.run(member.commit(await cluster.run(nextRecord(records))));
+    await cluster.run(member.close());
+  }
+  partition.batches = longer;
+  partition.epochStarts.pop();
+  cluster.elect(topic, 0, 1);
+  const last = join();
+  const error = await cluster.run(rejection(last[Symbol.asyncIterator]().next()));
+  expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
+  expect((await cluster.run(nextRecord(last[Symbol.asyncIterator]()))).text()).toBe('10');
+});
