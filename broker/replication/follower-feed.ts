@@ -135,18 +135,12 @@ export class FollowerFeed implements SlotFeed {
     const { role } = replica.state;
     // The follower has heard first how the round ended. Refused, it would pause, and every ack with it.
     if (role.kind === 'promised' && role.epoch === open.leaderEpoch)
-      replica.onceMoved(() => this.#afterRound(slot, open));
-    else this.#findStart(slot, open);
-  }
-
-  /** A replica that has stopped meanwhile answers nothing, and the one in its place knows of no opening. */
-  #afterRound(slot: FeedSlot, open: OpenReplica): void {
-    if (this.#slots.get(slot.number) !== slot) return;
-    if (slot.replica.state.role.kind === 'stopped') this.#giveUp(slot);
+      replica.onceMoved(() => this.#findStart(slot, open));
     else this.#findStart(slot, open);
   }
 
   #findStart(slot: FeedSlot, open: OpenReplica): void {
+    if (this.#slots.get(slot.number) !== slot) return;
     const start = feedStart(slot.replica.log, open);
     if (start === undefined) this.#opened(slot, open);
     else

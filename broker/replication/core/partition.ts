@@ -87,11 +87,12 @@ export function createPartition(start: PartitionStart): PartitionState {
 
 /**
  * Takes one input into the state and appends what is to be done to `effects`, which the caller owns
- * and may use again. Total: a replica that has stopped only refuses, to write and to lead.
+ * and may use again. Total: a replica that has stopped only refuses: to write, to feed, to lead.
  */
 export function step(state: PartitionState, input: Input, effects: Effect[]): void {
   if (state.role.kind === 'stopped') {
     if (input.kind === 'produce') refuseStopped(input.token, effects);
+    if (input.kind === 'follower-opened') onFollowerOpened(state, input, effects);
     if (input.kind === 'metadata' && state.role.why === 'log-failed')
       onMetadataAfterFailure(state, input.metadata, effects);
     return;

@@ -48,6 +48,18 @@ it.each(['stop', 'log-failed'] as const)(
   },
 );
 
+it.each(['stop', 'log-failed'] as const)(
+  'an opening that comes after the replica has ended by `%s` is refused too',
+  async (kind) => {
+    const { world, driver, dial } = await dialledLeader();
+    driver.step({ kind });
+    const link = dial(3);
+    link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch: 1 });
+    await world.settle();
+    expect(link.frames).toMatchObject([{ opened: [{ answer: { kind: 'refused' } }] }]);
+  },
+);
+
 it('an opening of another epoch is refused at once', async () => {
   const { answers } = await openedInRound(1);
   expect(answers()).toEqual(['refused']);
