@@ -5,10 +5,17 @@
  * are about to go, claim them in a round, and lead with them (rule B2.8).
  */
 import { type LogKey, logName } from '../log/log-key.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { PartitionState } from '../replication/core/state.ts';
+import type { ReplicaLog } from '../replication/replica-log.ts';
+
+interface EndedReplica extends LogKey {
+  readonly state: Pick<PartitionState, 'streams'>;
+  readonly log: Pick<ReplicaLog, 'cutting'>;
+}
 
 export class FormerReplicas {
-  readonly #streams = new Map<string, number>();
+  /** One number for all: one for each would stay for as long as its replica might come back. */
+  #streams = 0;
   readonly #cutting = new Set<string>();
   readonly #onCut: (keys: readonly LogKey[]) => void;
 
@@ -17,9 +24,9 @@ export class FormerReplicas {
     this.#onCut = onCut;
   }
 
-  add({ topicId, partition, state, log }: PartitionDriver): void {
+  add({ topicId, partition, state, log }: EndedReplica): void {
     const key = { topicId, partition };
-    this.#streams.set(logName(key), state.streams);
+    this.#streams = Math.max(this.#streams, state.streams);
     if (log.cutting === undefined) return;
     this.#cutting.add(logName(key));
     const ended = (): void => {
@@ -34,13 +41,8 @@ export class FormerReplicas {
     return this.#cutting.has(logName(key));
   }
 
-  /** Streams that they have opened: leaders ignore lower ones. */
-  streamsOf(key: LogKey): number {
-    return this.#streams.get(logName(key)) ?? 0;
-  }
-
-  /** Its topic was deleted. */
-  forget(key: LogKey): void {
-    this.#streams.delete(logName(key));
+  /** The highest stream that any has opened: leaders ignore lower ones, and do not mind a gap. */
+  get streams(): number {
+    return this.#streams;
   }
 }

@@ -238,7 +238,6 @@ export class PartitionTable {
       return replicas.includes(this.#options.nodeId) ? [{ topicId, partition }] : [];
     });
     this.#drop(keys);
-    for (const key of keys) this.#former.forget(key);
   }
 
   /** The replicas are not to be here any more: their logs go, those too that nobody has opened. */
@@ -285,7 +284,7 @@ export class PartitionTable {
   #host(log: PartitionLog, { topic, partition }: HostedPartition, isStart: boolean): void {
     log.configure(logConfigOf(topic));
     this.#repair.hosted({ log, partition, isCompacted: topic.settings.compacts });
-    const streams = this.#former.streamsOf(log.key);
+    const { streams } = this.#former;
     const driver = openReplica(this.#options, log, { partition, isStart, streams });
     this.#drivers.set(logName(log.key), driver);
     this.#tell(driver, topic, partition);

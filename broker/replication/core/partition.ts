@@ -51,7 +51,7 @@ export interface PartitionStart {
   /** The epoch in which the image at registration had this node as leader: an earlier incarnation. */
   readonly forfeitedEpoch: LeaderEpoch | undefined;
   readonly isLeaseHeld: boolean;
-  /** Streams that this incarnation has opened for the replica before; none by default. */
+  /** No stream that this incarnation has opened for the replica before is higher; 0 by default. */
   readonly streams?: number;
   readonly rules?: Rules;
 }
