@@ -207,16 +207,13 @@ class NodeStart {
   }
 
   #createEndpoint(self: NodeId, storageId: StorageId, clusterId: ClusterId): LinkEndpoint {
-    const { network, clock, random, logger } = this.#machine;
-    const identity = {
-      clusterId,
-      nodeId: self,
-      storageId,
-      incarnationId: this.#incarnation,
-      ...featureLevels,
-    };
-    const named = parseQuorum(this.#text('quorum'));
-    this.#endpoint = createLinkEndpoint({ identity, network, clock, random, logger, named });
+    const ids = { clusterId, nodeId: self, storageId, incarnationId: this.#incarnation };
+    this.#endpoint = createLinkEndpoint({
+      ...this.#machine,
+      identity: { ...ids, ...featureLevels },
+      named: parseQuorum(this.#text('quorum')),
+      timings: { hangUpMs: this.#number('session-ms') },
+    });
     return this.#endpoint;
   }
 

@@ -160,8 +160,8 @@ class Endpoint implements LinkEndpoint {
         this.#presence.up(peer);
         if (dialled === undefined) this.#pacing.dialledBy(peer);
       },
+      onHungUp: (gone) => this.#sessions.delete(gone),
       onDown: (down, reason, detail) => {
-        this.#sessions.delete(down);
         ended(down);
         const { peer, remote } = down;
         this.#log.down({ to: dialled, peer, remote, reason, detail });

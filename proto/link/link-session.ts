@@ -2,7 +2,8 @@
  * One link from its first byte to its end: hello, heartbeats, silence, and the frames in between.
  *
  * Invariants: (1) nothing but a hello is read or sent before the peer is known and fits; (2) every
- * wait has a limit, so a session always comes to an end or is heard from; (3) `onDown` is called once.
+ * wait has a limit, so a session always comes to an end or is heard from; (3) `onDown` and `onHungUp`
+ * are called once each.
  */
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
@@ -34,6 +35,8 @@ export interface LinkSessionOptions {
   onUp(session: LinkSession, peer: PeerIdentity): void;
   /** `detail` is for the log: what was seen. */
   onDown(session: LinkSession, reason: LinkCloseReason, detail: string): void;
+  /** The wire is closed: with the link, or after a silent one has lingered. */
+  onHungUp(session: LinkSession): void;
 }
 
 export class LinkSession implements WireHandlers {
@@ -41,7 +44,7 @@ export class LinkSession implements WireHandlers {
   readonly #outbox: Outbox;
   readonly #streams: StreamTable;
   readonly #decoder: FrameDecoder;
-  #phase: 'waiting' | 'dialling' | 'greeting' | 'up' | 'down' = 'waiting';
+  #phase: 'waiting' | 'dialling' | 'greeting' | 'up' | 'lingering' | 'down' = 'waiting';
   #wire: Wire | undefined;
   #isSure = true;
   /** The limit of the present phase; once up, the heartbeat. */
@@ -74,7 +77,7 @@ export class LinkSession implements WireHandlers {
   }
 
   get isDown(): boolean {
-    return this.#phase === 'down';
+    return this.#phase === 'lingering' || this.#phase === 'down';
   }
 
   /** The peer, once its hello was taken. */
@@ -124,6 +127,8 @@ export class LinkSession implements WireHandlers {
   onBytes(chunk: Buffer): void {
     if (this.#phase === 'greeting') this.#greet(chunk);
     else if (this.#phase === 'up') this.#heard(this.#decoder.push(chunk));
+    // The way is free again, and the peer still believes in this link.
+    else if (this.#phase === 'lingering') this.#hangUp('silent');
   }
 
   space(): Buffer | undefined {
@@ -140,18 +145,30 @@ export class LinkSession implements WireHandlers {
     this.fail(reason === 'refused' && !this.#isSure ? 'unreachable' : reason, detail);
   }
 
-  /** Ends the link. Harmless when it has ended. */
+  /** Ends the link. When it has ended, this only closes a wire that lingers. */
   fail(reason: LinkCloseReason, detail: string): void {
     if (this.#phase === 'down') return;
+    if (this.#phase === 'lingering') return this.#hangUp('silent');
     this.#phase = 'down';
-    this.#timer?.cancel();
     this.#decoder.stop();
     this.#outbox.stop();
     this.#streams.end(reason);
+    const { clock, timings } = this.#options;
+    const lingerMs = reason === 'silent' ? this.#heardAt + timings.hangUpMs - clock.now() : 0;
+    if (lingerMs > 0) {
+      this.#phase = 'lingering';
+      this.#limit(lingerMs, () => this.#hangUp(reason));
+    } else this.#hangUp(reason);
+    this.#options.onDown(this, reason, detail);
+  }
+
+  #hangUp(reason: LinkCloseReason): void {
+    this.#phase = 'down';
+    this.#timer?.cancel();
     // After a mismatch the peer is still to read this side's hello.
     if (reason === 'mismatch' || reason === 'local') this.#wire?.end();
     else this.#wire?.destroy();
-    this.#options.onDown(this, reason, detail);
+    this.#options.onHungUp(this);
   }
 
   #awaitHello(): void {

@@ -10,6 +10,11 @@ export interface LinkTimings {
   readonly heartbeatMs: number;
   /** Nothing heard for so long closes the link as silent. Several heartbeats fit in. */
   readonly silentMs: number;
+  /**
+   * The wire of a silent link stays open until nothing was heard for so long. A peer that still hears this
+   * side would take its closing for the end of this process, and not wait for the session (rule 6.8).
+   */
+  readonly hangUpMs: number;
   /** The wait before the second attempt in a row; each further failure doubles it. */
   readonly backoffMsMin: number;
   /** The longest wait, and how long a link must have been up to count as a success. */
@@ -21,6 +26,7 @@ export const defaultLinkTimings: LinkTimings = {
   dialMs: 2_000,
   heartbeatMs: 500,
   silentMs: 2_000,
+  hangUpMs: 0,
   backoffMsMin: 25,
   backoffMsMax: 500,
 };

@@ -57,3 +57,23 @@ test('streams that come and go faster than their frames leave do not cost the ot
   a.endpoint.open(b.address, 'control', later);
   await world.until(() => accepted[0]?.seen.frames.length === 1 && later.opened.length === 1);
 });
+
+test.each(['the peer is heard again', 'the endpoint is closed'])(
+  'the wire of a silent link stays open until %s',
+  async (ending) => {
+    const a = await world.node(1, { timings: { hangUpMs: 60_000 } });
+    const b = await world.node(2, { timings: { silentMs: 60_000 } });
+    const accepted = acceptAll(b, 'control');
+    const seen = recorder();
+    a.endpoint.open(b.address, 'control', seen);
+    await world.settle();
+    world.network.cut(b.address.nodeId, a.address.nodeId);
+    await world.time.advance(5_000);
+    expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], []]);
+
+    if (ending === 'the peer is heard again') world.network.healAll();
+    else void a.endpoint.close();
+    await world.time.advance(1_000);
+    expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], ['closed']]);
+  },
+);

@@ -1,0 +1,32 @@
+/** A link ends after two seconds of silence. That must not end a session which is to be longer. */
+import { expect, it } from 'vitest';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { calmCluster } from './calm-cluster.ts';
+
+const [controller, broker] = [nodeId(1), nodeId(2)];
+
+it.each([
+  ['to', controller, broker],
+  ['from', broker, controller],
+])('a cut of the way %s a broker fences it only once its session is over', async (_, from, to) => {
+  const { world, cluster } = calmCluster(['controller', 'broker'], undefined, {
+    sessionMs: 10_000,
+  });
+  const isFenced = () => cluster.image.brokers.get(broker)?.state !== 'active';
+  const isFencedWithin = async (ms: number): Promise<boolean> => {
+    const endMs = world.time.clock.now() + ms;
+    while (!isFenced() && world.time.clock.now() < endMs) await world.time.advance(10);
+    return isFenced();
+  };
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+
+  for (const cutMs of [2_700, 5_000, 8_000]) {
+    world.network.cut(from, to);
+    expect(await isFencedWithin(cutMs)).toBe(false);
+    world.network.healAll();
+    expect(await isFencedWithin(5_000)).toBe(false);
+  }
+  world.network.cut(from, to);
+  expect(await isFencedWithin(14_000)).toBe(true);
+});
