@@ -44,10 +44,7 @@ export async function createGroupsTopic(forward: ControllerForward): Promise<voi
     validateOnly: false,
   };
   try {
-    await forward.change(adminService.createTopic, request, {
-      principal: { name: 'broker', roles: new Set(['admin']) },
-      deadlineMs: 10_000,
-    });
+    await forward.change(adminService.createTopic, request, 10_000);
   } catch (caught) {
     const error = HighwaterError.from(caught);
     if (error.code !== 'TOPIC_EXISTS') throw error;

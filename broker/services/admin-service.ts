@@ -22,7 +22,7 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../proto/ports/rpc.ts';
-import type { Authorizer, Principal } from '../access/authorizer.ts';
+import type { Authorizer } from '../access/authorizer.ts';
 import type { ControllerForward } from './controller-forward.ts';
 import { deleteRecords } from './delete-records.ts';
 import { describeCluster } from './describe-cluster.ts';
@@ -46,19 +46,14 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
   const change = <Request extends { readonly requestId: string }, Response>(
     method: UnaryMethod<Request, Response>,
   ): void =>
-    registry.unary(method, (request, context) =>
-      forward.change(method, request, {
-        principal: admin(authorizer, context),
-        deadlineMs: context.deadlineMs,
-      }),
-    );
-  registry.unary(adminService.createTopic, async (request, context) => {
-    const principal = admin(authorizer, context);
-    refuseInternal(request.name);
-    return forward.change(adminService.createTopic, request, {
-      principal,
-      deadlineMs: context.deadlineMs,
+    registry.unary(method, (request, context) => {
+      admin(authorizer, context);
+      return forward.change(method, request, context.deadlineMs);
     });
+  registry.unary(adminService.createTopic, async (request, context) => {
+    admin(authorizer, context);
+    refuseInternal(request.name);
+    return forward.change(adminService.createTopic, request, context.deadlineMs);
   });
   change(adminService.deleteTopic);
   change(adminService.alterTopic);
@@ -103,10 +98,8 @@ function answered<Request, Response>(
   return (request, context) => new Promise((resolve) => resolve(answer(request, context)));
 }
 
-function admin(authorizer: Authorizer, context: RpcCallContext): Principal {
-  const principal = authorizer.principalOf(context);
-  authorizer.authorize(principal, 'admin', { kind: 'cluster' });
-  return principal;
+function admin(authorizer: Authorizer, context: RpcCallContext): void {
+  authorizer.authorize(authorizer.principalOf(context), 'admin', { kind: 'cluster' });
 }
 
 /** Topics that only brokers make, change and empty: in them is what groups have committed. */

@@ -2,7 +2,6 @@
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { Random } from '../../proto/ports/random.ts';
 import type { UnaryMethod } from '../../proto/ports/rpc.ts';
-import type { Principal } from '../access/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
 
 export class ControllerForward {
@@ -14,16 +13,16 @@ export class ControllerForward {
     this.#random = random;
   }
 
+  /** The caller has checked that whoever asks may do this: no controller does. */
   async change<Request extends { readonly requestId: string }, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
-    { principal, deadlineMs }: { readonly principal: Principal; readonly deadlineMs: number },
+    deadlineMs: number,
   ): Promise<Response> {
     // A client that named the change itself may also retry it through another broker.
     const requestId = request.requestId === '' ? this.#random.uuid() : request.requestId;
     const message = {
       path: method.path,
-      principal: principal.name,
       request: Buffer.concat(method.request.encode({ ...request, requestId })),
     };
     const answer = await this.#controller.call(controlMethods.forward, message, deadlineMs);

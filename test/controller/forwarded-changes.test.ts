@@ -18,7 +18,7 @@ function drains() {
   const { path, request, response } = adminService.drainBroker;
   const drain = async (requestId: string, undo: boolean) => {
     const bytes = Buffer.concat(request.encode({ requestId, nodeId: nodeId(1), undo }));
-    const message = { path, principal: 'somebody', request: bytes };
+    const message = { path, request: bytes };
     const answer = await decideForwarded(decisions, queue, message);
     return response.decode(answer.response);
   };

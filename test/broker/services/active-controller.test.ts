@@ -20,7 +20,7 @@ function toldAfter(...failures: HighwaterError[]): Promise<unknown> {
     source: { activeController: nodeId(1), isOver: false, watch: () => () => undefined },
     clock: time.clockFor('broker'),
   });
-  const message = { path: '/CreateTopic', principal: 'alice', request: Buffer.alloc(0) };
+  const message = { path: '/CreateTopic', request: Buffer.alloc(0) };
   const answer = controller.call(controlMethods.forward, message, 5_000);
   return time.complete(
     answer.catch((caught: unknown) => caught),

@@ -14,7 +14,7 @@ import { emptyImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import type { RpcChannel, RpcHeaders } from '../../../proto/ports/rpc.ts';
+import type { RpcChannel, RpcHeaders, UnaryMethod } from '../../../proto/ports/rpc.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { batch } from '../log/batches.ts';
 import { topic } from '../log/log-world.ts';
@@ -31,6 +31,12 @@ const write = {
   batches: [bytes],
   partitions: [{ ...place, records: [], batchBytes: bytes.length }],
 } as const;
+
+const passedOn = [
+  ...(['createTopic', 'deleteTopic', 'alterTopic', 'addPartitions'] as const),
+  ...(['drainBroker', 'removeBroker', 'electLeader', 'reassignPartition'] as const),
+  ...(['changeVoter', 'transferController', 'finaliseFeatures'] as const),
+];
 
 type Ask = (channel: RpcChannel, headers: RpcHeaders) => Promise<unknown>;
 
@@ -94,6 +100,13 @@ const calls: readonly (readonly [name: string, wrongRole: string, ask: Ask])[] =
       return channel.unary(adminService.deleteRecords, wish, options(headers));
     },
   ],
+  // Controllers take what a broker passes on without asking who wanted it.
+  ...passedOn.map((name) => {
+    const method: UnaryMethod<unknown, unknown> = adminService[name];
+    const ask: Ask = (channel, headers) =>
+      channel.unary(method, method.request.decode(Buffer.alloc(0)), options(headers));
+    return [name, 'produce,consume,read', ask] as const;
+  }),
 ];
 
 function options(headers: RpcHeaders) {

@@ -640,18 +640,17 @@ export const PromiseAnswersResponse = {
   },
 };
 
-/** An administrative change that a broker passes on for a client, as it came. */
+/** An administrative change that a broker passes on for a client, as it came. That broker has checked who asks:
+ * controllers know no clients, and trust whoever speaks on a link. */
 export interface ForwardRequest {
   /** Path of the RPC. */
   readonly path: string;
-  readonly principal: string;
   readonly request: Buffer;
 }
 
 export const ForwardRequest = {
   write(message: ForwardRequest, writer: Writer): Writer {
     if (message.path.length > 0) writer.uint32(10).string(message.path);
-    if (message.principal.length > 0) writer.uint32(18).string(message.principal);
     if (message.request.length > 0) writer.uint32(26).bytes(message.request);
     return writer;
   },
@@ -660,19 +659,17 @@ export const ForwardRequest = {
   },
   read(reader: Reader, end: number): ForwardRequest {
     let path_: string = '';
-    let principal_: string = '';
     let request_: Buffer = noBytes;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: path_ = reader.string(); break;
-        case 18: principal_ = reader.string(); break;
         case 26: request_ = asBuffer(reader.bytes()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { path: path_, principal: principal_, request: request_ };
+    return { path: path_, request: request_ };
   },
   decode(bytes: Uint8Array): ForwardRequest {
     return guarded('ForwardRequest', bytes, (reader) => ForwardRequest.read(reader, reader.len));
