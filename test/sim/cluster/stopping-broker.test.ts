@@ -2,8 +2,12 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
+import { batch } from '../../broker/log/batches.ts';
 import { runningCluster } from './calm-cluster.ts';
+import type { PlacedPartition } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Three brokers, and a client that follows the first of them. */
@@ -65,4 +69,25 @@ it('events that a stopping broker was telling go on through another', async () =
   await time.advance(200);
   await time.complete(client.admin.createTopic({ name: 'later', assignment: [[3, 4]] }), 100);
   expect((await time.complete(first, 300)).value).toMatchObject({ subject: 'later' });
+});
+
+it('a write that comes late on an open stream is refused, and not left in doubt', async () => {
+  const { time, cluster, followed, brokers } = await following([[2, 3]]);
+  const channel = cluster.clientMachine('w').connector.connect(brokers.join(), 'control');
+  const { topic } = cluster.partitions()[0] as PlacedPartition;
+  const answers: unknown[] = [];
+  const stream = channel.stream(produceService.produceStream, {
+    onMessage: ({ partitions }) => answers.push(partitions[0]?.outcome?.value),
+    onClose: () => undefined,
+  });
+  await time.advance(20);
+  followed.restart();
+  await time.advance(700);
+
+  const bytes = batch({ baseOffset: 0 });
+  const place = { topicId: topic.topicId, topic: '', partition: partitionNumber(0) };
+  const partitions = [{ ...place, records: [], batchBytes: bytes.length }];
+  stream.send({ requestId: 1, acks: 'all', timeoutMs: 0, batches: [bytes], partitions });
+  await time.advance(20);
+  expect(answers).toMatchObject([{ code: 'NOT_LEADER', maybeWritten: false }]);
 });
