@@ -93,11 +93,12 @@ export function bytesAbove(segments: SegmentSet, point: LogPlace): number {
 
 /** A log that was only read: nothing of it needs to be kept in memory. */
 async function unload(life: LogLifecycle): Promise<void> {
-  await life.writer.exclusive(async () => {
+  await life.writer.exclusive(() =>
     // A reader may just be opening it: let go now it would be opened a second time beside that.
-    await life.whenLoaded();
-    if (!life.isMarked && life.writer.unstoredBytes === 0) life.becomeIdle();
-  });
+    life.whenLoaded(() => {
+      if (!life.isMarked && life.writer.unstoredBytes === 0) life.becomeIdle();
+    }),
+  );
 }
 
 /** One snapshot at or below the watermark stays: nothing is ever truncated below that. */

@@ -8,7 +8,8 @@
  */
 import type { Offset } from '../../proto/model/offset.ts';
 import { ProducerState } from './core/producer-state.ts';
-import { type LogIdentity, loadSegments, wasRemoved } from './load-segments.ts';
+import type { LogIdentity } from './load-segments.ts';
+import { LoadedSegments } from './loaded-segments.ts';
 import { type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
@@ -47,12 +48,9 @@ export class LogLifecycle {
   #hasChanged = false;
   /** Resolves once the active mark is durable; undefined while the log is not marked. */
   #marked: Promise<void> | undefined;
-  #loading: Promise<SegmentSet> | undefined;
-  #segments: SegmentSet | undefined;
+  readonly #segments = new LoadedSegments(this);
   #reader: LogReader | undefined;
   #isReplaying = false;
-  /** What a pass of compaction left behind in an earlier process has been finished or removed. */
-  #isTidy = false;
   #operations: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -72,11 +70,11 @@ export class LogLifecycle {
   }
 
   get bytes(): number {
-    return this.#segments?.bytes ?? this.state.bytes;
+    return this.loadedSegments?.bytes ?? this.state.bytes;
   }
 
   get retentionHint(): RetentionHint {
-    const oldest = this.#segments?.oldestTimestamp;
+    const oldest = this.loadedSegments?.oldestTimestamp;
     return { bytes: this.bytes, oldestTimestamp: oldest ?? this.state.oldestTimestamp };
   }
 
@@ -111,7 +109,7 @@ export class LogLifecycle {
 
   /** The segments if they are loaded. */
   get loadedSegments(): SegmentSet | undefined {
-    return this.#segments;
+    return this.#segments.current;
   }
 
   /** The state of idempotence; undefined while it is being read from the log again. */
@@ -130,8 +128,7 @@ export class LogLifecycle {
 
   /** Loads the segments, once. */
   segments(): Promise<SegmentSet> {
-    this.#loading ??= this.context.loads.run(() => this.#load());
-    return this.#loading;
+    return this.#segments.get();
   }
 
   /** The segments for whoever only looks: the next checkpoint lets go of them again. */
@@ -140,9 +137,9 @@ export class LogLifecycle {
     return this.segments();
   }
 
-  /** Resolves when no loading is under way. */
-  async whenLoaded(): Promise<void> {
-    await this.#loading?.catch(() => undefined);
+  /** Does the work when no loading is under way. */
+  whenLoaded(work: () => void): Promise<void> {
+    return this.#segments.whenLoaded(work);
   }
 
   /** Marks the log as active; resolves when that is durable. */
@@ -202,10 +199,8 @@ export class LogLifecycle {
   /** Only in the writer's exclusive work, with everything recorded: back to the record alone. */
   becomeIdle(): void {
     this.writer.rest();
-    if (!this.isAbandoned) this.#segments?.keepIndex();
-    this.#segments?.release();
-    this.#segments = undefined;
-    this.#loading = undefined;
+    if (!this.isAbandoned) this.loadedSegments?.keepIndex();
+    this.#segments.replace(undefined);
     this.#reader?.forgetPlaces();
     this.#reader = undefined;
     this.#marked = undefined;
@@ -214,9 +209,7 @@ export class LogLifecycle {
 
   /** Only inside a cut, with the segments that were cut: those of a short log were opened for it. */
   goOnWith(segments: SegmentSet): void {
-    if (this.#segments !== segments) this.#segments?.release();
-    this.#segments = segments;
-    this.#loading = Promise.resolve(segments);
+    this.#segments.replace(segments);
   }
 
   /** Only inside a cut: memory agrees with the files again. */
@@ -244,14 +237,15 @@ export class LogLifecycle {
     this.isClosed = true;
     this.isAbandoned = true;
     await this.operation(() =>
-      this.writer.exclusive(async () => {
+      this.writer.exclusive(() =>
         // A reader may just be opening it, which trims files: those of the log that comes in its place.
-        await this.whenLoaded();
-        this.writer.reset(this.state.logEndOffset);
-        this.becomeIdle();
-        this.tail.clear();
-        this.listener?.onStored(this.writer.stored); // Who waits for the log to catch up waits no more.
-      }),
+        this.whenLoaded(() => {
+          this.writer.reset(this.state.logEndOffset);
+          this.becomeIdle();
+          this.tail.clear();
+          this.listener?.onStored(this.writer.stored); // Who waits for the log to catch up waits no more.
+        }),
+      ),
     );
   }
 
@@ -269,15 +263,6 @@ export class LogLifecycle {
     } finally {
       this.isCutting = this.state.awaitsRepair;
     }
-  }
-
-  async #load(): Promise<SegmentSet> {
-    // The files at its place belong to the log that was made anew there.
-    if (this.isAbandoned) throw wasRemoved(this);
-    const log = { state: this.state, isTidy: this.#isTidy };
-    this.#segments = await loadSegments(this.context, this, log);
-    this.#isTidy = true;
-    return this.#segments;
   }
 
   #replayProducers(): void {
