@@ -60,15 +60,15 @@ async function repair(
     await life.mark();
     return;
   }
+  // The node ends and flushes nothing more: going on from `end` would count all below it as flushed.
+  if (code === 'STORAGE_ERROR') return;
   await writer.exclusive(async () => {
-    if (code === 'DISK_FULL') {
-      // What was written and not stored lies below the end: it is stored before it counts.
-      const segments = await life.segments();
-      await writer.files.flush(end);
-      await forgetJournal(life, segments);
-      const request = { key: life.key, segments, config: life.config, end };
-      state.producers = await replayProducers(context, request);
-    }
+    // What was written and not stored lies below the end: it is stored before it counts.
+    const segments = await life.segments();
+    await writer.files.flush(end);
+    await forgetJournal(life, segments);
+    const request = { key: life.key, segments, config: life.config, end };
+    state.producers = await replayProducers(context, request);
     life.resetMemory(end);
     life.isCutting = false;
   });
