@@ -54,7 +54,7 @@ function addLagGauges(registry: MetricsRegistry, source: NodeMetricsSource): voi
   );
   registry.gauge(
     'highwater_follower_lag_ms',
-    'Time since a follower last had everything, by partition led here. Of one that is out of the in-sync set it may tell less: the time that it was away counts only until it is back.',
+    'Time since a follower last had everything, by partition led here.',
     () => samples('ms'),
   );
   const lagBytes = new LagBytes(source.clock, measureMs);

@@ -2,9 +2,11 @@
 import type { ReplicaProgress } from '../../proto/generated/highwater/v1/admin.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import { lagMs } from '../replication/core/lag.ts';
+import { behindSinceMs } from '../replication/core/lag.ts';
 import { lagBytesOf } from '../replication/lag-bytes.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+
+type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'>;
 
 /** The same with the bytes that each follower has not stored yet. */
 export async function measuredProgressOf(replica: PartitionDriver): Promise<ReplicaProgress[]> {
@@ -15,10 +17,8 @@ export async function measuredProgressOf(replica: PartitionDriver): Promise<Repl
 }
 
 /** The leader's row first, then one for each follower that it hears; bytes are not measured. */
-export function progressOf(
-  replica: Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs'>,
-): ReplicaProgress[] {
-  const { state, watermark } = replica;
+function progressOf(replica: TimedReplica): ReplicaProgress[] {
+  const { state, watermark, nowMs, ledSinceMs } = replica;
   const { role, log } = state;
   const own = {
     nodeId: state.self,
@@ -30,15 +30,14 @@ export function progressOf(
   };
   if (role.kind !== 'leader') return [own];
   const followers = Array.from(role.followers, ([nodeId, progress]) => {
-    // Once it is out of the in-sync set the leader counts no time for a follower that is away.
-    const awayMs = progress.phase === 'closed' ? replica.nowMs - progress.closedMs : 0;
+    const sinceMs = Math.max(ledSinceMs, behindSinceMs(state, progress) ?? nowMs);
     return {
       nodeId,
       logEnd: progress.logEnd,
       storedEnd: progress.storedEnd ?? log.start,
       highWatermark: watermark,
       lagBytes: 0,
-      lagMs: Math.round(Math.max(0, awayMs, lagMs(state, role, nodeId))),
+      lagMs: Math.round(nowMs - sinceMs),
     };
   });
   return [own, ...followers];
@@ -56,9 +55,7 @@ export interface FollowerLag {
  * Of every follower of a leader. One that it has never heard, as the leader before it that died, lacks at least
  * what was written since this one leads.
  */
-export function followerLagsOf(
-  replica: Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'>,
-): FollowerLag[] {
+export function followerLagsOf(replica: TimedReplica): FollowerLag[] {
   const { role, log, metadata, self } = replica.state;
   if (role.kind !== 'leader') return [];
   const rows = progressOf(replica);

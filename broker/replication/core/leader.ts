@@ -31,6 +31,7 @@ export function becomeLeader(
     nowMs: 0,
     servedMs: 0,
     followers: new Map(),
+    unheard: metadata.replicas.map(({ nodeId }) => nodeId).filter((node) => node !== state.self),
     droppedUntil: metadata.partitionEpoch,
     awaited: undefined,
     committed: {

@@ -8,6 +8,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { compareTail } from './divergence.ts';
 import type { Effect, OpenAnswer } from './effects.ts';
 import type { FollowerClosed, FollowerOpened, FollowerReported } from './inputs.ts';
+import { behindSinceMs } from './lag.ts';
 import { advance } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
@@ -37,7 +38,7 @@ export function onFollowerOpened(
     brokerEpoch,
     stream,
     phase: answer.kind === 'start' ? 'started' : 'diverged',
-    closedMs: 0,
+    behindSinceMs: role.unheard.includes(follower) ? -Infinity : before?.behindSinceMs,
     logEnd: opened.logEnd < state.log.end ? opened.logEnd : state.log.end,
     storedEnd: undefined,
     logStart: 0,
@@ -45,8 +46,10 @@ export function onFollowerOpened(
     caughtUpMs: before?.caughtUpMs ?? role.servedMs,
     mark: before?.mark ?? state.log.end,
     markMs: before?.markMs ?? role.servedMs,
+    markClockMs: before?.markClockMs ?? role.nowMs,
     chase: undefined,
   });
+  role.unheard = role.unheard.filter((node) => node !== follower);
   effects.push({ kind: 'answer-open', follower, stream, leaderEpoch, answer });
 }
 
@@ -92,8 +95,8 @@ export function onFollowerClosed(
   const progress = state.role.followers.get(closed.follower);
   if (progress?.brokerEpoch !== closed.brokerEpoch) return;
   if (progress.stream !== closed.stream) return;
+  progress.behindSinceMs = behindSinceMs(state, progress) ?? closed.nowMs;
   progress.phase = 'closed';
-  progress.closedMs = closed.nowMs;
   if (state.role.awaited?.node === closed.follower) advance(state, state.role, effects);
 }
 

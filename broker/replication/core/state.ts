@@ -89,6 +89,8 @@ export interface Leader {
   /** Time in which this process was able to serve, since it began to lead (rule B3.6). */
   servedMs: number;
   readonly followers: Map<NodeId, Progress>;
+  /** The replicas at the election that have opened no stream since. */
+  unheard: readonly NodeId[];
   /** No replica was moved away in a later partition epoch. Who has not applied it may yet delete its log. */
   droppedUntil: PartitionEpoch;
   /** No member yet, and counted for the watermark until a served time (rule B1.4). */
@@ -118,8 +120,11 @@ export interface Progress {
   readonly stream: number;
   /** `diverged`: it must cut and open again. `closed`: what it had stored, it still has. */
   phase: 'diverged' | 'started' | 'closed';
-  /** By the node's clock: when its last stream ended; 0 while it has one. */
-  closedMs: number;
+  /**
+   * By the node's clock, and only to be told: when it last had everything. Undefined: it had when last looked
+   * at, however long ago. -Infinity: not since this one leads.
+   */
+  behindSinceMs: number | undefined;
   /** As reported, at most the leader's own. */
   logEnd: Offset;
   /** As reported and counted; undefined before the first report at or above the epoch's start. */
@@ -136,6 +141,8 @@ export interface Progress {
   /** The leader's end at `markMs`; reaching it moves `caughtUpMs` there. */
   mark: Offset;
   markMs: number;
+  /** The same moment by the node's clock. */
+  markClockMs: number;
   /** Outside the in-sync set: the watermark of a moment in served time, until it has stored that much. */
   chase: { readonly end: Offset; readonly sinceMs: number } | undefined;
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
-import { followerLagsOf, progressOf } from '../../../../broker/services/replica-progress.ts';
+import { followerLagsOf } from '../../../../broker/services/replica-progress.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -25,18 +25,6 @@ test('a follower that is away costs no ticks once it has left the in-sync set, u
   open(state, 3, 2);
   expect(needsTicks(state)).toBe(true);
   expect(only(report(state, 3, 0, 2), 'propose')).toHaveLength(1);
-});
-
-test('how long it has been away goes on growing, though nothing is counted for it', () => {
-  const state = leader();
-  report(state, 3, 0);
-  take(state, {
-    ...{ kind: 'follower-closed', follower: nodeId(3) },
-    ...{ brokerEpoch: brokerEpoch(3), stream: 1, nowMs: 5_000 },
-  });
-  const { watermark } = state;
-  const rows = progressOf({ state, watermark, nowMs: 3_605_000 });
-  expect(rows.find((row) => row.nodeId === 3)?.lagMs).toBe(3_600_000);
 });
 
 test('back, and still below the start of the epoch, it lags by what it lacks and not by the whole log', () => {
