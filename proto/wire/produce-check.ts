@@ -9,7 +9,8 @@
 import { limits } from '../model/limits.ts';
 import { type BatchFault, batchFault } from './batch-fault.ts';
 import { type BatchHeader, crcMatches, readBatchHeader } from './batch-header.ts';
-import { attributeBits } from './batch-layout.ts';
+import { attributeBits, batchHeaderBytes, recordBytesMin } from './batch-layout.ts';
+import { decompressedBytesAllowed } from './compression/codecs.ts';
 
 export interface ProduceRules {
   /** `max.message.bytes` of the topic, for the batch as it was sent. */
@@ -49,6 +50,14 @@ export function checkProducedBatch(
 }
 
 function countFault(header: BatchHeader): BatchFault | undefined {
+  // Nobody here unpacks them, and each takes an offset: a few bytes must not use up billions of those.
+  const bytesMax = decompressedBytesAllowed(header.byteLength - batchHeaderBytes);
+  if (header.recordCount * recordBytesMin > bytesMax) {
+    return batchFault(
+      'CORRUPT_BATCH',
+      `${header.recordCount} records do not fit ${bytesMax} bytes`,
+    );
+  }
   if (header.recordCount > 0 && header.recordCount === header.lastOffsetDelta + 1) return undefined;
   return batchFault(
     'INVALID_RECORD',

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { attributeBits, layout } from '../../../proto/wire/batch-layout.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { attributeBits, layout, recordBytesMin } from '../../../proto/wire/batch-layout.ts';
 import { crc32c } from '../../../proto/wire/crc32c.ts';
 import { checkProducedBatch } from '../../../proto/wire/produce-check.ts';
 import { encode, sampleRecords } from './records.ts';
@@ -88,6 +89,19 @@ describe('a produced batch', () => {
     ['a time that no number holds', int64(layout.maxTimestamp, 2n ** 60n), 'INVALID_TIMESTAMP'],
   ])('is refused with %s', (_what, change, code) => {
     expect(check(changed(change))).toMatchObject({ kind: 'fault', code });
+  });
+
+  it('is refused with more compressed records than a reader would unpack: they use up offsets', () => {
+    const claiming = (count: number): Buffer =>
+      changed((batch) => {
+        attributes(1)(batch);
+        int32(layout.recordCount, count)(batch);
+        int32(layout.lastOffsetDelta, count - 1)(batch);
+      });
+    const most = Math.floor(limits.batchBytesMax / recordBytesMin);
+    expect(check(claiming(most))).toMatchObject({ kind: 'batch' });
+    for (const count of [most + 1, 2 ** 31 - 1])
+      expect(check(claiming(count))).toMatchObject({ kind: 'fault', code: 'CORRUPT_BATCH' });
   });
 
   it('is refused with a wrong checksum, one byte too many or too few', () => {
