@@ -98,9 +98,9 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     if (nowMs < this.#notBeforeMs || this.#room <= 0) return undefined;
     const batch = this.#batches[this.#inFlight];
     if (batch === undefined || batch.recordCount === 0) return undefined;
-    const needsIdentity = this.#isIdempotent && batch.plan.acks !== 'none';
-    if (needsIdentity && this.sequence.identity === undefined) return undefined;
-    return batch;
+    // No sequence holds it back at the broker: it would overtake one in flight that has to be sent again.
+    if (batch.plan.acks === 'none') return this.#inFlight === 0 ? batch : undefined;
+    return this.waitsForIdentity ? undefined : batch;
   }
 
   /** Bytes of all that `next` would give, one batch after the other; counted up to `enough`. */

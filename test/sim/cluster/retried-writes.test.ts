@@ -1,0 +1,110 @@
+/** What a producer promises, where its retry meets something that random seeds hardly ever put there. */
+import { expect, it } from 'vitest';
+import { openClient } from '../../../client/client.ts';
+import type { SendBatchOptions } from '../../../client/producer/record.ts';
+import type { HighwaterError } from '../../../proto/model/errors.ts';
+import { runningCluster } from './calm-cluster.ts';
+import type { SimNode } from './sim-node.ts';
+
+const place = { topic: 't', partition: 0 };
+
+/** Node 2 leads, 3 follows, 4 has no replica. The producer has a machine of its own. */
+async function writing() {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const { admin } = client;
+  const run = <Result>(work: Promise<Result>) => time.complete(work, 60_000);
+  await run(admin.createTopic({ name: 't', assignment: [[2, 3]] }));
+  const opening = openClient(cluster.clientMachine('p'), { brokers: cluster.addresses });
+  const producer = (await run(opening)).producer();
+  const send = (value: string, how?: SendBatchOptions) =>
+    producer.sendBatch([{ topic: 't', value }], how).then(
+      () => 'written',
+      ({ code, outcome }: HighwaterError) => `${code} ${outcome}`,
+    );
+  const [leader, follower] = cluster.brokers as [SimNode, SimNode];
+  /** Sends a batch for each, and the producer hears nothing. Returns what makes it send them again. */
+  const unanswered = async (values: readonly string[], how?: SendBatchOptions) => {
+    for (const { host } of cluster.brokers) cluster.rpc.hold(host, 'p');
+    const sent = values.map((value) => send(value, { atomic: true, ...how }));
+    await time.advance(200);
+    return () => {
+      for (const { host } of cluster.brokers) cluster.rpc.disconnect(host, 'p');
+      for (const { host } of cluster.brokers) cluster.rpc.release(host, 'p');
+      return run(Promise.all(sent));
+    };
+  };
+  const read = async () => {
+    const values: string[] = [];
+    await world.sleep(1_000);
+    for await (const record of client.reader({ topic: 't', from: 'earliest', follow: false }))
+      values.push(record.text());
+    return values;
+  };
+  const moveToNew = async () => {
+    await run(admin.reassign(place, [4]));
+    await time.runUntil(() => cluster.partitions()[0]?.state.leader === 4, 20_000);
+  };
+  const log = () => run(read());
+  return { time, cluster, admin, leader, follower, run, send, unanswered, moveToNew, log };
+}
+
+it('a record at none does not overtake one that is refused for a while', async () => {
+  const { time, cluster, leader, follower, admin, run, send, log } = await writing();
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '2' }));
+  await run(send('a'));
+  follower.kill();
+  await time.advance(3_000);
+  cluster.rpc.hold(leader.host, 'p');
+  const sent = [send('b'), send('c', { acks: 'none' }), send('d', { acks: 'leader' })];
+  await time.advance(200);
+  cluster.rpc.release(leader.host, 'p');
+  follower.start();
+  expect(await run(Promise.all(sent))).toEqual(['written', 'written', 'written']);
+  expect(await log()).toEqual(['a', 'b', 'c', 'd']);
+});
+
+it('a replica that was built meanwhile knows all batches in flight, and more wait behind them', async () => {
+  const { run, send, unanswered, moveToNew, log } = await writing();
+  await run(send('a'));
+  const values = 'b c d e f g h i'.split(' ');
+  const retry = await unanswered(values);
+  await moveToNew();
+  expect(await retry()).toEqual(values.map(() => 'written'));
+  expect(await log()).toEqual(['a', ...values]);
+});
+
+it('one that was built after the records were deleted does not take them again', async () => {
+  const { admin, run, send, unanswered, moveToNew, log } = await writing();
+  await run(send('a'));
+  const retry = await unanswered(['b']);
+  await run(admin.deleteRecords({ ...place, before: 2n }));
+  await moveToNew();
+  expect(await retry()).toEqual(['UNKNOWN_PRODUCER maybe-written']);
+  expect(await run(send('c'))).toBe('written');
+  expect(await log()).toEqual(['c']);
+});
+
+it('a producer that was forgotten while it was idle goes on, in order', async () => {
+  const { admin, run, send, moveToNew, log } = await writing();
+  await run(send('a'));
+  await run(admin.deleteRecords({ ...place, before: 1n }));
+  await moveToNew();
+  const sent = ['b', 'c', 'd'].map((value) => send(value, { atomic: true }));
+  expect(await run(Promise.all(sent))).toEqual(['written', 'written', 'written']);
+  expect(await log()).toEqual(['b', 'c', 'd']);
+});
+
+it('the next leader knows a conditional batch that the topic has become too small for', async () => {
+  const { time, admin, leader, run, send, unanswered, log } = await writing();
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
+  await run(send('a'));
+  const large = 'b'.repeat(5_000);
+  const retry = await unanswered([large], { expectedOffset: 1n });
+  await run(admin.alterTopic('t', { 'max.message.bytes': '2000' }));
+  leader.kill();
+  await time.advance(3_000);
+  expect(await retry()).toEqual(['written']);
+  expect(await log()).toEqual(['a', large]);
+});
