@@ -8,6 +8,13 @@ import type { LogBatch } from './log-batch.ts';
 
 /** Fewer places that stand for nothing are not worth a look at all of them. */
 const emptyMin = 1024;
+/**
+ * A batch for so many bytes of the budget. A small one lies in a piece of Node's pool and keeps all 8 KiB of it,
+ * alone where writes are rare: by its bytes it would keep a hundred times the budget.
+ */
+const bytesPerBatch = 512;
+/** So many are no burden, however small the budget is. */
+const batchesMin = 1024;
 
 /** The budget. One per data directory. */
 export class TailCache {
@@ -55,7 +62,8 @@ export class TailCache {
   shrink(): void {
     // What waits behind the journal has a bound of its own, and must not push out all that others write.
     const bytesMax = Math.max(this.#bytesMax - this.#unwrittenBytes, this.#bytesMax / 2);
-    while (this.#writtenBytes > bytesMax) {
+    const batchesMax = Math.max(batchesMin, this.#bytesMax / bytesPerBatch);
+    while (this.#writtenBytes > bytesMax || this.places - this.#empty > batchesMax) {
       const dropped = this.#order.shift()?.dropOldest();
       if (dropped === undefined) this.#empty--;
       else this.#writtenBytes -= dropped.bytes.length;

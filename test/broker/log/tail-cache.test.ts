@@ -38,6 +38,14 @@ describe('the tail cache', () => {
     expect([first.holds(9), first.holds(10), second.holds(0)]).toEqual([false, true, true]);
   });
 
+  test('lets small batches go long before their bytes fill it: each may keep a piece of the pool', () => {
+    const budget = 8 * 1024 * 1024;
+    const tail = new LogTail(new TailCache(budget));
+    for (let at = 0; at < 50_000; at++) push(tail, at);
+    expect(tail.writtenCount * Buffer.poolSize).toBe(16 * budget);
+    expect(tail.holds(49_999)).toBe(true);
+  });
+
   test.each([
     { unwritten: 100, kept: 200 },
     { unwritten: 1_000, kept: 150 },
