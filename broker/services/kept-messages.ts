@@ -6,6 +6,7 @@
  *
  * Invariant: batches that were appended one after the other keep no more than twice their bytes and one message.
  */
+import { ownCopy } from '../../proto/model/own-copy.ts';
 
 /** Memory that an appended byte may keep. */
 const keptPerByteMax = 2;
@@ -46,11 +47,4 @@ function messageBytesOf(batches: Buffer): number {
 /** A batch that was made here, in no more memory than it may keep. */
 export function tightened(batch: Buffer): Buffer {
   return batch.buffer.byteLength > keptPerByteMax * batch.length ? ownCopy(batch) : batch;
-}
-
-/** Outside Node's pool, of which a few bytes would keep a whole piece. */
-export function ownCopy(bytes: Buffer): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length);
-  copy.set(bytes);
-  return copy;
 }

@@ -20,6 +20,7 @@ import { internalPrefix } from '../../proto/metadata/topic-name.ts';
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type {
   RpcCallContext,
@@ -36,7 +37,7 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
 import type { HostedPartition, HostedPartitions } from './hosted.ts';
-import { KeptMessages, type MessageBatches, ownCopy } from './kept-messages.ts';
+import { KeptMessages, type MessageBatches } from './kept-messages.ts';
 import { bytesHeld, encodePlainRecords } from './plain-records.ts';
 import { receiptOf, refusalOf } from './produce-outcome.ts';
 import type { ProducerIds } from './producer-ids.ts';

@@ -1,12 +1,13 @@
 /**
  * Quorum messages as frames of the link: a small encoded header, and the data of commands and chunks
- * as the payload, which is neither copied nor looked at.
+ * as the payload, which is not looked at.
  */
 import {
   RaftMessage,
   type RaftSnapshotHead,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
+import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { LogEntry } from './core/entry.ts';
 import type { AppendRequest, Envelope, MessageBody, SnapshotHead } from './core/messages.ts';
 import { nodeIdOf, voterId } from './core/voter.ts';
@@ -162,14 +163,14 @@ function appendToWire({ previous, entries, commitIndex, round }: AppendRequest):
   };
 }
 
-/** The data of the entries are views of the payload, one after the other. */
+/** The data of the entries lie in the payload one after the other. They are copied: the log keeps them for months. */
 function appendFromWire(value: WireAppend, payload: Uint8Array): AppendRequest {
   let index: LogIndex = value.previousIndex;
   let at = 0;
   const entries: LogEntry[] = value.entries.map((entry) => {
     refuseEndless(entry.term);
     index = logIndex(index + 1);
-    const data = payload.subarray(at, at + entry.dataBytes);
+    const data = ownCopy(payload.subarray(at, at + entry.dataBytes));
     at += entry.dataBytes;
     return { index, term: entry.term, body: bodyFromWire(entry, data) };
   });

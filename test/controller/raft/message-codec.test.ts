@@ -46,6 +46,14 @@ describe('a quorum message', () => {
     expect(decodeMessage(header, Buffer.concat(payload))).toEqual(envelope(body));
   });
 
+  it('leaves entries that keep no memory but their own, however long the log keeps them', () => {
+    const { header, payload } = encodeMessage(envelope(bodies[4] ?? { kind: 'timeout-now' }));
+    const { body } = decodeMessage(header, Buffer.concat(payload));
+    const entries = body.kind === 'append-request' ? body.entries : [];
+    const kept = entries.flatMap((one) => (one.body.kind === 'command' ? [one.body.data] : []));
+    expect(kept.map(({ buffer }) => buffer.byteLength)).toEqual([5, 0]);
+  });
+
   it('whose payload does not fit its entries is refused', () => {
     const append = bodies[4];
     const { header, payload } = encodeMessage(envelope(append ?? { kind: 'timeout-now' }));

@@ -136,6 +136,13 @@ describe('replay', () => {
     expect(after(image, block(1000)).nextProducerId).toBe(2000);
   });
 
+  it('remembers an answer without the bytes that it came in', () => {
+    const answer = Buffer.alloc(8_192, 7).subarray(0, 2);
+    const done = record('requestDone', { requestId: 'r', answer, revision: revision(0) });
+    const kept = after(three, done).requests.byId.get('r')?.answer;
+    expect([kept, kept?.buffer.byteLength]).toEqual([answer, 2]);
+  });
+
   it('applies a request once, and forgets the oldest beyond the bound', () => {
     const done = (n: number) =>
       record('requestDone', {
