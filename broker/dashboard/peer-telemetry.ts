@@ -69,9 +69,11 @@ export class PeerTelemetry {
     return this.#heard.get(node);
   }
 
-  /** Reads the own figures and asks every other node that is not being asked. */
+  /** Reads the own figures and asks every other node that is not being asked. Those that are gone are forgotten. */
   ask(others: readonly PeerAddress[]): void {
     const { nodeId, clock } = this.#options;
+    const present = new Set(others.map((other) => other.nodeId));
+    for (const node of this.#heard.keys()) if (!present.has(node)) this.#heard.delete(node);
     this.#heard.set(nodeId, { heardAt: clock.now(), figures: this.#options.own() });
     for (const other of others) if (other.nodeId !== nodeId) this.#ask(other);
   }

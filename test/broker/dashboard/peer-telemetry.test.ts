@@ -14,6 +14,21 @@ const figures: ReadTelemetryResponse = {
   topics: [],
 };
 
+it('the figures of a node that has left the cluster are forgotten', async () => {
+  const world = createMemoryWorld();
+  const [asking, asked] = [await world.node(1), await world.node(2)];
+  const options = { clock: world.time.clock, logger: silentLogger, own: () => figures };
+  const [telemetry] = [asking, asked].map(
+    ({ identity: { nodeId }, endpoint }) => new PeerTelemetry({ nodeId, endpoint, ...options }),
+  );
+  const heard = () => [asking, asked].map(({ identity }) => telemetry?.heard(identity.nodeId));
+  telemetry?.ask([asked.address]);
+  await world.until(() => !heard().includes(undefined));
+  telemetry?.ask([]);
+  expect(heard()).toMatchObject([{ figures }, undefined]);
+  await world.close();
+});
+
 it('figures that cannot be read are none, and the node is asked again', async () => {
   const world = createMemoryWorld();
   const [asking, asked] = [await world.node(1), await world.node(2)];
