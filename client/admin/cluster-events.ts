@@ -163,7 +163,7 @@ async function* eventsOfOne(
         queue.wake();
       },
       onClose: (error) => {
-        queue.end = { error };
+        queue.end = { error: error && channels.failureAt(address, error) };
         queue.wake();
       },
     },

@@ -77,12 +77,17 @@ export class BrokerChannels {
     } catch (caught) {
       const error = HighwaterError.from(caught);
       if (error.code === 'DEADLINE_EXCEEDED') void this.#doubt(channel);
-      if (error.code !== 'CLOSED' || this.#isClosed) throw error;
-      throw new HighwaterError('CONNECTION_LOST', `${address} was given up`, {
-        cause: error,
-        outcome: error.outcome,
-      });
+      throw this.failureAt(address, error);
     }
+  }
+
+  /** What a call on a shared channel has failed with, for its caller: CLOSED only if the client is. */
+  failureAt(address: string, error: HighwaterError): HighwaterError {
+    if (error.code !== 'CLOSED' || this.#isClosed) return error;
+    return new HighwaterError('CONNECTION_LOST', `${address} was given up`, {
+      cause: error,
+      outcome: error.outcome,
+    });
   }
 
   /** A channel of its own, for a flow that must not share one; closed by `drop`. */
@@ -99,6 +104,12 @@ export class BrokerChannels {
       if (known === channel) this.#channels.delete(key);
     }
     this.#close(channel);
+  }
+
+  /** Drops the shared channels to all other addresses. */
+  keepOnly(addresses: readonly string[]): void {
+    for (const channel of this.#channels.values())
+      if (!addresses.includes(channel.address)) this.drop(channel);
   }
 
   /** Ends every call with CLOSED. Always returns. */

@@ -19,8 +19,8 @@ export class BrokerRotation {
     this.#at = start % this.#addresses.length;
   }
 
-  get size(): number {
-    return this.#addresses.length;
+  get addresses(): readonly string[] {
+    return this.#addresses;
   }
 
   /** The next address in the circle. */

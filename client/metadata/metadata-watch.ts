@@ -186,9 +186,21 @@ export class MetadataWatch {
     this.#failures = 0;
     const before = this.#view;
     this.#view = applyUpdate(before, update);
-    if (this.#view.brokers !== before.brokers) this.#rotation.learn(this.#view.brokers.values());
+    if (this.#view.brokers !== before.brokers) this.#learnBrokers();
     if (this.#view !== before) for (const listener of [...this.#listeners]) listener();
     if (update.stale) this.#leaveStale(open);
+  }
+
+  /**
+   * Channels to where no broker is any more go when an address comes, so they never add up. Not at once: a broker
+   * that was removed may still owe the answer that says so.
+   */
+  #learnBrokers(): void {
+    const known = new Set(this.#rotation.addresses);
+    this.#rotation.learn(this.#view.brokers.values());
+    const { addresses } = this.#rotation;
+    if (addresses.some((address) => !known.has(address)))
+      this.#options.channels.keepOnly(addresses);
   }
 
   #leaveStale(open: OpenStream): void {
@@ -214,7 +226,7 @@ export class MetadataWatch {
     this.#lastError = error;
     this.#failures++;
     // Every broker is tried once before any pause: the first that lives answers at once.
-    const rounds = Math.floor(this.#failures / this.#rotation.size);
+    const rounds = Math.floor(this.#failures / this.#rotation.addresses.length);
     const { clock, random } = this.#options.machine;
     const waitMs = rounds === 0 ? 0 : drawBackoff(random, rounds, backoff);
     this.#retryTimer = clock.after(waitMs, () => this.#connect());

@@ -148,10 +148,22 @@ export class Leaders {
   #senderTo(address: string): LeaderSender {
     let sender = this.#senders.get(address);
     if (sender === undefined) {
+      this.#closeFormer();
       sender = this.#options.createSender(address);
       this.#senders.set(address, sender);
     }
     return sender;
+  }
+
+  /** Senders to where no broker is any more, once they owe nothing and no partition counts on them. */
+  #closeFormer(): void {
+    const present = new Set(Array.from(this.#options.metadata.view.brokers.values(), addressOf));
+    for (const [address, sender] of this.#senders) {
+      if (present.has(address) || sender.isBusy) continue;
+      if ([...this.#partitions].some((partition) => partition.sender === sender)) continue;
+      sender.close();
+      this.#senders.delete(address);
+    }
   }
 
   #sweep(): void {

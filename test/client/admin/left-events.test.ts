@@ -32,6 +32,19 @@ it('who follows the events leaves while no controller tells them', async () => {
   expect(await cluster.run(asked, 100)).toEqual(end);
 });
 
+it('who follows the events goes on when the client gives up a broker that hangs', async () => {
+  cluster = new FakeCluster();
+  const hw = await cluster.connect({ brokers: ['b1:9092'] });
+  const events = hw.admin.events({ follow: true })[Symbol.asyncIterator]();
+  const asked = events.next().catch((caught: unknown) => caught);
+  await cluster.time.advance(1_000);
+  cluster.hang(1);
+  await cluster.run(hw.admin.describeCluster());
+  await cluster.time.advance(5_000);
+  await cluster.run(Promise.resolve(events.return?.()), 100);
+  expect(await asked).toEqual(end);
+});
+
 it('a stream that is made of events lets go of them when it fails', async () => {
   const events = await follow();
   const asked = events.next();
