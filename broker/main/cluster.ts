@@ -189,7 +189,7 @@ export class Cluster implements AsyncDisposable {
     this.#nodes.delete(id);
     one.disturbance.beginEnd();
     await one.node.abandon();
-    one.disturbance.end();
+    await one.disturbance.end();
   }
 
   async #start(node: DevNode): Promise<void> {

@@ -1,10 +1,11 @@
 /** `highwater/testing`: a cluster that cannot start leaves nothing behind, and says why. */
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, readlink, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
+import { connect } from '../../client/index.ts';
 
 let data: string;
 
@@ -65,4 +66,17 @@ it.each([0, -1, 1.5])('a cluster of %s nodes is refused', async (nodes) => {
 it('an option that there is not is refused: a mistyped count would start three nodes', async () => {
   const options = { node: 1 } as never;
   await expect(startCluster(options)).rejects.toThrow(/there is no option "node"; expected nodes$/);
+});
+
+it.runIf(process.platform === 'linux')('a node that is killed keeps no file open', async () => {
+  const own = await mkdtemp(join(data, 'killed-'));
+  await using cluster = await startCluster({ nodes: 1, data: own });
+  await using hw = await connect({ brokers: cluster.brokers });
+  await hw.admin.createTopic({ name: 'orders' });
+  await hw.producer().send({ topic: 'orders', value: 'v' });
+  await cluster.kill(1);
+  const open = await Promise.all(
+    (await readdir('/proc/self/fd')).map((one) => readlink(`/proc/self/fd/${one}`).catch(() => '')),
+  );
+  expect(open.filter((path) => path.startsWith(own))).toEqual([]);
 });

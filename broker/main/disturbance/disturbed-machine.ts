@@ -5,6 +5,7 @@
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { createNodeMachine, type Machine, type NodeMachine } from '../machine.ts';
+import { EndingFiles } from './ending-files.ts';
 import { GatedNetwork } from './gated-network.ts';
 import { gatedRpcServer } from './gated-rpc-server.ts';
 import { HeldClock } from './held-clock.ts';
@@ -20,8 +21,8 @@ export interface Disturbance {
   slow(ms: number): void;
   /** Cuts it off and lets its own ending run: the node is about to be abandoned. */
   beginEnd(): void;
-  /** Nothing of it happens any more. */
-  end(): void;
+  /** Nothing of it happens any more, and its files are closed. */
+  end(): Promise<void>;
 }
 
 /** The machine of one node, and what can be done to it. */
@@ -33,6 +34,7 @@ export function disturbedMachine(settings: NodeSettings): {
   const base = createNodeMachine(settings, {}, clock);
   const gate = new InputGate(nodeClock);
   const network = new GatedNetwork(base.network, gate, nodeClock);
+  const files = new EndingFiles(base.fileSystem);
   const servers = new Set<ReturnType<NodeMachine['createRpcServer']>>();
   const isolate = (isIsolated: boolean): void => {
     network.isolate(isIsolated);
@@ -41,6 +43,7 @@ export function disturbedMachine(settings: NodeSettings): {
   const machine: Machine = {
     ...base,
     network,
+    fileSystem: files.fileSystem,
     createRpcServer(isReady) {
       const server = base.createRpcServer(isReady);
       servers.add(server);
@@ -63,7 +66,10 @@ export function disturbedMachine(settings: NodeSettings): {
       isolate(true);
       clock.release();
     },
-    end: () => clock.end(),
+    end() {
+      clock.end();
+      return files.end();
+    },
   };
   return { machine, disturbance };
 }
