@@ -12,10 +12,3 @@ export const diskReadsMax = 8;
 export function bookedFor(bytesWanted: number): number {
   return Math.max(bytesWanted, diskBytesMax / diskReadsMax);
 }
-
-/** A small batch keeps all that was read with it. */
-export function memoryOf(buffers: readonly Buffer[]): number {
-  let bytes = 0;
-  for (const memory of new Set(buffers.map(({ buffer }) => buffer))) bytes += memory.byteLength;
-  return bytes;
-}

@@ -15,13 +15,14 @@ import type {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { lengthOf, memoryOf } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Traffic } from '../metrics/traffic.ts';
-import { bookedFor, diskBytesMax, memoryOf } from './disk-reads.ts';
+import { bookedFor, diskBytesMax } from './disk-reads.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 import { openReader, PartitionReader, partBytesMax } from './partition-reader.ts';
@@ -65,7 +66,9 @@ export class FetchStream {
   #messageBytesMax: number = limits.clientMessageBytesMax;
   #hasRoom = true;
   readonly #unsent: UnsentShare;
-  /** All readers together have read too much; this one goes on once something of its own has left. */
+  /** Memory that unsent batches keep beside their own bytes: at the tail, the messages that brought them. */
+  #bytesBeside = 0;
+  /** It keeps too much, or all readers together do; it goes on once something of its own has left. */
   #isHeldBack = false;
   /** The reader sends no more: neither credit nor partitions. */
   #hasEnded = false;
@@ -175,7 +178,8 @@ export class FetchStream {
 
   #pump(): void {
     while (!this.#isClosed && this.#hasRoom) {
-      this.#isHeldBack = !this.#unsent.mayRead();
+      this.#isHeldBack =
+        !this.#unsent.mayRead() || this.#bytesBeside > limits.rpcStreamBufferBytesMax;
       if (this.#isHeldBack) return;
       const partitions = this.#notices.splice(0, noticesMax);
       const reads: LogRead[] = [];
@@ -186,9 +190,12 @@ export class FetchStream {
         return;
       }
       const batches = reads.flatMap((read) => read.buffers);
+      const bytesBeside = memoryOf(batches) - lengthOf(batches);
+      this.#bytesBeside += bytesBeside;
       this.#unsent.hold(diskBytes);
       this.#hasRoom = this.#stream.send({ partitions, batches }, () => {
         for (const read of reads) read.giveBack();
+        this.#bytesBeside -= bytesBeside;
         this.#unsent.letGo(diskBytes);
         if (this.#isHeldBack) this.#schedule();
       });

@@ -10,8 +10,9 @@ import type {
   PartitionBatches,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { memoryOf } from '../../proto/model/own-copy.ts';
 import type { LogRead } from '../log/log-reader.ts';
-import { bookedFor, diskReadsMax, memoryOf } from './disk-reads.ts';
+import { bookedFor, diskReadsMax } from './disk-reads.ts';
 import { PartitionReader, partBytesMax } from './partition-reader.ts';
 import type { UnsentShare } from './unsent-reads.ts';
 

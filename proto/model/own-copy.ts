@@ -6,3 +6,25 @@ export function ownCopy(bytes: Uint8Array): Buffer {
   copy.set(bytes);
   return copy;
 }
+
+/** The same for many that go at about the same time: they share one piece. */
+export function ownCopies(views: readonly Uint8Array[]): Buffer[] {
+  const piece = Buffer.allocUnsafeSlow(lengthOf(views));
+  let at = 0;
+  return views.map((view) => {
+    piece.set(view, at);
+    at += view.length;
+    return piece.subarray(at - view.length, at);
+  });
+}
+
+/** All that the views keep. */
+export function memoryOf(views: readonly Uint8Array[]): number {
+  let bytes = 0;
+  for (const memory of new Set(views.map(({ buffer }) => buffer))) bytes += memory.byteLength;
+  return bytes;
+}
+
+export function lengthOf(views: readonly Uint8Array[]): number {
+  return views.reduce((sum, { length }) => sum + length, 0);
+}

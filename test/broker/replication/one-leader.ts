@@ -27,9 +27,11 @@ export async function leaderOfOne(
       ...{ kind: 'follower-opened', follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 },
       ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEnd: offset(0) },
     });
-  /** One more batch, of records with so many bytes. */
-  const produce = async (count = 1, payload = 10): Promise<void> => {
-    const bytes = batch({ baseOffset: 0, count, payload });
+  /** One more batch, of records with so many bytes, in a message with so many more. */
+  const produce = async (count = 1, payload = 10, beside = 0): Promise<void> => {
+    const made = batch({ baseOffset: 0, count, payload });
+    const message = Buffer.alloc(made.length + beside);
+    const bytes = message.subarray(0, made.copy(message));
     const span = { at: 0, end: bytes.length };
     const header = checkProducedBatch(bytes, span, {
       batchBytesMax: 2 ** 22,

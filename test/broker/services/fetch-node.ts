@@ -54,7 +54,7 @@ export async function nodeOf(leaders: readonly OneLeader[], batchBytesMax: numbe
     await bed.time.advance(ms);
     for (const { world } of leaders) await world.settle();
   };
-  return { channel: await bed.start(), settle };
+  return { channel: await bed.start(), settle, traffic: services.traffic };
 }
 
 /** The same where the disks do not answer until they are told to. */

@@ -112,3 +112,33 @@ it('small batches from the disk count as what they are, so that one answer has t
   for (let round = 0; round < 3; round++) await settle();
   expect(filled(await response)).toHaveLength(partitions.length);
 });
+
+it('a stream that nobody reads does not keep the message of each small batch, and goes on once it is read', async () => {
+  const leader = await leaderOfOne();
+  const { channel, settle, traffic } = await nodeOf([leader]);
+  let end = 0;
+  const stream = channel.stream(fetchService.fetchStream, {
+    onMessage: ({ partitions }) => {
+      end = Math.max(end, ...partitions.map(({ nextOffset }) => nextOffset));
+    },
+    onClose() {},
+  });
+  stream.pause();
+  const asked = { creditBytes: 100e6, level: 'leader', maxMessageBytes: 0, stop: [] } as const;
+  stream.send({ ...asked, start: [{ ...fromStart, topicId: nameOf(0) }] });
+  const write = async (payload: number, beside: number): Promise<void> => {
+    await leader.produce(1, payload, beside);
+    await leader.commit();
+    await settle();
+  };
+  // The first is taken before the pause holds, the second fills the window.
+  for (let at = 0; at < 2; at++) await write(limits.rpcWindowBytes, 0);
+  const before = traffic.fetchedBytes;
+  const [small, message] = [1_000, 500_000];
+  for (let at = 0; at < 40; at++) await write(small, message);
+  const kept = ((traffic.fetchedBytes - before) / small) * message;
+  expect(kept).toBeLessThan(2 * limits.rpcStreamBufferBytesMax);
+  stream.resume();
+  await settle();
+  expect(end).toBe(43);
+});
