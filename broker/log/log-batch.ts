@@ -3,7 +3,8 @@ import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 
 /** All that memory keeps of a batch on its way into the file, and at the tail: one object for both. */
 export interface LogBatch {
-  readonly bytes: Buffer;
+  /** A copy may take their place while the batch waits behind the journal. */
+  bytes: Buffer;
   readonly baseOffset: number;
   /** Exclusive. */
   readonly endOffset: number;

@@ -17,6 +17,7 @@ import type { LogFolders } from './log-folders.ts';
 import type { LogStore } from './log-store.ts';
 import type { ReadBuffers } from './read-buffers.ts';
 import type { TailCache } from './tail-cache.ts';
+import type { WaitingViews } from './waiting-views.ts';
 
 export interface LogContext {
   readonly fs: FileSystem;
@@ -43,6 +44,7 @@ export interface LogContext {
   readonly journal: FlushJournal;
   /** Accepted and not yet stored bytes over all logs. */
   readonly unstored: ByteBudget;
+  readonly views: WaitingViews;
   /** Folder in which each log has its own. */
   readonly logsPath: string;
   /** Folder for bytes that were cut and are kept for repair. */

@@ -37,6 +37,7 @@ import { recoverAll } from './recovery-round.ts';
 import { indexScansAtOnce } from './segment-index.ts';
 import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
+import { WaitingViews } from './waiting-views.ts';
 
 /** What a log directory is built on. The stores are opened below the data directory by the caller. */
 export interface LogDirectoryOptions {
@@ -269,6 +270,7 @@ async function buildContext(
     pumpSoon: eachAfterTurn(clock, (writer) => writer.pump()),
     journal,
     unstored: new ByteBudget(limits.unstoredBytesMax),
+    views: new WaitingViews(limits.unstoredBytesMax / 2),
     logsPath: `${path}/logs`,
     keptPath: `${path}/kept`,
     onFatal,

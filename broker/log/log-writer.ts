@@ -75,6 +75,7 @@ export class LogWriter {
 
   enqueue(batch: LogBatch): void {
     this.#pending.push(batch);
+    this.#context.views.added(this.#pending, batch.bytes);
     this.#context.unstored.add(batch.bytes.length);
     this.#schedulePump();
   }
@@ -128,9 +129,8 @@ export class LogWriter {
   /** The bytes that a journal round writes, and up to where the log is stored by it. */
   journalShare(): { readonly entries: JournalEntry[]; readonly upTo: Offset } {
     const { key } = this.#host;
-    if (this.#unstored.bytes > 0 || this.#segments === undefined) {
+    if (this.#unstored.bytes > 0 || this.#segments === undefined)
       return { entries: this.#unstored.journalEntries(key), upTo: this.#written };
-    }
     return this.#pending.journalShare(key, this.#segments.active);
   }
 

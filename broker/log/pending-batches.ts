@@ -3,6 +3,7 @@
  * journal already, and so be stored before they are written.
  */
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { ownCopies } from '../../proto/model/own-copy.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import { type ActiveSegmentFacts, type RollSettings, shouldRoll } from './core/roll-policy.ts';
 import type { JournalEntry } from './journal-format.ts';
@@ -25,6 +26,8 @@ export class PendingBatches {
   #bytesBehind = 0;
   /** What lies below has its place in a segment: the journal has it, or is being written. */
   #placedTo = 0;
+  /** So many of those in the journal, from the oldest on, have memory of their own. */
+  #copied = 0;
 
   get isEmpty(): boolean {
     return this.#batches.length === 0;
@@ -96,6 +99,21 @@ export class PendingBatches {
     this.#bytes += batch.bytes.length;
   }
 
+  views(): Buffer[] {
+    return this.#uncopied().map(({ bytes }) => bytes);
+  }
+
+  copyViews(): void {
+    const batches = this.#uncopied();
+    const copies = ownCopies(this.views());
+    for (const [at, batch] of batches.entries()) batch.bytes = copies[at] as Buffer;
+    this.#copied = this.#journalled;
+  }
+
+  #uncopied(): LogBatch[] {
+    return this.#batches.slice(this.#copied).slice(0, this.#journalled - this.#copied);
+  }
+
   /** What was taken is in its file. */
   written(): void {
     this.#taken = undefined;
@@ -113,6 +131,7 @@ export class PendingBatches {
     this.#bytes += group.bytes;
     this.#journalled = 0;
     this.#journalledBytes = 0;
+    this.#copied = 0;
     this.journalledTo(storedTo);
   }
 
@@ -123,6 +142,7 @@ export class PendingBatches {
     this.#journalled = 0;
     this.#journalledBytes = 0;
     this.#placedTo = 0;
+    this.#copied = 0;
   }
 
   /**
@@ -149,6 +169,7 @@ export class PendingBatches {
       this.#journalledBytes -= batch.bytes.length;
     }
     this.#bytes -= bytes;
+    this.#copied = Math.max(0, this.#copied - batches.length);
     this.#bytesBehind = isBehind ? bytes : 0;
     this.#taken = { buffers, batches, bytes };
     return this.#taken;

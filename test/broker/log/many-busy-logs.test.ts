@@ -1,6 +1,7 @@
 /** Many logs that are busy at once share the journal and one bound of memory: none is forgotten. */
 import { describe, expect, test } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
+import { memoryOf } from '../../../proto/model/own-copy.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';
@@ -69,6 +70,32 @@ describe('many busy logs', () => {
     expect(bytes.segments).toBeLessThanOrEqual(accepted);
     // Heads and padding of the blocks come on top.
     expect(bytes.journal).toBeLessThan(1.15 * accepted);
+  });
+
+  test('keep no whole messages for the few bytes of them that wait behind the journal', async () => {
+    const world = new LogWorld();
+    const unstoredBytesMax = 1024 * 1024;
+    world.limits = { unstoredBytesMax };
+    await world.start();
+    const logs = [];
+    for (let partition = 0; partition < 6; partition++) logs.push(await world.create(partition));
+    const sent = Array.from({ length: 100 }, (_, at) => batch({ baseOffset: at, fill: at }));
+    for (const one of sent) {
+      const message = Buffer.alloc(100_000);
+      for (const [at, log] of logs.entries()) {
+        const from = at * one.length;
+        log.append([message.subarray(from, from + one.copy(message, from))]);
+      }
+      await world.settle(5);
+    }
+    const all = { from: offset(0), upTo: offset(sent.length), maxBytes: 1e6 };
+    const reads = await Promise.all(logs.map((log) => Promise.resolve(log.read(all))));
+    expect(memoryOf(reads.flatMap(({ buffers }) => buffers))).toBeLessThan(unstoredBytesMax);
+    expect(reads.map(({ buffers }) => buffers)).toEqual(logs.map(() => sent));
+    await world.stop();
+    await world.start();
+    const { buffers } = await world.run(Promise.resolve(world.log(0).read(all)));
+    expect(Buffer.concat(buffers)).toEqual(Buffer.concat(sent));
   });
 
   test('have new bytes in the journal at once while earlier ones are written behind it', async () => {
