@@ -8,6 +8,7 @@
 import type { ErrorCode } from '../../proto/model/errors.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { BatchBuilder } from '../../proto/wire/batch-builder.ts';
 import type { GroupRecord } from './core/group-state.ts';
@@ -161,7 +162,8 @@ export class GroupJournal {
       for (const done of dones) this.append([], done);
       return;
     }
-    const batch = builder.seal();
+    // The tail cache counts the batch, and not the room that the builder had left.
+    const batch = ownCopy(builder.seal());
     this.#pendingBytes += batch.length;
     this.#log.append(batch, (failure) => {
       this.#pendingBytes -= batch.length;

@@ -6,6 +6,7 @@ import type { LogLimits } from '../../../broker/log/log-config.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { lengthOf, memoryOf } from '../../../proto/model/own-copy.ts';
 import { batch } from '../log/batches.ts';
 import { metadata } from '../replication/core/builders.ts';
 import { loneReplica } from '../replication/lone-replica.ts';
@@ -97,4 +98,13 @@ it('writes to other topics that the disk is behind with put a commit off, and di
   await world.settle(5_000);
   expect(await commit()).toEqual([undefined]);
   expect([failures, line.ended]).toEqual([[], undefined]);
+});
+
+it('commits at the tail of the log keep little more memory than their bytes', async () => {
+  const { world, driver, coordinate } = await replica();
+  const shard = await coordinate(1, [1]);
+  for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitOf('', 0, at)));
+  const batches = await driver.log.read(offset(0), { bytesMax: 1e6, below: driver.log.endOffset });
+  expect(batches).toHaveLength(20);
+  expect(memoryOf(batches)).toBeLessThanOrEqual(2 * lengthOf(batches));
 });
