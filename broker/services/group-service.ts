@@ -126,7 +126,7 @@ async function commitOffsets(
       results[index] = { topicId, partition, failure: failureOf(code) };
       return [];
     }
-    const note = one.note.slice(0, noteLengthMax);
+    const note = shortened(one.note);
     return [
       { index, partition: key, ...one.position, note, committedAtMs: Math.max(0, clock.wall()) },
     ];
@@ -144,6 +144,11 @@ async function commitOffsets(
 
 /** Longer notes are cut: they are for people. */
 const noteLengthMax = 4_096;
+
+/** Made anew: a slice of a string keeps all of it, for as long as the group keeps the commit. */
+function shortened(note: string): string {
+  return note.length > noteLengthMax ? Buffer.from(note.slice(0, noteLengthMax)).toString() : note;
+}
 
 async function fetchOffsets(
   { coordinator, image }: GroupServiceOptions,

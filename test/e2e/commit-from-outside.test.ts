@@ -1,4 +1,6 @@
 /** Goal: who places a group by hand hears of a partition that there is not, and the group keeps nothing of it. */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
 import { connect } from '../../client/index.ts';
@@ -28,4 +30,31 @@ test('a commit from outside a group is refused where the topic has no such parti
   expect(results.map(({ failure }) => failure?.code)).toEqual([undefined, 'UNKNOWN_PARTITION']);
   const { partitions } = await client.groups.describe('billing');
   expect(partitions.map(({ partition }) => partition)).toEqual([0]);
+});
+
+test('of a note that is cut the node keeps no more than is left', async () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const textBytes = (): number => {
+    collect();
+    return process.memoryUsage().heapUsed;
+  };
+  await using cluster = await startCluster({ nodes: 1 });
+  await using client = await connect({ brokers: cluster.brokers });
+  await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+  await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
+  const channel = new GrpcConnector({ clock: nodeClock }).connect(cluster.brokers[0] ?? '', 'test');
+  const place = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
+  const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
+  const offsets = [{ ...place, position, note: 'n'.repeat(500_000) }];
+  const before = textBytes();
+  for (let at = 0; at < 60; at++) {
+    const commit = { group: `group-${at}`, member: '', generation: 0, offsets };
+    const { results } = await channel.unary(groupService.commitOffsets, commit, {
+      deadlineMs: 5_000,
+    });
+    expect(results.map(({ failure }) => failure)).toEqual([undefined]);
+  }
+  await channel.close();
+  expect(textBytes() - before).toBeLessThan(10e6);
 });
