@@ -8,10 +8,11 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import { Queue } from '../../proto/model/queue.ts';
+import { ViewWatch } from '../../proto/model/view-watch.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { laneOfKey } from './core/key-lane.ts';
 import type { Delivery } from './record-source.ts';
-import { bytesOf, keepOwnBytes } from './waiting-record.ts';
+import { bytesOf, keepOwnBytes, keepTogether, viewsOf } from './waiting-record.ts';
 
 type Waiting = Delivery<ReadRecord>;
 
@@ -46,6 +47,7 @@ export class HandlerLanes {
   /** Lanes in front of which nothing waits. */
   #free: number;
   #waitingBytes = 0;
+  readonly #watch: ViewWatch;
   #isStopped = false;
   #running = 0;
   readonly #onRoom: (() => void)[] = [];
@@ -56,6 +58,7 @@ export class HandlerLanes {
   constructor(options: HandlerLanesOptions) {
     this.#options = options;
     this.#free = options.lanes;
+    this.#watch = new ViewWatch(options.waitingBytesMax);
     this.#lanes = Array.from({ length: options.lanes }, () => ({
       waiting: new Queue<Waiting>(),
       paused: [],
@@ -74,6 +77,7 @@ export class HandlerLanes {
     const lane = this.#laneOf(delivery.item);
     while (!this.#hasRoom(lane, delivery))
       await new Promise<void>((resolve) => this.#onRoom.push(resolve));
+    this.#watchMemory(delivery.item);
     if (lane.waiting.length >= waitingMax) keepOwnBytes(delivery.item);
     this.#place(lane, delivery);
     this.#begin(lane);
@@ -102,6 +106,17 @@ export class HandlerLanes {
     }
     wake(this.#onRoom);
     this.#options.onRearranged();
+  }
+
+  /** The first records in front of a lane are not copied when they come: mostly they are soon handled. */
+  #watchMemory({ key, value, headers }: ReadRecord): void {
+    const view = value ?? key ?? headers[0]?.value;
+    if (!view || !this.#watch.isDueWith(view)) return;
+    const byLane = this.#lanes.map(({ waiting, paused }) =>
+      [...waiting, ...paused].map(({ item }) => item),
+    );
+    if (!this.#watch.keepTooMuch(byLane.flat().flatMap(viewsOf))) return;
+    for (const records of byLane) keepTogether(records);
   }
 
   /** What does not go to a lane now needs no room: it does not wait for a handler of another partition. */

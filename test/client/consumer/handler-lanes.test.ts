@@ -5,6 +5,7 @@ import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { Delivery } from '../../../client/consumer/record-source.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { memoryOf } from '../../../proto/model/own-copy.ts';
 import { orders } from '../support/orders-topic.ts';
 
 function partition(number: number): OwnedPartition {
@@ -171,6 +172,20 @@ it('a record that waits for long keeps its own bytes, not those of its batch', a
   const values = waiting.map(({ item }) => item.value);
   expect(values.map(String)).toEqual(values.map(() => 'v'.repeat(10)));
   expect(values.filter((value) => value?.buffer === batch.buffer).length).toBeLessThan(20);
+});
+
+it('a few records in front of each lane do not keep a message each', async () => {
+  const stuck = partition(0);
+  const keys = keysOf(8);
+  const lanes = lanesOf(8, () => new Promise(() => undefined));
+  const all = Array.from({ length: 8 * 16 }, (_, at) =>
+    delivery(stuck, at, { key: keys[at % 8], value: Buffer.alloc(100_000, at).subarray(0, 2) }),
+  );
+  for (const one of all) await lanes.push(one);
+  const fields = all.map(({ item }) => [item.key, item.value]);
+  expect(fields).toEqual(all.map((_, at) => [keys[at % 8], Buffer.of(at, at)]));
+  const values = all.slice(8).flatMap(({ item }) => item.value ?? []);
+  expect(memoryOf(values)).toBeLessThan(2e6);
 });
 
 it('what waits of a paused partition makes room for others, and is handled in order once it goes on', async () => {
