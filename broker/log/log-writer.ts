@@ -75,7 +75,7 @@ export class LogWriter {
 
   enqueue(batch: LogBatch): void {
     this.#pending.push(batch);
-    this.#context.views.added(this.#pending, batch.bytes);
+    if (this.#context.flusher.isCrowded) this.#context.views.added(this.#pending, batch.bytes);
     this.#context.unstored.add(batch.bytes.length);
     this.#schedulePump();
   }

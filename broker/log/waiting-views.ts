@@ -22,6 +22,7 @@ export class WaitingViews {
     this.#watch = new ViewWatch(spareBytes);
   }
 
+  /** Told only while the journal is in use: at other times every batch is written at once. */
   added(holder: ViewHolder, batch: Buffer): void {
     this.#holders.add(holder);
     if (!this.#watch.isDueWith(batch)) return;

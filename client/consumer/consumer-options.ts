@@ -126,7 +126,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     assignor: checkedChoice(options.assignor ?? 'uniform', ['uniform', 'range'], 'assignor'),
     sessionTimeoutMs: positive(options.sessionTimeoutMs, 15_000, 'sessionTimeoutMs'),
     readFrom: checkedChoice(options.readFrom ?? 'leader', ['leader', 'nearest'], 'readFrom'),
-    rack: options.rack,
+    rack: options.rack === '' ? undefined : options.rack,
     prefetchBytesMax: positive(options.prefetchBytesMax, 8 * 1024 * 1024, 'prefetchBytesMax'),
     slowHandlerMs: positive(options.slowHandlerMs, 30_000, 'slowHandlerMs'),
     releaseTimeoutMs: positive(options.releaseTimeoutMs, 60_000, 'releaseTimeoutMs'),
