@@ -105,7 +105,7 @@ export class PendingBatches {
 
   copyViews(): void {
     const batches = this.#uncopied();
-    const copies = ownCopies(this.views());
+    const copies = ownCopies(batches.map(({ bytes }) => bytes));
     for (const [at, batch] of batches.entries()) batch.bytes = copies[at] as Buffer;
     this.#copied = this.#journalled;
   }

@@ -2,6 +2,7 @@
  * Follows the metadata stream of one controller, and of another one when that breaks. Any controller
  * will do: they all apply the same log. A snapshot or a change is taken whole or not at all.
  */
+
 import {
   MetadataFrame,
   MetadataSubscribe,
@@ -10,6 +11,7 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { decodeRecords } from '../../proto/metadata/records.ts';
 import { type Replayed, replay, replaySnapshot } from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { lengthOf } from '../../proto/model/length-of.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type {
@@ -156,7 +158,7 @@ export class MetadataFollower {
 
   #take(frame: MetadataFrame): void {
     const records = this.#payloads.flatMap((bytes) => decodeRecords(bytes));
-    const bytes = this.#payloads.reduce((sum, payload) => sum + payload.length, 0);
+    const bytes = lengthOf(this.#payloads);
     this.#payloads = [];
     if (frame.revision <= this.#image.revision) return;
     const { isSnapshot } = frame;

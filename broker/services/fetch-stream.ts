@@ -6,6 +6,7 @@
  * Invariant: for one stream no more than `diskReadsMax` reads, for `diskBytesMax` and one read together, are on
  * their way from the disk or wait to be sent, however many partitions the reader has to catch up on.
  */
+
 import type {
   FetchResponse,
   FetchStreamRequest,
@@ -14,8 +15,9 @@ import type {
   ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { lengthOf } from '../../proto/model/length-of.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { lengthOf, memoryOf } from '../../proto/model/own-copy.ts';
+import { memoryOf } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';

@@ -2,8 +2,10 @@
  * Metadata records: committed facts, and their bytes. A change is the list of records of one entry of
  * the quorum log; it is applied whole or not at all.
  */
+
 import { MetadataRecord } from '../generated/highwater/metadata/v1/records.ts';
 import { HighwaterError } from '../model/errors.ts';
+import { lengthOf } from '../model/length-of.ts';
 
 export type {
   MetadataRecord,
@@ -78,7 +80,7 @@ function readVarint(bytes: Uint8Array, from: number): { value: number; next: num
 
 function framed(parts: readonly Uint8Array[]): readonly Uint8Array[] {
   const prefix: number[] = [];
-  let rest = parts.reduce((sum, part) => sum + part.length, 0);
+  let rest = lengthOf(parts);
   for (; rest > 127; rest >>>= 7) prefix.push((rest & 127) | 128);
   prefix.push(rest);
   return [Uint8Array.from(prefix), ...parts];

@@ -1,4 +1,5 @@
 /** For bytes that are kept for long: a view keeps all of the memory that it lies in. */
+import { lengthOf } from './length-of.ts';
 
 /** Outside Node's pool, of which a few bytes would keep a whole piece. */
 export function ownCopy(bytes: Uint8Array): Buffer {
@@ -23,8 +24,4 @@ export function memoryOf(views: readonly Uint8Array[]): number {
   let bytes = 0;
   for (const memory of new Set(views.map(({ buffer }) => buffer))) bytes += memory.byteLength;
   return bytes;
-}
-
-export function lengthOf(views: readonly Uint8Array[]): number {
-  return views.reduce((sum, { length }) => sum + length, 0);
 }

@@ -5,7 +5,8 @@
  * Invariant: who copies when told to keeps no more than twice the bytes of its views, one and a half times
  * `spareBytes` and one message.
  */
-import { lengthOf, memoryOf } from './own-copy.ts';
+import { lengthOf } from './length-of.ts';
+import { memoryOf } from './own-copy.ts';
 
 export class ViewWatch {
   readonly #spareBytes: number;

@@ -1,6 +1,5 @@
 /** Goal: who places a group by hand hears of a partition that there is not, and the group keeps nothing of it. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+
 import { expect, test } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
 import { connect } from '../../client/index.ts';
@@ -9,6 +8,7 @@ import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { liveHeapBytes } from '../support/live-heap.ts';
 
 test('a commit from outside a group is refused where the topic has no such partition', async () => {
   await using cluster = await startCluster({ nodes: 1 });
@@ -33,12 +33,6 @@ test('a commit from outside a group is refused where the topic has no such parti
 });
 
 test('of a note that is cut the node keeps no more than is left', async () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
-  const textBytes = (): number => {
-    collect();
-    return process.memoryUsage().heapUsed;
-  };
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
@@ -47,7 +41,7 @@ test('of a note that is cut the node keeps no more than is left', async () => {
   const place = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
   const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
   const offsets = [{ ...place, position, note: 'n'.repeat(500_000) }];
-  const before = textBytes();
+  const before = liveHeapBytes();
   for (let at = 0; at < 60; at++) {
     const commit = { group: `group-${at}`, member: '', generation: 0, offsets };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
@@ -56,5 +50,5 @@ test('of a note that is cut the node keeps no more than is left', async () => {
     expect(results.map(({ failure }) => failure)).toEqual([undefined]);
   }
   await channel.close();
-  expect(textBytes() - before).toBeLessThan(10e6);
+  expect(liveHeapBytes() - before).toBeLessThan(10e6);
 });

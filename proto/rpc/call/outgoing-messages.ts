@@ -7,7 +7,9 @@
  * Invariants: order is kept; `onDrain` is called only after `send` returned false, once for each time
  * the bound was passed; nothing is called back from within `send`.
  */
+
 import { HighwaterError } from '../../model/errors.ts';
+import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
 import type { CallTransport } from './transport.ts';
@@ -140,8 +142,7 @@ export class OutgoingMessages {
 
 /** The length of an encoded message; throws if no server would take it. */
 export function measured(parts: RpcBytes): number {
-  let bytes = 0;
-  for (const part of parts) bytes += part.length;
+  const bytes = lengthOf(parts);
   if (bytes > limits.rpcMessageBytesMax) {
     throw new HighwaterError('MESSAGE_TOO_LARGE', `a message of ${bytes} bytes was not sent`, {
       facts: { bytes, bytesMax: limits.rpcMessageBytesMax },

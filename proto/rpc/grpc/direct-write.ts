@@ -6,6 +6,7 @@
  * that everything but the bytes of messages stays with the library. Where the library does not let us
  * have the stream, messages go through it.
  */
+import { lengthOf } from '../../model/length-of.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
 
 /** What is used of an HTTP/2 stream to write to it. */
@@ -90,9 +91,7 @@ function piecesOf(batch: readonly RpcBytes[]): Uint8Array[] {
 }
 
 function frameHeaderOf(parts: RpcBytes): Buffer {
-  let bytes = 0;
-  for (const part of parts) bytes += part.length;
   const header = Buffer.alloc(frameHeaderBytes);
-  header.writeUInt32BE(bytes, 1);
+  header.writeUInt32BE(lengthOf(parts), 1);
   return header;
 }

@@ -15,7 +15,9 @@
  * Invariant: `copy` checks that it was called the way it relies on, and throws otherwise. Whether the
  * library at hand calls it so is found out once, by `rope-support.ts`.
  */
+
 import { invariant } from '../../model/invariant.ts';
+import { lengthOf } from '../../model/length-of.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
 
 const headerBytes = 5;
@@ -53,10 +55,4 @@ export class Rope {
     }
     return this.length;
   }
-}
-
-function lengthOf(parts: RpcBytes): number {
-  let bytes = 0;
-  for (const part of parts) bytes += part.length;
-  return bytes;
 }

@@ -1,12 +1,14 @@
 /** A shard over the log of a real replica. */
+
 import { expect, it } from 'vitest';
 import { replicaGroupLog } from '../../../broker/group/group-log.ts';
 import { GroupShard } from '../../../broker/group/group-shard.ts';
 import type { LogLimits } from '../../../broker/log/log-config.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { lengthOf } from '../../../proto/model/length-of.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { lengthOf, memoryOf } from '../../../proto/model/own-copy.ts';
+import { memoryOf } from '../../../proto/model/own-copy.ts';
 import { batch } from '../log/batches.ts';
 import { metadata } from '../replication/core/builders.ts';
 import { loneReplica } from '../replication/lone-replica.ts';

@@ -1,24 +1,18 @@
 /** A broker outlives any number of replicas that were moved away from it. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+
 import { expect, it } from 'vitest';
 import { FormerReplicas } from '../../../broker/partitions/former-replicas.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { theTopic } from '../../proto/metadata/metadata-builders.ts';
+import { liveHeapBytes } from '../../support/live-heap.ts';
 
 it('replicas that have ended leave nothing in memory', () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
-  const heapBytes = (): number => {
-    collect();
-    return process.memoryUsage().heapUsed;
-  };
   const count = 100_000;
   const former = new FormerReplicas(() => undefined);
   const keyOf = (number: number) => ({ topicId: theTopic, partition: partitionNumber(number) });
-  const before = heapBytes();
+  const before = liveHeapBytes();
   for (let number = 0; number < count; number++)
     former.add({ ...keyOf(number), state: { streams: 1 }, log: { cutting: undefined } });
-  expect(heapBytes() - before).toBeLessThan(count * 16);
+  expect(liveHeapBytes() - before).toBeLessThan(count * 16);
   expect(former.isCutting(keyOf(0))).toBe(false);
 });
