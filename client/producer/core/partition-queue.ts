@@ -13,7 +13,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/wire/compression/codec.ts';
 import { type Divisible, halve } from './halving.ts';
-import { ProducerSequence } from './producer-sequence.ts';
+import { ProducerSequence, usesUpSequences } from './producer-sequence.ts';
 import { type BatchPlan, QueuedBatch } from './queued-batch.ts';
 import { decideRetry } from './retry.ts';
 import { everyProducerRule, type ProducerRules } from './rules.ts';
@@ -100,7 +100,8 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     if (batch === undefined || batch.recordCount === 0) return undefined;
     // No sequence holds it back at the broker: it would overtake one in flight that has to be sent again.
     if (batch.plan.acks === 'none') return this.#inFlight === 0 ? batch : undefined;
-    return this.waitsForIdentity ? undefined : batch;
+    const isHeldBack = this.#inFlight > 0 && usesUpSequences(this.#batches[this.#inFlight - 1]);
+    return this.waitsForIdentity || isHeldBack ? undefined : batch;
   }
 
   /** Bytes of all that `next` would give, one batch after the other; counted up to `enough`. */
@@ -294,7 +295,6 @@ function deadlineError(batch: QueuedBatch<unknown>): HighwaterError {
 }
 
 function sequenceLostError(batch: QueuedBatch<unknown>): HighwaterError {
-  const known =
-    batch.failure ?? new HighwaterError('LEADERSHIP_LOST', 'records before it were lost');
-  return withOutcome(known, true);
+  const reason = 'records before it were lost';
+  return withOutcome(batch.failure ?? new HighwaterError('LEADERSHIP_LOST', reason), true);
 }

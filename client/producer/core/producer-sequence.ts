@@ -3,7 +3,7 @@
  * (rule B6.2). A lost sequence is left behind by a greater epoch: the broker then refuses whatever of
  * the old one is still under way, so that it cannot appear behind what is sent later.
  */
-import type { BatchSequence } from './queued-batch.ts';
+import type { BatchSequence, QueuedBatch } from './queued-batch.ts';
 
 /** Given out by the cluster. */
 export interface ProducerIdentity {
@@ -19,6 +19,15 @@ const epochMax = 2 ** 15 - 1;
 export function sequenceBehind(sequence: BatchSequence, recordCount: number): BatchSequence {
   const baseSequence = (sequence.baseSequence + recordCount) % sequenceModulus;
   return { ...sequence, baseSequence };
+}
+
+/**
+ * What follows has sequence 0 again. A leader that has forgotten the producer would take that for its first
+ * batch, and refuse this one: so nothing follows it before it is answered.
+ */
+export function usesUpSequences(batch: QueuedBatch<unknown> | undefined): boolean {
+  if (batch?.sequence === undefined) return false;
+  return batch.sequence.baseSequence + batch.recordCount === sequenceModulus;
 }
 
 export class ProducerSequence {
