@@ -62,10 +62,16 @@ export class ByteBudget {
   readonly #max: number;
   #used = 0;
   /** Who waits until less than half is used. */
-  #waiting: (() => void)[] = [];
+  readonly #waiting = new Set<{ isReady(): boolean; resolve(): void }>();
+  #hasFailed = false;
 
-  constructor(max: number) {
+  /** Once `failed` resolves no bytes are given back any more, and nobody waits for that. */
+  constructor(max: number, failed: Promise<void>) {
     this.#max = max;
+    void failed.then(() => {
+      this.#hasFailed = true;
+      this.#release();
+    });
   }
 
   get used(): number {
@@ -80,17 +86,26 @@ export class ByteBudget {
     return this.#used + bytes <= this.#max;
   }
 
+  /** An owner has counted the bytes for itself before: who waits may ask it. */
   add(bytes: number): void {
     this.#used += bytes;
-    if (this.#waiting.length === 0 || this.isHalfUsed) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const resolve of waiting) resolve();
+    this.#release();
   }
 
-  /** Resolves when at most half is used. */
-  halfFree(): Promise<void> {
-    if (!this.isHalfUsed) return Promise.resolve();
-    return new Promise((resolve) => this.#waiting.push(resolve));
+  /** Resolves when at most half is used and `isReady`, which is asked whenever the use changes; or on failure. */
+  halfFree(isReady: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.add({ isReady, resolve });
+      this.#release();
+    });
+  }
+
+  #release(): void {
+    if (this.#waiting.size === 0 || (this.isHalfUsed && !this.#hasFailed)) return;
+    for (const waiter of this.#waiting) {
+      if (!this.#hasFailed && !waiter.isReady()) continue;
+      this.#waiting.delete(waiter);
+      waiter.resolve();
+    }
   }
 }

@@ -243,7 +243,6 @@ export class LogLifecycle {
           this.writer.reset(this.state.logEndOffset);
           this.becomeIdle();
           this.tail.clear();
-          this.listener?.onStored(this.writer.stored); // Who waits for the log to catch up waits no more.
         }),
       ),
     );

@@ -195,6 +195,10 @@ interface StartParts {
 /** Keeps the first error after which nothing is acknowledged any more, and tells it once. */
 class FatalLatch {
   error: unknown;
+  #resolve: () => void = () => undefined;
+  readonly raised = new Promise<void>((resolve) => {
+    this.#resolve = resolve;
+  });
   readonly #options: LogDirectoryOptions;
 
   constructor(options: LogDirectoryOptions) {
@@ -204,6 +208,7 @@ class FatalLatch {
   raise(caught: unknown): void {
     if (this.error !== undefined) return;
     this.error = caught;
+    this.#resolve();
     const message = 'Storage has failed; the node acknowledges nothing any more.';
     this.#options.logger.error('storage-failed', message, { error: String(caught) });
     this.#options.onFatal(caught);
@@ -269,7 +274,7 @@ async function buildContext(
     flushBehind: new FlushBehind(clock),
     pumpSoon: eachAfterTurn(clock, (writer) => writer.pump()),
     journal,
-    unstored: new ByteBudget(limits.unstoredBytesMax),
+    unstored: new ByteBudget(limits.unstoredBytesMax, fatal.raised),
     views: new WaitingViews(limits.unstoredBytesMax / 2),
     logsPath: `${path}/logs`,
     keptPath: `${path}/kept`,

@@ -102,9 +102,10 @@ export class LogWriter {
 
   /** Only in exclusive work: the log ends here, flushed in place; what was accepted above is gone. */
   reset(end: Offset): void {
-    this.#context.unstored.add(-this.unstoredBytes);
+    const { unstoredBytes } = this;
     this.#pending.clear();
     this.#unstored.clear();
+    this.#context.unstored.add(-unstoredBytes);
     this.#written = end;
     this.#stored = end;
     this.#trouble.hasFailed = false;
@@ -217,9 +218,8 @@ export class LogWriter {
     if (!flusher.isCrowded || this.#host.config().flush === 'os') return false;
     if (this.#unstored.bytes > 0 || this.files.hasCached) return false;
     if (this.#pending.bytes > limits.behindBytesMax || unstored.isHalfUsed) return false;
-    return (
-      !this.#isOver(active) && this.#pending.bytesWith(active) <= this.#host.config().segmentBytes
-    );
+    const { segmentBytes } = this.#host.config();
+    return !this.#isOver(active) && this.#pending.bytesWith(active) <= segmentBytes;
   }
 
   #isOver(active: ActiveSegment): boolean {

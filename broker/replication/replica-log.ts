@@ -43,7 +43,6 @@ export class ReplicaLog implements LogListener {
   readonly #log: PartitionLog;
   #cuts = 0;
   #beginsAnew = false;
-  #waiting: (() => void)[] | undefined;
   #listener: ReplicaLogListener | undefined;
 
   constructor(log: PartitionLog) {
@@ -60,13 +59,11 @@ export class ReplicaLog implements LogListener {
 
   onStored(storedEnd: Offset): void {
     if (this.cutting === undefined) this.#listener?.stored(storedEnd, this.#cuts);
-    this.#release();
   }
 
   onFailure(failure: LogFailure): void {
     if (failure.code === 'DAMAGED_LOG') this.badFiles.note(failure.cause);
     this.#listener?.failed(failure);
-    this.#release();
   }
 
   get startOffset(): Offset {
@@ -108,9 +105,8 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Resolves when writing has caught up, or has failed. */
-  async drained(): Promise<void> {
-    if (this.#isBehind) await new Promise<void>((resolve) => (this.#waiting ??= []).push(resolve));
-    await this.#log.nodeBacklog.halfFree();
+  drained(): Promise<void> {
+    return this.#log.nodeBacklog.halfFree(() => !this.#isBehind);
   }
 
   get unstoredBytes(): number {
@@ -287,13 +283,6 @@ export class ReplicaLog implements LogListener {
 
   #fail(code: LogFailure['code'], cause: unknown): void {
     this.#listener?.failed({ code, logEndOffset: this.endOffset, cause });
-  }
-
-  #release(): void {
-    if (this.#waiting === undefined || this.#isBehind) return;
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    for (const resolve of waiting) resolve();
   }
 }
 

@@ -1,7 +1,13 @@
 /** What a node has accepted from its leaders and not stored is bounded over all partitions. */
 import { expect, test } from 'vitest';
 import { ReplicaLog } from '../../../broker/replication/replica-log.ts';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  failWith,
+  hang,
+  onOperation,
+  onPath,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from '../log/batches.ts';
 import { keyOf, LogWorld } from '../log/log-world.ts';
 
@@ -46,4 +52,38 @@ test('who waits for a replica that is behind goes on once it is deleted', async 
   await world.run(world.directory.delete([keyOf(0)]));
   await world.run(drained);
   expect(log.isBacklogged).toBe(false);
+});
+
+test.each([
+  ['write', 'EIO'],
+  ['sync', 'EIO'],
+  ['write', 'ENOSPC'],
+] as const)(
+  'who waits for a replica goes on after a %s has failed with %s',
+  async (kind, errno) => {
+    const world = new LogWorld();
+    world.limits = { reserveBytes: 0 };
+    await world.start();
+    const log = new ReplicaLog(await world.create());
+    log.listen({ stored() {}, failed() {}, troubled() {} });
+    world.disk.faults.add(allOf(onOperation(kind), onPath(/\.log$/)), failWith(errno));
+    for (let at = 0; at < 17; at++) log.append([batch({ baseOffset: at, payload: 1024 * 1024 })]);
+    expect(log.isBacklogged).toBe(true);
+    await world.run(log.drained());
+    expect(world.fatal !== undefined).toBe(errno === 'EIO');
+    await world.run(log.drained());
+  },
+);
+
+test('who waits for the other logs of the node goes on once storage has failed', async () => {
+  const world = new LogWorld();
+  world.limits = { reserveBytes: 0, unstoredBytesMax: 10_000 };
+  await world.start();
+  const busy = new ReplicaLog(await world.create(0));
+  const idle = new ReplicaLog(await world.create(1));
+  world.disk.faults.add(onOperation('write'), failWith('EIO'));
+  busy.append([batch({ baseOffset: 0, payload: 6_000 })]);
+  expect(idle.isBacklogged).toBe(true);
+  await world.run(idle.drained());
+  expect(world.fatal).toBeDefined();
 });
