@@ -86,6 +86,20 @@ it('one that was built after the records were deleted does not take them again',
   expect(await log()).toEqual(['c']);
 });
 
+it('such a replica takes a first batch that was lost on its way', async () => {
+  const { time, cluster, admin, leader, run, send, moveToNew, log } = await writing();
+  await run(send('without a sequence', { acks: 'none' }));
+  await time.advance(500);
+  cluster.rpc.hold('p', leader.host);
+  const sent = send('a');
+  await time.advance(200);
+  await run(admin.deleteRecords({ ...place, before: 1n }));
+  await moveToNew();
+  cluster.rpc.disconnect('p', leader.host);
+  expect(await run(sent)).toBe('written');
+  expect(await log()).toEqual(['a']);
+});
+
 it('a producer that was forgotten while it was idle goes on, in order', async () => {
   const { admin, run, send, moveToNew, log } = await writing();
   await run(send('a'));
