@@ -21,7 +21,7 @@ export interface Principal {
 
 export interface Authorizer {
   /** Who calls; throws UNAUTHENTICATED if that is not known and has to be. */
-  principalOf(context: RpcCallContext): Principal;
+  principalOf(context: Pick<RpcCallContext, 'headers' | 'certificateSubject'>): Principal;
   /** Throws PERMISSION_DENIED unless the principal may do this. */
   authorize(principal: Principal, operation: Operation, resource: Resource): void;
 }

@@ -26,7 +26,7 @@ import { hostAndPort } from './addresses.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { ControllerRole } from './controller-role.ts';
 import { Dashboard } from './dashboard/dashboard.ts';
-import { checkReader, dashboardAccess } from './dashboard/dashboard-access.ts';
+import { checkReader, checkScraperHost, dashboardAccess } from './dashboard/dashboard-access.ts';
 import type { Machine } from './machine.ts';
 import { metricsSource } from './metrics-source.ts';
 import { loopDelayMs, nodeMetrics } from './node-metrics.ts';
@@ -85,7 +85,10 @@ export class NodeHttp {
     serveMetrics(
       this.#server,
       nodeMetrics(metricsSource(nodeId, broker, controller, machine)),
-      (headers) => checkReader(authorizer, headers),
+      (headers) => {
+        checkScraperHost(headers.host, settings);
+        checkReader(authorizer, headers);
+      },
     );
     const isOn = dashboardAccess(settings).kind === 'on';
     const { dashboard, links } = createDashboard(options, isOn ? this.address : '');

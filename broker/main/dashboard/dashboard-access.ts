@@ -7,6 +7,7 @@
  * holds beyond loopback too, as in a container whose port is published on the loopback of its host.
  */
 import type { IncomingHttpHeaders } from 'node:http';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isAddress } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import type { Authorizer, Principal } from '../../access/authorizer.ts';
@@ -52,6 +53,18 @@ export function isKnownHost(host: string | undefined, settings: NodeSettings): b
   return isOwnHost(host) || isGiven || isAddress(name);
 }
 
+/** Throws PERMISSION_DENIED for a request under a name that is not its own. */
+export function checkHost(isOwn: boolean): void {
+  if (!isOwn)
+    throw new HighwaterError('PERMISSION_DENIED', 'the Host header names another machine');
+}
+
+/** Metrics name topics too. Beyond loopback they are scraped under names that the node does not know. */
+export function checkScraperHost(host: string | undefined, settings: NodeSettings): void {
+  const at = hostAndPort(settings.get('http-listen') ?? '');
+  if (at.isLoopback && (settings.get('tokens-file') ?? '') === '') checkHost(isOwnHost(host));
+}
+
 function nameIn(host = ''): string {
   return host.replace(/:\d+$/, '').toLowerCase();
 }
@@ -61,10 +74,7 @@ export function checkReader(authorizer: Authorizer, headers: IncomingHttpHeaders
   const { authorization } = headers;
   const principal = authorizer.principalOf({
     headers: authorization === undefined ? {} : { authorization },
-    remote: '',
     certificateSubject: undefined,
-    signal: new AbortController().signal,
-    deadlineMs: 0,
   });
   authorizer.authorize(principal, 'read', { kind: 'cluster' });
   return principal;

@@ -10,6 +10,7 @@ import type { LiveFeed } from '../../dashboard/live-feed.ts';
 import { end, type HttpServer } from '../../http/http-server.ts';
 import { httpStatusOf } from '../../http/http-status.ts';
 import {
+  checkHost,
   checkReader,
   type DashboardAccess,
   dashboardAccess,
@@ -112,8 +113,7 @@ export class Dashboard {
       throw new HighwaterError('PERMISSION_DENIED', `the dashboard is off here: ${access.reason}`);
     const { host } = headers;
     const isOwn = access.isLoopback ? isOwnHost(host) : isKnownHost(host, this.#options.settings);
-    if (!access.asksForToken && !isOwn)
-      throw new HighwaterError('PERMISSION_DENIED', 'the Host header names another machine');
+    if (!access.asksForToken) checkHost(isOwn);
     checkReader(this.#options.authorizer, headers);
   }
 }

@@ -10,7 +10,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { ControlsAnswer, NodeAction } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { httpStatusOf } from '../../http/http-status.ts';
-import { isOwnHost } from '../dashboard/dashboard-access.ts';
+import { checkHost, isOwnHost } from '../dashboard/dashboard-access.ts';
 import { serveFile, serveJson } from '../dashboard/serve-static.ts';
 import type { ClusterControl } from './cluster-control.ts';
 import { NodeRelay } from './node-relay.ts';
@@ -66,8 +66,7 @@ async function answer(
   response: ServerResponse,
 ): Promise<void> {
   const { headers, method } = request;
-  if (!isOwnHost(headers.host))
-    throw new HighwaterError('PERMISSION_DENIED', 'the Host header names another machine');
+  checkHost(isOwnHost(headers.host));
   const { pathname, searchParams } = new URL(request.url ?? '/', 'http://own');
   if (method === 'POST') {
     checkOrigin(request);

@@ -25,6 +25,18 @@ it('where there are tokens the metrics, which name topics, ask for one; health d
   expect(told).toEqual([401, 401, 200, 200]);
 });
 
+it('metrics on loopback without tokens are not told under the name of another site', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
+  const node = await startLoneNode(data);
+  const url = `http://${node.addresses.http}/metrics`;
+  const told = await Promise.all(
+    ['evil.test:9094', 'localhost'].map((host) => statusUnder(host, url)),
+  );
+  await node.abandon();
+  await rm(data, { recursive: true });
+  expect(told).toEqual([403, 200]);
+});
+
 it('a dashboard without tokens in a container does not answer under the name of another site', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
   const settings = loneNodeSettings(data, {
@@ -38,13 +50,15 @@ it('a dashboard without tokens in a container does not answer under the name of 
   const contained = { ...machine, createHttpServer: () => published };
   const node = await startNode(settings, contained, new AbortController().signal);
   const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
-  const status = (host: string) =>
-    new Promise((resolve) => {
-      get(url, { headers: { host } }, (answer) => resolve(answer.resume().statusCode));
-    });
   const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];
-  const told = await Promise.all(hosts.map(status));
+  const told = await Promise.all(hosts.map((host) => statusUnder(host, url)));
   await node.abandon();
   await rm(data, { recursive: true });
   expect(told).toEqual([403, 200, 200, 200, 200]);
 });
+
+function statusUnder(host: string, url: string): Promise<number | undefined> {
+  return new Promise((resolve) => {
+    get(url, { headers: { host } }, (answer) => resolve(answer.resume().statusCode));
+  });
+}
