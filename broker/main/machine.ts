@@ -28,8 +28,9 @@ import { type LogLevel, pinoLogger } from '../../proto/ports/node/pino-logger.ts
 import type { Random } from '../../proto/ports/random.ts';
 import type { RpcServer } from '../../proto/ports/rpc.ts';
 import type { SchemaFiles } from '../../proto/rpc/grpc/descriptor-index.ts';
-import { GrpcServer } from '../../proto/rpc/grpc/server.ts';
+import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.ts';
 import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
+import type { Identify } from '../../proto/rpc/grpc/strangers.ts';
 import { createHttpServer, type HttpServer } from '../http/http-server.ts';
 import type { LogLimits } from '../log/log-config.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
@@ -50,8 +51,8 @@ export interface Machine {
   readonly keyValue: KeyValueOpener;
   readonly logger: Logger;
   readonly network: WireNetwork;
-  /** `isReady`: what it tells those who ask for its health. */
-  createRpcServer(isReady: () => boolean): RpcServer;
+  /** `isReady`: what it tells those who ask for its health, which is all that strangers may ask. */
+  createRpcServer(isReady: () => boolean, identify?: Identify): RpcServer;
   createHttpServer(): HttpServer;
   /** Identity of the running kernel: another one means that the page cache is gone. */
   readonly bootId: string;
@@ -71,7 +72,7 @@ export interface Machine {
 
 /** The machine of a real process: its gRPC server can refuse connections, its certificates change. */
 export interface NodeMachine extends Machine {
-  createRpcServer(isReady: () => boolean): GrpcServer;
+  createRpcServer(isReady: () => boolean, identify?: Identify): GrpcServer;
   /** Looks whether the files of the certificates are others; connections from here on use them. */
   renewCertificates(): void;
 }
@@ -107,8 +108,8 @@ export function createNodeMachine(
       clock,
       isSharedWithClients: isSharedWithClients(settings),
     }),
-    createRpcServer: (isReady) =>
-      createServer(certificates, asksClients, { logger: node, clock, isReady }),
+    createRpcServer: (isReady, identify) =>
+      createServer(certificates, asksClients, { logger: node, clock, isReady, identify }),
     certificates,
     renewCertificates: () => certificates?.renew(),
     createHttpServer: () => createHttpServer(node),
@@ -130,7 +131,7 @@ function logLevel(settings: NodeSettings): LogLevel {
 function createServer(
   certificates: NodeCertificates | undefined,
   asksClients: boolean,
-  environment: { readonly logger: Logger; readonly clock: Clock; readonly isReady: () => boolean },
+  environment: GrpcServerOptions,
 ): GrpcServer {
   const common = { ...environment, schema: publicSchema() };
   if (certificates === undefined) return new GrpcServer(common);

@@ -279,7 +279,8 @@ class NodeStart {
       onFailure: this.#fail,
     });
     const at = hostAndPort(this.#text('listen'));
-    this.#rpc = this.#machine.createRpcServer(() => this.#broker?.readiness().length === 0);
+    const isReady = () => this.#broker?.readiness().length === 0;
+    this.#rpc = this.#machine.createRpcServer(isReady, (by) => given.authorizer.principalOf(by));
     this.#broker.serve(this.#rpc);
     const port = await this.#rpc.listen(at.host, at.port);
     return advertised(this.#text('advertised-listen'), at, port);

@@ -42,6 +42,10 @@ export const limits = {
   rpcConnectionIdleMsMax: 600_000,
   /** Bytes of messages that a gRPC server has received in part or not yet handed over, all calls together. */
   rpcReceiveBytesMax: 128 * MiB,
+  /** Calls for health of callers that are not known; above the number of connections, so that each may have one. */
+  rpcStrangerCallsMax: 5120,
+  /** Bytes that such a call may send, and inflate to. */
+  rpcStrangerBytesMax: 1 * KiB,
   /** Bytes of answers that callers have not read, all calls together; beyond it who has left most of them is ended. */
   rpcAnswerBytesMax: 128 * MiB,
   /** Bytes read from the disks and not sent; beyond it a stream reads a message at a time, and a fetch waits no more. */

@@ -44,8 +44,8 @@ export function disturbedMachine(settings: NodeSettings): {
     ...base,
     network,
     fileSystem: files.fileSystem,
-    createRpcServer(isReady) {
-      const server = base.createRpcServer(isReady);
+    createRpcServer(isReady, identify) {
+      const server = base.createRpcServer(isReady, identify);
       servers.add(server);
       return gatedRpcServer(server, gate);
     },

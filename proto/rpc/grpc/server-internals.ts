@@ -5,7 +5,7 @@
  *   to 64 KiB per connection. The stream window is a setting that must be given before it listens, the
  *   connection window is set on each session.
  * - Number of connections, and who they are from.
- * - The HTTP/2 stream of a call: to reset it, and to count what it has received.
+ * - The HTTP/2 stream of a call: to reset it, to count what it has received, and to inflate that.
  *
  * Everything is feature-detected: a grpc-js without these fields works, with the library's defaults,
  * and `missing` says what was not found. Tests assert that nothing is missing.
@@ -40,9 +40,11 @@ export interface ServerHttp2Stream {
   on(event: 'data', listener: (chunk: Buffer) => void): unknown;
 }
 
+type StreamListener = (stream: ServerHttp2Stream, headers: Record<string, unknown>) => void;
+
 type Http2Server = Listener & {
   on(event: 'session', listener: (session: ServerSession) => void): unknown;
-  prependListener(event: 'stream', listener: (stream: ServerHttp2Stream) => void): unknown;
+  prependListener(event: 'stream', listener: StreamListener): unknown;
 };
 
 interface Internals {
@@ -63,7 +65,7 @@ export interface SessionHooks {
   readonly windowBytes: number;
   onSession(session: ServerSession): void;
   /** Called before grpc-js sees the stream, in the same turn. */
-  onStream(stream: ServerHttp2Stream): void;
+  onStream: StreamListener;
 }
 
 /** Installs the hooks on a server that listens. Returns what could not be done. */
@@ -72,7 +74,7 @@ export function hookSessions(server: Server, hooks: SessionHooks): string[] {
   if (!(http2Servers instanceof Map) || http2Servers.size === 0) return ['http2Servers'];
   for (const http2Server of http2Servers.keys()) {
     hooks.onServer(http2Server);
-    http2Server.prependListener('stream', (stream) => hooks.onStream(stream));
+    http2Server.prependListener('stream', hooks.onStream);
     http2Server.on('session', (session) => {
       session.setLocalWindowSize?.(hooks.windowBytes);
       hooks.onSession(session);

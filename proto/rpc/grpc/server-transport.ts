@@ -4,6 +4,7 @@
  */
 import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
+import { limits } from '../../model/limits.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
 import type {
   AcceptCall,
@@ -14,26 +15,34 @@ import type {
 import { type RpcStatus, statusOf } from '../status.ts';
 import { type DirectStream, isDirectStream, writeDirectly } from './direct-write.ts';
 import type { HeldBytes, HeldShare } from './held-bytes.ts';
-import { MessageLengths } from './message-lengths.ts';
+import type { Inflate } from './inflation.ts';
+import { headBytes, MessageFlags } from './message-flags.ts';
 import { grpcStatusOf, headersOf, trailersOf } from './metadata.ts';
 import { ropeSupport } from './rope-support.ts';
 import type { ServerHttp2Stream } from './server-internals.ts';
+import type { Admit } from './strangers.ts';
 import { messageOf } from './write-batch.ts';
 
 const noErrorCode = 0;
 /** Of HTTP/2; to callers of gRPC it is RESOURCE_EXHAUSTED. */
 const enhanceYourCalm = 11;
 
-/** What a call needs of its server. */
-export interface ServerTransportOptions {
+/** What is had of a call before the library sees it. */
+export interface ArrivingStream {
+  readonly http2Stream: ServerHttp2Stream;
+  /** Undefined where its messages are not compressed. */
+  readonly inflate: Inflate | undefined;
+}
+
+/** What a call needs of its server; its stream is absent if the library does not let us have it. */
+export interface ServerTransportOptions extends Partial<ArrivingStream> {
   readonly path: string;
+  readonly admit: Admit;
   readonly accept: AcceptCall;
   /** Messages that are not complete or not taken yet. */
   readonly received: HeldBytes;
   /** Answers that were given at once and are not read yet; streams have their own bound. */
   readonly answers: HeldBytes;
-  /** Undefined if the library does not let us have it. */
-  readonly http2Stream: ServerHttp2Stream | undefined;
 }
 
 /**
@@ -45,9 +54,11 @@ export class GrpcServerTransport implements ServerTransport {
   readonly #options: ServerTransportOptions;
   readonly #received: HeldShare;
   readonly #answer: HeldShare;
-  readonly #lengths = new MessageLengths();
+  readonly #flags = new MessageFlags();
   readonly #direct: DirectStream | undefined;
   #listener: ServerTransportListener | undefined;
+  /** Of a stranger: its place, and what it has sent. */
+  #stranger: { readonly place: HeldShare; bytes: number } | undefined;
   /** Set by `open`, which only streams call. */
   #isStream = false;
   #hasSentHeaders = false;
@@ -64,29 +75,22 @@ export class GrpcServerTransport implements ServerTransport {
     });
     this.#answer = options.answers.share({
       remote: () => call.getPeer(),
-      end: () => this.#dropAnswer(),
+      end: () => this.#cut(),
     });
     // Attached after grpc-js has paused the stream, so it does not set the stream flowing.
-    options.http2Stream?.on('data', (chunk) => {
-      this.#lengths.received(chunk);
-      this.#received.hold(chunk.length);
-    });
+    options.http2Stream?.on('data', (chunk) => this.#count(chunk));
     options.http2Stream?.once('close', () => {
       this.#received.release();
       this.#answer.release();
+      this.#stranger?.place.release();
     });
   }
 
   /** Takes the call over; the handler that grpc-js knows for the path is never run. */
   start(): void {
     this.#call.start({
-      onReceiveMetadata: (metadata) => {
-        this.#listener = this.#options.accept(this.#incoming(metadata), this);
-      },
-      onReceiveMessage: (message: Buffer) => {
-        this.#received.letGo(this.#lengths.take());
-        this.#listener?.onMessage(message);
-      },
+      onReceiveMetadata: (metadata) => this.#begin(this.#incoming(metadata)),
+      onReceiveMessage: (message: Buffer) => this.#take(message),
       onReceiveHalfClose: () => this.#halfClosed(),
       onCancel: () => {
         this.#isClosed = true;
@@ -136,6 +140,48 @@ export class GrpcServerTransport implements ServerTransport {
     if (!this.#isHalfClosed) this.#resetAfterStatus();
   }
 
+  #begin(call: IncomingCall): void {
+    try {
+      const place = this.#options.admit(call, {
+        remote: () => call.remote,
+        end: () => this.#cut(),
+      });
+      if (place !== undefined) this.#stranger = { place, bytes: 0 };
+    } catch (refusal) {
+      return this.close(statusOf(refusal));
+    }
+    this.#listener = this.#options.accept(call, this);
+    if (this.#options.http2Stream !== undefined) this.#stranger?.place.hold(1);
+  }
+
+  #count(chunk: Buffer): void {
+    if (this.#options.inflate !== undefined) this.#flags.received(chunk);
+    this.#received.hold(chunk.length);
+    if (this.#stranger === undefined) return;
+    this.#stranger.bytes += chunk.length;
+    if (this.#stranger.bytes > limits.rpcStrangerBytesMax) this.#cut();
+  }
+
+  #take(message: Buffer): void {
+    const { inflate } = this.#options;
+    if (inflate === undefined || !this.#flags.take()) return this.#hand(message, message.length);
+    const bytesMax =
+      this.#stranger === undefined ? limits.rpcMessageBytesMax : limits.rpcStrangerBytesMax;
+    inflate(message, bytesMax, () => !this.#isClosed).then(
+      (inflated) => this.#hand(inflated, message.length),
+      (caught: unknown) => this.close(statusOf(caught)),
+    );
+  }
+
+  /** A unary call keeps its request until the caller ends its side, which the caller need not do. */
+  #hand(message: Buffer, wireBytes: number): void {
+    if (this.#options.http2Stream !== undefined) {
+      this.#received.letGo(headBytes + wireBytes);
+      if (!this.#isStream) this.#received.hold(message.length);
+    }
+    if (!this.#isClosed) this.#listener?.onMessage(message);
+  }
+
   /**
    * A caller that has its status may still send: its stream, and what was received in part, would stay
    * for as long as it likes. HTTP/2 lets a server reset the stream once its answer is complete.
@@ -161,6 +207,7 @@ export class GrpcServerTransport implements ServerTransport {
     const deliver = () => {
       if (this.#isClosed || this.#options.http2Stream?.aborted === true) return;
       this.#isHalfClosed = true;
+      if (!this.#isStream) this.#received.release();
       this.#listener?.onHalfClose();
     };
     if (this.#isStream) setImmediate(deliver);
@@ -179,8 +226,9 @@ export class GrpcServerTransport implements ServerTransport {
     this.#listener?.onGone();
   }
 
-  /** Its status has been given, behind what nobody reads: only a reset still reaches the caller. */
-  #dropAnswer(): void {
+  /** A status would wait behind what nobody reads: only a reset is sure to reach the caller. */
+  #cut(): void {
+    this.#stranger?.place.release();
     this.#answer.release();
     this.#options.http2Stream?.close(enhanceYourCalm);
   }

@@ -30,12 +30,14 @@ import { HandlerTable } from '../handler-table.ts';
 import type { SchemaFiles } from './descriptor-index.ts';
 import { HealthService } from './health.ts';
 import { HeldBytes } from './held-bytes.ts';
+import { Inflation } from './inflation.ts';
 import { addReflection } from './reflection.ts';
 import { proveRopeSupport } from './rope-support.ts';
 import { ReloadableServerCredentials, type ServerTls } from './server-credentials.ts';
-import { hookSessions, type ServerHttp2Stream, setStreamWindow } from './server-internals.ts';
-import { GrpcServerTransport } from './server-transport.ts';
+import { hookSessions, setStreamWindow } from './server-internals.ts';
+import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
 import { Sessions } from './sessions.ts';
+import { type Admit, admission, type Identify } from './strangers.ts';
 
 export interface GrpcServerOptions {
   readonly clock: Clock;
@@ -46,6 +48,8 @@ export interface GrpcServerOptions {
   readonly schema?: SchemaFiles;
   /** What health tells; calls are taken either way. Absent: ready until it stops. */
   readonly isReady?: () => boolean;
+  /** Absent: every caller is known. */
+  readonly identify?: Identify | undefined;
   readonly bounds?: GrpcServerBounds;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
@@ -75,10 +79,12 @@ export class GrpcServer implements RpcServer {
   readonly #connections: ReadonlySet<Connection>[] = [];
   readonly #received: HeldBytes;
   readonly #answers: HeldBytes;
+  readonly #admit: Admit;
+  readonly #inflation = new Inflation();
   readonly #credentials: ReloadableServerCredentials | undefined;
   readonly #server: Server;
   /** The HTTP/2 stream whose call grpc-js is setting up in this very turn. */
-  #arriving: ServerHttp2Stream | undefined;
+  #arriving: ArrivingStream | undefined;
   #stopping: Promise<void> | undefined;
 
   constructor(options: GrpcServerOptions) {
@@ -102,6 +108,7 @@ export class GrpcServer implements RpcServer {
       this.#bounds.answerBytesMax ?? limits.rpcAnswerBytesMax,
       (remote) => this.#tellOf('unread answers', remote),
     );
+    this.#admit = admission(options.identify, (remote) => this.#tellOf('calls for health', remote));
     this.#credentials =
       options.tls === undefined ? undefined : new ReloadableServerCredentials(options.tls);
     this.#server = new Server(this.#serverOptions());
@@ -145,8 +152,8 @@ export class GrpcServer implements RpcServer {
           this.#connections.push(open);
         },
         onSession: (session) => this.#sessions.opened(session),
-        onStream: (stream) => {
-          this.#arriving = stream;
+        onStream: (http2Stream, headers) => {
+          this.#arriving = { http2Stream, inflate: this.#inflation.takeOver(headers) };
         },
       }),
     );
@@ -261,7 +268,8 @@ export class GrpcServer implements RpcServer {
       accept: (incoming, transport) => this.#acceptor.accept(incoming, transport),
       received: this.#received,
       answers: this.#answers,
-      http2Stream: this.#arriving,
+      admit: this.#admit,
+      ...this.#arriving,
     });
     this.#arriving = undefined;
     // grpc-js only ever calls `start` on what an interceptor returns for a bidirectional method.

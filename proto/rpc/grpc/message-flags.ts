@@ -1,17 +1,14 @@
-/**
- * How long the messages of a call are on the wire. The library hands them over as they are without their
- * compression, which makes long ones shorter and short ones longer.
- */
+/** Which messages of a call are compressed: the library hands them over without the head that says so. */
 import { Queue } from '../../model/queue.ts';
 
 /** A flag, and the length in four bytes. */
-const headBytes = 5;
+export const headBytes = 5;
 
-export class MessageLengths {
+export class MessageFlags {
   /** Of messages that are complete and not taken. */
-  readonly #complete = new Queue<number>();
+  readonly #complete = new Queue<boolean>();
   #headFilled = 0;
-  #length = 0;
+  #isCompressed = false;
   /** What is missing of the message once its head is here. */
   #missing = 0;
 
@@ -20,8 +17,8 @@ export class MessageLengths {
     let at = 0;
     while (at < chunk.length) {
       if (this.#headFilled < headBytes) {
-        this.#length = this.#headFilled === 0 ? 0 : this.#length * 256 + chunk.readUInt8(at);
-        this.#missing = this.#length;
+        if (this.#headFilled === 0) this.#isCompressed = chunk.readUInt8(at) === 1;
+        else this.#missing = this.#missing * 256 + chunk.readUInt8(at);
         this.#headFilled++;
         at++;
       } else {
@@ -30,14 +27,14 @@ export class MessageLengths {
         at += count;
       }
       if (this.#headFilled === headBytes && this.#missing === 0) {
-        this.#complete.push(headBytes + this.#length);
+        this.#complete.push(this.#isCompressed);
         this.#headFilled = 0;
       }
     }
   }
 
-  /** The length of the next message, which is taken with this. */
-  take(): number {
-    return this.#complete.shift() ?? 0;
+  /** Whether the next message is compressed; it is taken with this. */
+  take(): boolean {
+    return this.#complete.shift() ?? false;
   }
 }
