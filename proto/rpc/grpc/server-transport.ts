@@ -93,6 +93,8 @@ export class GrpcServerTransport implements ServerTransport {
       onReceiveMessage: (message: Buffer) => this.#take(message),
       onReceiveHalfClose: () => this.#halfClosed(),
       onCancel: () => {
+        // The library has given a status by itself, as it does at the caller's deadline.
+        if (!this.#isClosed && !this.#isHalfClosed) this.#resetSoon();
         this.#isClosed = true;
         this.#received.release();
         this.#listener?.onGone();
@@ -187,15 +189,17 @@ export class GrpcServerTransport implements ServerTransport {
    * for as long as it likes. HTTP/2 lets a server reset the stream once its answer is complete.
    */
   #resetAfterStatus(): void {
-    const stream = this.#options.http2Stream;
-    if (stream === undefined) return;
-    const reset = () =>
-      setImmediate(() => {
-        if (!stream.destroyed && !stream.closed) stream.close(noErrorCode);
-      });
     // A status without anything before it leaves as one header block: there are no trailers to wait for.
-    if (this.#hasSentHeaders) stream.once('wantTrailers', reset);
-    else reset();
+    if (this.#hasSentHeaders)
+      this.#options.http2Stream?.once('wantTrailers', () => this.#resetSoon());
+    else this.#resetSoon();
+  }
+
+  #resetSoon(): void {
+    const stream = this.#options.http2Stream;
+    setImmediate(() => {
+      if (stream !== undefined && !stream.destroyed && !stream.closed) stream.close(noErrorCode);
+    });
   }
 
   /**

@@ -37,7 +37,7 @@ function dial(settings = {}): RawClient {
 }
 
 it('a stranger is refused before its request is read', async () => {
-  const call = dial().open(produceService.produce.path, { 'grpc-timeout': '2S' });
+  const call = dial().open(produceService.produce.path);
   call.write(frame(Buffer.alloc(100), 0, limits.rpcMessageBytesMax));
   expect((await endOf(call)).grpcStatus).toBe('16');
 });

@@ -1,7 +1,7 @@
 /** Requests that are complete, or few bytes on the wire, and fill memory all the same. */
 import { deflateSync, gzipSync } from 'node:zlib';
 import { afterEach, expect, it } from 'vitest';
-import { echo } from '../raw-methods.ts';
+import { chat, echo } from '../raw-methods.ts';
 import { GrpcBed } from './grpc-bed.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 
@@ -48,3 +48,19 @@ it.each([
   expect(bed.server.usage().heldBytes).toBe(0);
   await raw.close();
 });
+
+it.each([echo.path, chat.path])(
+  'keeps nothing of half a message to %s once the deadline of its caller is over (F6)',
+  async (path) => {
+    bed = new GrpcBed();
+    bed.server.unary(echo, async (request) => request);
+    bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
+    await bed.start();
+    const raw = new RawClient(bed.port);
+    const call = raw.open(path, { 'grpc-timeout': '100m' });
+    call.write(frame(Buffer.alloc(100), 0, MiB));
+    // What the library has of the message goes with the stream, and no sooner.
+    expect((await endOf(call)).grpcStatus).toBe('4');
+    await raw.close();
+  },
+);
