@@ -12,8 +12,7 @@ function chosen(clientAuth: 'none' | 'required', tokens: string) {
   const lines: LogLine[] = [];
   const machine = { logger: recordingLogger(lines), readText: () => tokens };
   const authorizer = chooseAuthorizer(read.settings, machine);
-  const call = { headers: {}, remote: '', certificateSubject: undefined, deadlineMs: 1_000 };
-  const ask = () => authorizer.principalOf({ ...call, signal: new AbortController().signal });
+  const ask = () => authorizer.principalOf({ headers: {}, certificateSubject: undefined });
   return { events: lines.map(({ event }) => event), ask };
 }
 
