@@ -60,7 +60,9 @@ export async function lagsOf(
   const lags: GroupLag[] = [];
   for (const { key, committed, member } of facts) {
     const { topicId, partition } = placeOf(key);
-    const topic = image.topics.get(topicId)?.name ?? '';
+    const topic = image.topics.get(topicId)?.name;
+    // Commits outlive a topic that is deleted, but nothing of it waits any more.
+    if (topic === undefined) continue;
     const replica = find(topicId, partition);
     const lag: GroupLag = {
       topicId,

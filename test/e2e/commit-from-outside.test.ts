@@ -32,6 +32,23 @@ test('a commit from outside a group is refused where the topic has no such parti
   expect(partitions.map(({ partition }) => partition)).toEqual([0]);
 });
 
+test('a group tells nothing of a topic that was deleted, also once another has its name', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  await using client = await connect({ brokers: cluster.brokers });
+  const create = (name: string) =>
+    client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 });
+  const told = async () =>
+    (await client.groups.describe('billing')).partitions.map(({ topic }) => topic);
+  for (const topic of ['orders', 'refunds']) {
+    await create(topic);
+    await client.groups.reset('billing', { topic, to: 'earliest' });
+  }
+  await client.admin.deleteTopic('orders');
+  expect(await told()).toEqual(['refunds']);
+  await create('orders');
+  expect(await told()).toEqual(['refunds']);
+});
+
 test('of a note that is cut the node keeps no more than is left', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
