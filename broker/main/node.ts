@@ -162,8 +162,7 @@ class NodeStart {
     // A disk that fails here keeps nobody from handing over what it leads.
     void this.#directory?.giveReserve().catch(() => undefined);
     await this.#broker?.stop(this.#number('shutdown-ms'));
-    // Open streams use all of this second. A write that is late in it is refused for sure; on a
-    // stream that is cut its outcome would be unknown.
+    // Streams end once they owe nothing: this second is for callers that are slow to take their answers.
     await this.#rpc?.stop(1_000);
     await this.#controller?.stop();
     await this.#logs?.close({ brokerEpoch });

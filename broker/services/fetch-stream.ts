@@ -72,8 +72,8 @@ export class FetchStream {
   #bytesBeside = 0;
   /** It keeps too much, or all readers together do; it goes on once something of its own has left. */
   #isHeldBack = false;
-  /** The reader sends no more: neither credit nor partitions. */
-  #hasEnded = false;
+  /** The reader sends no more, or the node stops: neither credit nor partitions are waited for. */
+  #isEnding = false;
   readonly #schedule: () => void;
   #isClosed = false;
 
@@ -86,16 +86,19 @@ export class FetchStream {
 
   readonly handlers: RpcStreamHandlers<FetchStreamRequest> = {
     onMessage: (request) => this.#onRequest(request),
-    onEnd: () => {
-      this.#hasEnded = true;
-      this.#schedule();
-    },
+    onEnd: () => this.#endOnceServed(),
+    onStopping: () => this.#endOnceServed(),
     onDrain: () => {
       this.#hasRoom = true;
       this.#schedule();
     },
     onClose: () => this.#close(),
   };
+
+  #endOnceServed(): void {
+    this.#isEnding = true;
+    this.#schedule();
+  }
 
   #onRequest(request: FetchStreamRequest): void {
     if (request.level !== 'unspecified') this.#level = request.level;
@@ -188,7 +191,7 @@ export class FetchStream {
       const diskBytes = this.#collect(partitions, reads);
       if (partitions.length === 0) {
         // Nothing can come any more of what was asked for.
-        if (this.#hasEnded && (this.#credit <= 0 || this.#followed.size === 0)) this.#stream.end();
+        if (this.#isEnding && (this.#credit <= 0 || this.#followed.size === 0)) this.#stream.end();
         return;
       }
       const batches = reads.flatMap((read) => read.buffers);

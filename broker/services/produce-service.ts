@@ -5,6 +5,9 @@
  *
  * Bytes that wait for an acknowledgement are bounded per stream, and so are answers that the producer
  * does not read: beyond either bound the stream is not read, so the producer's own bound takes hold.
+ *
+ * Invariant: a stream ends in order only when all that it has taken is decided, and takes nothing after that.
+ * So a producer knows that what has no answer by then was not written.
  */
 import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
 import {
@@ -102,17 +105,23 @@ function serveStream(
   let unanswered = 0;
   let hasRoom = true;
   let isPaused = false;
-  let hasEnded = false;
+  let isEnding = false;
+  const isOver = (): boolean => isEnding && unanswered === 0;
   const regulate = (): void => {
-    if (hasEnded && unanswered === 0) return stream.end();
+    if (isOver()) return stream.end();
     const mustPause = !hasRoom || pendingBytes > (isPaused ? pendingBytesMax / 2 : pendingBytesMax);
     if (mustPause === isPaused) return;
     isPaused = mustPause;
     if (mustPause) stream.pause();
     else stream.resume();
   };
+  const endOnceAnswered = (): void => {
+    isEnding = true;
+    regulate();
+  };
   return {
     onMessage(request) {
+      if (isOver()) return;
       const bytes = bytesHeld(request);
       pendingBytes += bytes;
       unanswered++;
@@ -129,10 +138,8 @@ function serveStream(
       regulate();
     },
     // Who sends no more still waits for the answers.
-    onEnd() {
-      hasEnded = true;
-      regulate();
-    },
+    onEnd: endOnceAnswered,
+    onStopping: endOnceAnswered,
     onClose: () => stream.end(),
   };
 }

@@ -279,7 +279,8 @@ export class LeaderSender {
     if (this.#open?.channel !== channel) return;
     this.#open = undefined;
     this.#hasRoom = true;
-    this.#options.channels.drop(channel);
+    // After an orderly end other producers may still be owed answers on the same channel.
+    if (reason !== undefined) this.#options.channels.drop(channel);
     this.#options.suspect();
     const error = lostWith(reason, this.address);
     const requests = this.#requests.values();

@@ -9,13 +9,17 @@ const refusals: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
 ]);
 
-/** A stream that ended for any other reason may have been heard: its requests may be written. */
+/**
+ * A broker that ends a stream in order, without a reason, has answered all that it took. A stream that ended
+ * for any other reason may have been heard: its requests may be written.
+ */
 export function lostWith(reason: HighwaterError | undefined, address: string): HighwaterError {
   if (reason !== undefined && refusals.has(reason.code)) return reason;
-  const isUnsent = reason?.code === 'CONNECTION_LOST' && !reason.mayHaveBeenApplied;
+  const isUnheard =
+    reason === undefined || (reason.code === 'CONNECTION_LOST' && !reason.mayHaveBeenApplied);
   return new HighwaterError(
     'CONNECTION_LOST',
     `${address}: ${reason?.message ?? 'the broker ended the stream'}`,
-    { cause: reason, outcome: isUnsent ? 'not-written' : 'maybe-written' },
+    { cause: reason, outcome: isUnheard ? 'not-written' : 'maybe-written' },
   );
 }

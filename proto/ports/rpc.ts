@@ -70,6 +70,8 @@ export interface RpcStreamHandlers<Incoming> {
    * what it has queued is sent.
    */
   onEnd?(): void;
+  /** On a server: it stops. A stream that does not end by itself holds that up for all of the grace. */
+  onStopping?(): void;
   /** `send` returned false and there is room again. */
   onDrain?(): void;
   /** Called exactly once, last; without an error after an orderly end of both sides. */

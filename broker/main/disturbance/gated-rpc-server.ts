@@ -56,6 +56,7 @@ function gatedHandler<Request, Response>(
       onMessage: (message) => pass(() => inner?.onMessage(message)),
       // A handler that does not say what it does at the end ends its side too.
       onEnd: () => pass(() => (inner?.onEnd === undefined ? held.end() : inner.onEnd())),
+      onStopping: () => pass(() => inner?.onStopping?.()),
       onDrain: () => pass(() => inner?.onDrain?.()),
       onClose: (error) => {
         held.forget();

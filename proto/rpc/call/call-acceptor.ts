@@ -25,6 +25,7 @@ export interface CallAcceptorOptions {
 
 interface OpenCallEntry {
   readonly cancel: (error: HighwaterError) => void;
+  readonly onStopping?: () => void;
   readonly abort: AbortController;
 }
 
@@ -65,15 +66,20 @@ export class CallAcceptor {
     }
     const context = this.#context(call, abort.signal, call.deadlineMs ?? Number.POSITIVE_INFINITY);
     const stream = new ServerStream(entry.method, transport, { ...shared, context });
-    this.#open.set(stream, { cancel: (error) => stream.cancel(error), abort });
+    this.#open.set(stream, {
+      cancel: (error) => stream.cancel(error),
+      onStopping: () => stream.onStopping(),
+      abort,
+    });
     transport.open();
     stream.start(entry.handler);
     return stream;
   }
 
-  /** Every call from here on is refused with SHUTTING_DOWN, which is definite. */
+  /** Every call from here on is refused with SHUTTING_DOWN, which is definite. Open streams are told. */
   drain(): void {
     this.#isDraining = true;
+    for (const entry of this.#open.values()) entry.onStopping?.();
   }
 
   /** Resolves when no call is open, or when the time is over. */

@@ -93,6 +93,10 @@ export class ServerStream<Request, Response>
     this.#close(cause);
   }
 
+  onStopping(): void {
+    if (!this.#isClosed) this.#call(() => this.#handlers.onStopping?.());
+  }
+
   onMessage(bytes: Buffer): void {
     this.#incoming.arrived(bytes);
   }

@@ -55,6 +55,26 @@ export function describeClosing(name: string, makeBed: () => RpcBed): void {
       await bed.settled(stopped);
     });
 
+    it('a stream hears that its server stops, and may end in order though its caller still sends', async () => {
+      bed = makeBed();
+      const answers = Array.from({ length: 40 }, () => Buffer.alloc(50_000));
+      bed.server.stream(chat, (stream) => {
+        stream.send(text('open'));
+        const onStopping = (): void => {
+          for (const answer of answers) stream.send(answer);
+          stream.end();
+        };
+        return { onMessage() {}, onStopping, onClose() {} };
+      });
+      const client = new StreamProbe();
+      const stream = (await bed.start()).stream(chat, client);
+      client.react = () => void stream.send(text('late'));
+      await bed.settled(client.until(() => client.received.length > 0));
+      await bed.settled(bed.server.stop(2_000));
+      expect(await bed.settled(client.closed)).toBeUndefined();
+      expect(client.received).toHaveLength(1 + answers.length);
+    });
+
     it('a server that stops ends what outlasts its grace with SHUTTING_DOWN', async () => {
       const { client, probe } = await openChat((bed = makeBed()));
       await bed.settled(bed.server.stop(20));

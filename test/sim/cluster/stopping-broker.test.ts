@@ -1,13 +1,10 @@
-/** A broker that stops in order still has its clients for a second, and hears of nothing in it. */
+/** A broker that stops in order hears of nothing any more, and keeps no client waiting or in doubt. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
+import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
-import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import { batch } from '../../broker/log/batches.ts';
 import { runningCluster } from './calm-cluster.ts';
-import type { PlacedPartition } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
 /** Three brokers, and a client that follows the first of them. */
@@ -25,14 +22,17 @@ async function following(assignment = [[3, 4]]) {
 }
 
 it('a client that follows a broker which stops hears at once of a lead that moves meanwhile', async () => {
-  const { time, client, followed, follower } = await following([
+  const { time, cluster, client, followed, follower, brokers } = await following([
     [3, 4],
     [2, 3],
   ]);
   const producer = follower.producer();
   const send = (partition: number) => producer.send({ topic: 't', partition, value: 'v' });
-  // Its stream to that broker makes it wait for as long as it may.
   await time.complete(Promise.all([send(0), send(1)]), 30_000);
+  // A stream that has not said what it wants makes that broker wait for as long as it may.
+  const channel = cluster.clientMachine('w').connector.connect(brokers.join(), 'control');
+  channel.stream(adminService.watchEvents, { onMessage() {}, onClose() {} });
+  await time.advance(20);
 
   followed.restart();
   await time.advance(200);
@@ -71,23 +71,43 @@ it('events that a stopping broker was telling go on through another', async () =
   expect((await time.complete(first, 300)).value).toMatchObject({ subject: 'later' });
 });
 
-it('a write that comes late on an open stream is refused, and not left in doubt', async () => {
-  const { time, cluster, followed, brokers } = await following([[2, 3]]);
-  const channel = cluster.clientMachine('w').connector.connect(brokers.join(), 'control');
-  const { topic } = cluster.partitions()[0] as PlacedPartition;
-  const answers: unknown[] = [];
-  const stream = channel.stream(produceService.produceStream, {
-    onMessage: ({ partitions }) => answers.push(partitions[0]?.outcome?.value),
-    onClose: () => undefined,
-  });
+it('idle producers, readers and members do not hold up a stop, and go on behind it', async () => {
+  const { time, followed, follower } = await following([[2, 3]]);
+  const producer = follower.producer();
+  const send = (value: string) => producer.send({ topic: 't', value });
+  const loops = [
+    follower.reader({ topic: 't', from: 'earliest' }),
+    follower.consumer({ group: 'g', topics: ['t'], from: 'earliest' }),
+  ].map((source) => source[Symbol.asyncIterator]());
+  const read = () => Promise.all(loops.map(async (loop) => (await loop.next()).value?.text()));
+  await time.complete(send('before'), 30_000);
+  expect(await time.complete(read(), 30_000)).toEqual(['before', 'before']);
+
+  followed.restart();
+  await time.advance(500);
+  expect(followed.state).toBe('up');
+  await time.complete(send('behind'), 1_000);
+  expect(await time.complete(read(), 30_000)).toEqual(['behind', 'behind']);
+});
+
+it('a write that crosses the end of its stream is not left in doubt', async () => {
+  const { time, cluster, client, followed, follower } = await following([[2, 3]]);
+  // Its stream is on the same connection, and ends first.
+  await time.complete(follower.producer().send({ topic: 't', value: 'idle' }), 30_000);
+  // It sends nothing again that may have been written.
+  const producer = follower.producer({ idempotent: false });
+  const send = (value: string) => producer.send({ topic: 't', value });
+  await time.complete(send('before'), 30_000);
+  cluster.rpc.hold('f', followed.host);
+  const late = send('late');
   await time.advance(20);
   followed.restart();
-  await time.advance(700);
-
-  const bytes = batch({ baseOffset: 0 });
-  const place = { topicId: topic.topicId, topic: '', partition: partitionNumber(0) };
-  const partitions = [{ ...place, records: [], batchBytes: bytes.length }];
-  stream.send({ requestId: 1, acks: 'all', timeoutMs: 0, batches: [bytes], partitions });
-  await time.advance(20);
-  expect(answers).toMatchObject([{ code: 'NOT_LEADER', maybeWritten: false }]);
+  cluster.rpc.hold(followed.host, 'f');
+  await time.advance(500);
+  cluster.rpc.release(followed.host, 'f');
+  cluster.rpc.release('f', followed.host);
+  await time.complete(late, 5_000);
+  expect(
+    await time.complete(client.producer().send({ topic: 't', value: 'v' }), 5_000),
+  ).toMatchObject({ offset: 3n });
 });

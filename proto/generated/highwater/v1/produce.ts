@@ -493,7 +493,8 @@ export const produceService = {
   /** One request, answered when every partition has reached the level or failed. Takes plain records. */
   produce: { kind: 'unary', path: '/highwater.v1.ProduceService/Produce', request: ProduceRequest, response: ProduceResponse } satisfies UnaryMethod<ProduceRequest, ProduceResponse>,
   /** Many requests in flight; responses come as they complete, named by request_id. A request at level
-   * none is answered only if it fails. */
+   * none is answered only if it fails. A broker that stops ends the stream with OK once it has decided all
+   * that it took: at the other levels, what has no answer then was not written. */
   produceStream: { kind: 'stream', path: '/highwater.v1.ProduceService/ProduceStream', request: ProduceRequest, response: ProduceResponse } satisfies StreamMethod<ProduceRequest, ProduceResponse>,
   /** Waits until what was written before has reached a stronger level: certainty in stages. */
   awaitStored: { kind: 'unary', path: '/highwater.v1.ProduceService/AwaitStored', request: AwaitStoredRequest, response: AwaitStoredResponse } satisfies UnaryMethod<AwaitStoredRequest, AwaitStoredResponse>,
