@@ -75,7 +75,7 @@ it('idle producers, readers and members do not hold up a stop, and go on behind 
   const { time, followed, follower } = await following([[2, 3]]);
   const producer = follower.producer();
   const send = (value: string) => producer.send({ topic: 't', value });
-  const loops = [
+  const loops: AsyncIterator<{ text(): unknown }, undefined>[] = [
     follower.reader({ topic: 't', from: 'earliest' }),
     follower.consumer({ group: 'g', topics: ['t'], from: 'earliest' }),
   ].map((source) => source[Symbol.asyncIterator]());
