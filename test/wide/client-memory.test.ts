@@ -2,10 +2,9 @@
  * What a client holds is bounded, whatever stands still: a loop that stops reading, a broker that hangs;
  * and a client that is closed leaves nothing behind. The bounds are stated with each test.
  */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.ts';
+import { collect } from '../support/live-heap.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 
 const MiB = 1024 * 1024;
@@ -14,9 +13,6 @@ const value = Buffer.alloc(1024, 'x');
 const storedBytes = 96 * MiB;
 let cluster: ProcessCluster;
 let hw: Client;
-
-setFlagsFromString('--expose-gc');
-const collect = runInNewContext('gc') as () => void;
 
 /** Memory that is in use, once what is not has been collected. */
 async function usedBytes(): Promise<number> {

@@ -1,9 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { afterEach, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { batch } from '../../broker/log/batches.ts';
+import { collect } from '../../support/live-heap.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
@@ -104,8 +103,7 @@ it('a client lets go of a reader that is given up, though no loop comes to its e
     broker.endFetches(new HighwaterError('CLOSED', 'forgotten'));
   // What was reached through a weak reference is kept until the turn ends.
   await setImmediate();
-  setFlagsFromString('--expose-gc');
-  (runInNewContext('gc') as () => void)();
+  collect();
   expect(readers.map((reader) => reader.deref() !== undefined)).toEqual([false, false, false]);
 });
 

@@ -1,8 +1,7 @@
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Queue } from '../../../proto/model/queue.ts';
+import { collect, collectYoung } from '../../support/live-heap.ts';
 
 const steps = fc.array(
   fc.oneof(
@@ -59,25 +58,23 @@ it('a queue is an array that gives its oldest first', () => {
 });
 
 it('what passed through is gone with the next collection of the young, however old the queue is', () => {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as (kind: { type: 'minor' | 'major' }) => void;
   const queue = new Queue<Buffer>();
   const pass = (count: number, length: number): void => {
     for (let at = 1; at <= count; at++) {
       queue.push(Buffer.allocUnsafeSlow(bytes));
       while (queue.length > length) queue.shift();
-      if (at % 50 === 0) collect({ type: 'minor' });
+      if (at % 50 === 0) collectYoung();
     }
   };
   const bytes = 64 * 1024;
   pass(200, 20);
-  collect({ type: 'major' });
+  collect();
   const before = process.memoryUsage().arrayBuffers;
   // It grows on the way: the store that it leaves is old, and nothing but a collection of all frees it.
   pass(300, 20);
   pass(300, 60);
   pass(200, 20);
-  collect({ type: 'minor' });
-  collect({ type: 'minor' });
+  collectYoung();
+  collectYoung();
   expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(200 * bytes);
 });
