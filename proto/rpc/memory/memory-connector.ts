@@ -18,21 +18,29 @@ export interface MemoryProcess {
 export class MemoryConnector implements RpcConnector {
   readonly #network: MemoryRpcNetwork;
   readonly #process: MemoryProcess;
+  readonly #open = new Set<Dialler>();
 
   constructor(network: MemoryRpcNetwork, process: MemoryProcess) {
     this.#network = network;
     this.#process = process;
   }
 
+  /** Where the channels lead that were opened and not closed, connected or not: one entry for each. */
+  get openAddresses(): string[] {
+    return Array.from(this.#open, ({ address }) => address);
+  }
+
   connect(address: string, purpose: string): RpcChannel {
     const { clock, logger } = this.#process;
     const dialler = new Dialler(this.#network, this.#process, address);
+    this.#open.add(dialler);
     return new CallChannel({
       address,
       clock,
       defects: { logger: logger.with({ address, purpose }) },
       open: (call, listener) => new DialledCall(dialler, call, listener),
       closeConnection: () => {
+        this.#open.delete(dialler);
         dialler.close();
         return Promise.resolve();
       },
@@ -46,14 +54,14 @@ type OnConnection = (connection: MemoryConnection | undefined) => void;
 class Dialler {
   readonly #network: MemoryRpcNetwork;
   readonly #process: MemoryProcess;
-  readonly #address: string;
+  readonly address: string;
   #connection: MemoryConnection | undefined;
   #waiting: OnConnection[] = [];
 
   constructor(network: MemoryRpcNetwork, process: MemoryProcess, address: string) {
     this.#network = network;
     this.#process = process;
-    this.#address = address;
+    this.address = address;
   }
 
   get clock(): Clock {
@@ -68,7 +76,7 @@ class Dialler {
   dial(onConnection: OnConnection): void {
     this.#waiting.push(onConnection);
     if (this.#waiting.length > 1) return;
-    this.#network.connect(this.#process, this.#address, (connection) => {
+    this.#network.connect(this.#process, this.address, (connection) => {
       this.#connection = connection;
       const waiting = this.#waiting;
       this.#waiting = [];

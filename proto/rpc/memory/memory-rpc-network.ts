@@ -9,7 +9,7 @@
 import { HighwaterError } from '../../model/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { type Logger, silentLogger } from '../../ports/logger.ts';
-import type { RpcConnector, RpcServer } from '../../ports/rpc.ts';
+import type { RpcServer } from '../../ports/rpc.ts';
 import type { AcceptCall } from '../call/transport.ts';
 import { ConnectionEnd } from './connection-end.ts';
 import { MemoryConnector } from './memory-connector.ts';
@@ -22,7 +22,7 @@ export interface MemoryRpcNetworkOptions {
 
 /** What a process on a host uses. After a crash ask for it again with the clock of the new process. */
 export interface MemoryRpcHost {
-  readonly connector: RpcConnector;
+  readonly connector: MemoryConnector;
   createServer(): RpcServer;
 }
 
