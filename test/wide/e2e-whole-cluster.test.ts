@@ -3,7 +3,7 @@
  * Method: real processes are killed with SIGKILL under load and started again in any order; with the
  * lossy disk each of them also drops what it had not flushed.
  */
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { Acks } from '../../client/index.ts';
 import { leaderWithIsr } from '../support/cluster-view.ts';
 import { expectKept } from '../support/expect-kept.ts';
@@ -26,9 +26,11 @@ function killAllAndRestart(how: Parameters<typeof withCluster>[0], acks: Acks): 
       await writer.acknowledges(300);
       await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
       for (const id of order) {
-        cluster.node(id).start();
+        const node = cluster.node(id);
+        const lastWords = node.log.at(-1);
+        node.start();
         // So that they do start in this order.
-        await new Promise((resolve) => setTimeout(resolve, 300));
+        await expect.poll(() => node.log.at(-1), { timeout: 30_000 }).not.toBe(lastWords);
       }
       await Promise.all(cluster.nodes.map((node) => node.ready()));
       await leaderWithIsr(client, place, 3);

@@ -1,5 +1,5 @@
 /** A question whose caller has gone is not worked on any more: whoever gives up often would slow down everybody. */
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openAuthorizer } from '../../../broker/access/authorizer.ts';
 import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { registerFetch } from '../../../broker/services/fetch-service.ts';
@@ -21,20 +21,9 @@ beforeEach(() => {
 
 afterEach(() => bed.close());
 
-/** A leader whose waits are counted, and a caller who gives up after 100 ms. */
+/** A leader and a caller who gives up after 100 ms and tells how many waits are left: each has a timer. */
 async function leader() {
   const { driver } = await leaderOfOne();
-  const waits = { begun: 0, open: 0 };
-  const onceMoved = driver.onceMoved.bind(driver);
-  vi.spyOn(driver, 'onceMoved').mockImplementation((callback) => {
-    waits.begun++;
-    waits.open++;
-    const stop = onceMoved(callback);
-    return () => {
-      waits.open--;
-      stop();
-    };
-  });
   const topic = { topicId: driver.topicId, name: 'orders', batchBytesMax: 2 ** 20 };
   const partitions: HostedPartitions = {
     find: () => ({ kind: 'hosted', topic, replica: driver }),
@@ -49,37 +38,40 @@ async function leader() {
   const giveUp = async <Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
-  ): Promise<void> => {
+  ): Promise<number> => {
     const channel = await bed.start();
+    const nothing = { partitions: [], level: 'any' } as const;
+    await bed.settled(channel.unary(fetchService.listOffsets, nothing, { deadlineMs: 100 }));
+    await bed.time.advance(100);
+    const ofConnection = bed.time.pendingCount;
     const stop = new AbortController();
     const options = { deadlineMs: 60_000, signal: stop.signal };
     const answer = rejection(channel.unary(method, request, options));
     await bed.time.advance(100);
-    expect(waits.open).toBe(1);
+    expect(bed.time.pendingCount).toBeGreaterThan(ofConnection);
     stop.abort();
     expect(await bed.settled(answer)).toMatchObject({ code: 'CANCELLED' });
     await bed.time.advance(100);
+    return bed.time.pendingCount - ofConnection;
   };
   const place = { topicId: driver.topicId, topic: '', partition: driver.partition };
-  return { waits, giveUp, place };
+  return { giveUp, place };
 }
 
 it('a fetch that waits for records', async () => {
-  const { waits, giveUp, place } = await leader();
-  await giveUp(fetchService.fetch, {
+  const { giveUp, place } = await leader();
+  const left = await giveUp(fetchService.fetch, {
     ...{ maxWaitMs: 60_000, minBytes: 1, maxBytes: 0, level: 'any' },
     partitions: [{ ...place, offset: offset(0), maxBytes: 0 }],
   });
-  expect(waits.open).toBe(0);
+  expect(left).toBe(0);
 });
 
 it('a barrier that waits for replicas', async () => {
-  const { waits, giveUp, place } = await leader();
-  await giveUp(produceService.awaitStored, {
+  const { giveUp, place } = await leader();
+  const left = await giveUp(produceService.awaitStored, {
     ...{ ...place, leaderEpoch: leaderEpoch(1), endOffset: offset(1) },
     ...{ acks: 'all', replicas: 3, timeoutMs: 60_000 },
   });
-  const { begun } = waits;
-  await bed.time.advance(1_000);
-  expect(waits.begun).toBe(begun);
+  expect(left).toBe(0);
 });

@@ -1,5 +1,5 @@
 /** Where reading from a time begins. */
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { openAuthorizer } from '../../../broker/access/authorizer.ts';
 import { Traffic } from '../../../broker/metrics/traffic.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
@@ -8,11 +8,13 @@ import type { HostedPartitions } from '../../../broker/services/hosted.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { topic } from '../log/log-world.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
+import { coldLeader } from './fetch-node.ts';
 
 /** Asks a broker with this replica where a time lies, in so many partitions. */
 async function asking(driver: PartitionDriver) {
@@ -58,30 +60,28 @@ it('a new leader does not deny a record that it cannot tell of yet', async () =>
 });
 
 it('very many partitions are looked up a few at a time', async () => {
-  const { driver, commit } = await leaderOfOne();
-  await commit();
+  const { driver, world } = await coldLeader();
   const { bed, ask } = await asking(driver);
-  const lookups = { open: 0, most: 0 };
-  vi.spyOn(driver.log, 'firstAt').mockImplementation(async () => {
-    lookups.most = Math.max(lookups.most, ++lookups.open);
-    await new Promise<void>((resolve) => bed.serverClock.after(1, resolve));
-    lookups.open--;
-    return { offset: offset(0), timestamp: 1 };
-  });
-  expect((await bed.settled(ask(1_000, 60_000))).partitions.length).toBe(1_000);
-  expect(lookups.most).toBeLessThan(20);
+  const stuck = world.disk.faults.add(onOperation('read'), hang);
+  const answer = ask(1_000, 60_000);
+  await bed.time.advance(10);
+  await world.settle();
+  expect(stuck.hitCount).toBeGreaterThan(1);
+  expect(stuck.hitCount).toBeLessThan(20);
+  stuck.remove();
+  await world.settle(1_000);
+  expect((await bed.settled(answer)).partitions.length).toBe(1_000);
 });
 
 it('lookups whose caller has gone hold up nobody else', async () => {
-  const { driver, commit } = await leaderOfOne();
-  await commit();
+  const { driver, world } = await coldLeader();
   const { bed, ask } = await asking(driver);
-  vi.spyOn(driver.log, 'firstAt').mockImplementation(async () => {
-    await new Promise<void>((resolve) => bed.serverClock.after(10, resolve));
-    return { offset: offset(0), timestamp: 1 };
-  });
+  world.disk.faults.add(onOperation('read'), { kind: 'slow', ms: 10 });
   expect(await bed.settled(rejection(ask(10_000, 100)))).toMatchObject({
     code: 'DEADLINE_EXCEEDED',
   });
-  expect((await bed.settled(ask(1, 1_000))).partitions[0]).toMatchObject({ timestamp: 1 });
+  const answer = ask(1, 1_000);
+  await bed.time.advance(10);
+  await world.settle(100);
+  expect((await bed.settled(answer)).partitions[0]).toMatchObject({ timestamp: 1 });
 });
