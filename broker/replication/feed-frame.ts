@@ -6,6 +6,7 @@ import {
   type SlotWatermark,
 } from '../../proto/generated/highwater/peer/v1/replication.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { memoryBeside } from '../../proto/model/own-copy.ts';
 import type { LinkStream } from '../../proto/ports/link.ts';
 import type { LogRead } from '../log/log-reader.ts';
 
@@ -14,6 +15,7 @@ export class FeedFrame {
   readonly #watermarks: SlotWatermark[] = [];
   /** Given back once the frame has left. */
   readonly #reads: LogRead[] = [];
+  readonly #payload: Buffer[] = [];
   /** Bytes of batches that still fit. */
   room: number = limits.coalescedBytesMax;
 
@@ -29,9 +31,15 @@ export class FeedFrame {
     return this.#batches.length + this.#watermarks.length;
   }
 
+  /** Memory that its batches keep beside their own bytes: at the tail, the messages that brought them. */
+  get bytesBeside(): number {
+    return memoryBeside(this.#payload);
+  }
+
   addBatches(entry: SlotBatches, read: LogRead): void {
     this.#batches.push(entry);
     this.#reads.push(read);
+    for (const buffer of read.buffers) this.#payload.push(buffer);
     this.room -= read.bytes;
   }
 
@@ -40,12 +48,12 @@ export class FeedFrame {
   }
 
   /** Sends it with these answers; false: the stream has no more credit. */
-  send(stream: LinkStream, opened: OpenAnswer[]): boolean {
+  send(stream: LinkStream, opened: OpenAnswer[], sent: () => void): boolean {
     const reads = this.#reads;
     const entries = { opened, batches: this.#batches, watermarks: this.#watermarks };
-    const payload = reads.flatMap((read) => read.buffers);
-    return stream.send(Buffer.concat(LeaderFrame.encode(entries)), payload, () => {
+    return stream.send(Buffer.concat(LeaderFrame.encode(entries)), this.#payload, () => {
       for (const read of reads) read.giveBack();
+      sent();
     });
   }
 }

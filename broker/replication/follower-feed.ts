@@ -50,6 +50,8 @@ export class FollowerFeed implements SlotFeed {
   readonly #answers: ReturnType<typeof encodeOpenAnswer>[] = [];
   readonly #schedule: () => void;
   #hasCredit = true;
+  /** Of the frames that have not left. The credit counts their own bytes alone. */
+  #bytesBeside = 0;
   #isClosed = false;
 
   constructor(options: FollowerFeedOptions) {
@@ -175,14 +177,23 @@ export class FollowerFeed implements SlotFeed {
     slot.close();
   }
 
+  get #keepsTooMuch(): boolean {
+    return this.#bytesBeside > limits.linkStreamCreditBytes;
+  }
+
   #flush(): void {
-    while (!this.#isClosed && this.#hasCredit) {
+    while (!this.#isClosed && this.#hasCredit && !this.#keepsTooMuch) {
       const frame = new FeedFrame();
       // Batches follow the answer that starts their stream. Collecting may find a stream to be over.
       if (this.#answers.length < limits.linkFrameEntriesMax) this.#collect(frame);
       const answers = this.#answers.splice(0, limits.linkFrameEntriesMax);
       if (answers.length === 0 && frame.isEmpty) return;
-      this.#hasCredit = frame.send(this.#options.stream, answers);
+      const { bytesBeside } = frame;
+      this.#bytesBeside += bytesBeside;
+      this.#hasCredit = frame.send(this.#options.stream, answers, () => {
+        if (this.#keepsTooMuch) this.#schedule();
+        this.#bytesBeside -= bytesBeside;
+      });
     }
   }
 

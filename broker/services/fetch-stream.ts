@@ -15,9 +15,8 @@ import type {
   ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { lengthOf } from '../../proto/model/length-of.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { memoryOf } from '../../proto/model/own-copy.ts';
+import { memoryBeside, memoryOf } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
@@ -195,7 +194,7 @@ export class FetchStream {
         return;
       }
       const batches = reads.flatMap((read) => read.buffers);
-      const bytesBeside = memoryOf(batches) - lengthOf(batches);
+      const bytesBeside = memoryBeside(batches);
       this.#bytesBeside += bytesBeside;
       this.#unsent.hold(diskBytes);
       this.#hasRoom = this.#stream.send({ partitions, batches }, () => {

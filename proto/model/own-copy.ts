@@ -25,3 +25,8 @@ export function memoryOf(views: readonly Uint8Array[]): number {
   for (const memory of new Set(views.map(({ buffer }) => buffer))) bytes += memory.byteLength;
   return bytes;
 }
+
+/** What they keep beside their own bytes. */
+export function memoryBeside(views: readonly Uint8Array[]): number {
+  return memoryOf(views) - lengthOf(views);
+}

@@ -30,10 +30,13 @@ export async function dialledLeader(limits: Partial<LogLimits> = {}) {
   const dial = (follower: number) => {
     /** What the leader has sent. */
     const frames: LeaderFrame[] = [];
+    /** What waits in a link that has credit, and whose wire takes nothing. */
+    let stalled: { payload: readonly Uint8Array[]; sent: (() => void) | undefined }[] | undefined;
     const link: LinkStream = {
-      send(header, _, sent) {
+      send(header, payload = [], sent) {
         frames.push(LeaderFrame.decode(Buffer.from(header)));
-        sent?.();
+        if (stalled === undefined) sent?.();
+        else stalled.push({ payload, sent });
         return true;
       },
       consumed() {},
@@ -51,7 +54,16 @@ export async function dialledLeader(limits: Partial<LogLimits> = {}) {
       const epochs = { leaderEpoch: leaderEpoch(epoch), brokerEpoch: brokerEpoch(incarnation) };
       say({ open: [{ slot: 1, topicId, partition, ...epochs, ...end }] });
     };
-    return { frames, say, open, lose: () => handlers.onClose('silent') };
+    const stall = () => {
+      const waiting: NonNullable<typeof stalled> = [];
+      stalled = waiting;
+      const goOn = (): void => {
+        stalled = undefined;
+        for (const { sent } of waiting) sent?.();
+      };
+      return { payloads: () => waiting.flatMap(({ payload }) => payload), goOn };
+    };
+    return { frames, say, open, stall, lose: () => handlers.onClose('silent') };
   };
   return { ...leader, dial };
 }
