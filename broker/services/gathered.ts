@@ -10,7 +10,7 @@ import type {
   PartitionBatches,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { memoryOf } from '../../proto/model/own-copy.ts';
+import { memoryOf, ownCopies } from '../../proto/model/own-copy.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import { bookedFor, diskReadsMax } from './disk-reads.ts';
 import { PartitionReader, partBytesMax } from './partition-reader.ts';
@@ -120,7 +120,7 @@ export class Gathered {
     });
     switch (step.kind) {
       case 'batches':
-        this.#add(reader, step.part, step.isFromDisk ? this.#keep(step.read) : step.read.buffers);
+        this.#add(reader, step.part, this.#keep(step.read, step.isFromDisk));
         break;
       case 'failed':
         this.#hasFailure = true;
@@ -148,17 +148,20 @@ export class Gathered {
     this.#reading.push({ reader, done, booked });
   }
 
-  /** A few bytes are copied: each of thousands of partitions would keep the whole piece that it was read into. */
-  #keep(read: LogRead): readonly Buffer[] {
+  /**
+   * A few bytes are copied: each of thousands of reads would keep the whole piece that it was read into or, at
+   * the tail, the message that brought it.
+   */
+  #keep(read: LogRead, isFromDisk: boolean): readonly Buffer[] {
     const memory = memoryOf(read.buffers);
     if (memory <= 2 * read.bytes) {
-      this.#unsent.hold(memory);
+      if (isFromDisk) this.#unsent.hold(memory);
       return read.buffers;
     }
-    const copy = Buffer.concat(read.buffers);
+    const copies = ownCopies(read.buffers);
     read.giveBack();
-    this.#unsent.hold(copy.length);
-    return [copy];
+    this.#unsent.hold(read.bytes);
+    return copies;
   }
 
   #add(reader: PartitionReader, part: PartitionBatches, more: readonly Buffer[]): void {

@@ -6,7 +6,8 @@
  * with that, and does not wait for its minimum.
  *
  * Reads at the tail are not counted: their memory is the log's own, however many readers it is sent to.
- * What they keep beside their own bytes each stream bounds by itself.
+ * What they keep beside their own bytes each stream bounds by itself; a unary fetch copies them instead, and
+ * its copies count.
  */
 import type { Traffic } from '../metrics/traffic.ts';
 

@@ -9,6 +9,7 @@ import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
+import { liveBufferBytes } from '../../support/live-heap.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { coldLeader, filled, read as fromStart, nameOf, nodeOf } from './fetch-node.ts';
@@ -141,4 +142,27 @@ it('a stream that nobody reads does not keep the message of each small batch, an
   stream.resume();
   await settle();
   expect(end).toBe(43);
+});
+
+it('a fetch that waits for its minimum does not keep the message of each small batch', async () => {
+  const leader = await leaderOfOne({}, noPeers, { tailCacheBytes: 4_000 });
+  await leader.commit();
+  const { channel, settle } = await nodeOf([leader]);
+  const asked = { maxWaitMs: 5_000, minBytes: 1e6, maxBytes: 0, level: 'leader' } as const;
+  const partitions = [{ ...fromStart, topicId: nameOf(0) }];
+  const response = channel.unary(
+    fetchService.fetch,
+    { ...asked, partitions },
+    { deadlineMs: 9_000 },
+  );
+  await settle();
+  const before = liveBufferBytes();
+  for (let at = 0; at < 100; at++) {
+    await leader.produce(1, 1_000, 500_000);
+    await leader.commit();
+    await settle();
+  }
+  expect(liveBufferBytes() - before).toBeLessThan(10e6);
+  await settle(5_000);
+  expect((await response).partitions).toMatchObject([{ nextOffset: 101 }]);
 });
