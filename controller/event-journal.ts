@@ -27,7 +27,7 @@ export class EventJournal {
   add(drafts: readonly EventDraft[], revision: Revision): void {
     const events = gatheredEvents(drafts);
     this.#journal.append(events, { wallMs: this.#clock.wall(), revision });
-    for (const end of this.#waiting) end();
+    this.endWaits();
     for (const { kind, subject, reason, evidence } of events) {
       this.#logger.info(kind, `${subject}: ${reason}`, { subject, ...evidence, revision });
     }
@@ -50,6 +50,11 @@ export class EventJournal {
       const timer = this.#clock.after(waitMs, end);
       this.#waiting.add(end);
     });
+  }
+
+  /** Also when the controller ends: the timer of a wait would keep its process alive. */
+  endWaits(): void {
+    for (const end of this.#waiting) end();
   }
 
   /** Takes over what the active controller tells, from the last event here on. */

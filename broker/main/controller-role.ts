@@ -56,6 +56,7 @@ export class ControllerRole {
   readonly quorum: Quorum;
   readonly #watch: ClusterWatch;
   readonly #state: MetadataMachine;
+  readonly #journal: EventJournal;
   readonly #follower: JournalFollower;
   readonly #clock: Clock;
   #hasJoined = false;
@@ -66,6 +67,7 @@ export class ControllerRole {
     watch: ClusterWatch,
     parts: {
       readonly state: MetadataMachine;
+      readonly journal: EventJournal;
       readonly follower: JournalFollower;
       readonly clock: Clock;
     },
@@ -73,6 +75,7 @@ export class ControllerRole {
     this.quorum = quorum;
     this.#watch = watch;
     this.#state = parts.state;
+    this.#journal = parts.journal;
     this.#follower = parts.follower;
     this.#clock = parts.clock;
     quorum.watch(({ leader, term, commitIndex }) => {
@@ -130,6 +133,7 @@ export class ControllerRole {
   close(): void {
     this.#watch.close();
     this.#follower.close();
+    this.#journal.endWaits();
     this.quorum.stop();
   }
 
@@ -199,7 +203,7 @@ export class ControllerRole {
     feed.serve(endpoint);
     whenRemoved(quorum, voterId(nodeId, storageId), () => feed.dismiss());
     const follower = new JournalFollower({ nodeId, quorum, journal, endpoint, clock, logger });
-    return new ControllerRole(quorum, watch, { state, follower, clock });
+    return new ControllerRole(quorum, watch, { state, journal, follower, clock });
   }
 }
 
