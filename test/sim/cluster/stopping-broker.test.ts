@@ -75,11 +75,12 @@ it('idle producers, readers and members do not hold up a stop, and go on behind 
   const { time, followed, follower } = await following([[2, 3]]);
   const producer = follower.producer();
   const send = (value: string) => producer.send({ topic: 't', value });
-  const loops: AsyncIterator<{ text(): unknown }, undefined>[] = [
+  const loops = [
     follower.reader({ topic: 't', from: 'earliest' }),
     follower.consumer({ group: 'g', topics: ['t'], from: 'earliest' }),
   ].map((source) => source[Symbol.asyncIterator]());
-  const read = () => Promise.all(loops.map(async (loop) => (await loop.next()).value?.text()));
+  const read = () =>
+    Promise.all(loops.map((loop) => loop.next().then((next) => !next.done && next.value.text())));
   await time.complete(send('before'), 30_000);
   expect(await time.complete(read(), 30_000)).toEqual(['before', 'before']);
 
