@@ -69,7 +69,8 @@ describe('the image, the compose file and the unit', () => {
   it('hold every folder that the package holds: what it serves is not only in dist', () => {
     const { files } = JSON.parse(textOf('package.json')) as { readonly files: readonly string[] };
     const folders = files
-      .filter((path) => !/^[A-Z!]/.test(path))
+      // What is there for people to read is not served.
+      .filter((path) => !/^([A-Z!]|docs$|deploy$)/.test(path))
       .map((path) => path.split('/*')[0]);
     expect(folders).toContain('client/dashboard');
     const image = textOf('deploy/Dockerfile');

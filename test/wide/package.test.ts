@@ -3,7 +3,15 @@
  * Installing asks the package registry for the dependencies, as `npm ci` did before.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -58,6 +66,14 @@ it('a CommonJS program requires it', async () => {
 it('the program of the dashboard is in it', () => {
   const installed = join(folder, 'node_modules/highwater/dist/client/dashboard/app.js');
   expect(existsSync(installed)).toBe(true);
+});
+
+it('the documents that its README and its messages name are in it', () => {
+  const installed = join(folder, 'node_modules/highwater');
+  const readme = readFileSync(join(installed, 'README.md'), 'utf8');
+  const named = readme.match(/(?<=\]\()(docs|deploy)\/[^)#]+/g) ?? [];
+  expect(named).toContain('docs/operations.md');
+  expect(named.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
 });
 
 it('the contracts for other languages are in it', async () => {
