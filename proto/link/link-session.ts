@@ -19,7 +19,7 @@ import type {
 } from '../ports/link.ts';
 import { frameType, heartbeatFrame } from './frame.ts';
 import { FrameDecoder, type FrameFault } from './frame-decoder.ts';
-import { encodeHello, findMismatch, type Hello, readHello } from './hello.ts';
+import { encodeHello, findMismatch, type Hello, type HelloMismatch, readHello } from './hello.ts';
 import { Outbox } from './outbox.ts';
 import { StreamTable } from './stream-table.ts';
 import type { LinkTimings } from './timings.ts';
@@ -211,7 +211,7 @@ export class LinkSession implements WireHandlers {
     if (dialled === undefined) this.#sendHello(peer.nodeId);
     const mismatch = findMismatch(own, hello, dialled?.nodeId);
     if (mismatch !== undefined) {
-      this.fail('mismatch', `${mismatch}: ${describe(hello)}`);
+      this.fail('mismatch', `${mismatch}: ${differenceOf(mismatch, hello, this.#options)}`);
       return;
     }
     this.#greeting = Buffer.alloc(0);
@@ -256,10 +256,20 @@ export class LinkSession implements WireHandlers {
   }
 }
 
-function describe(hello: Hello): string {
-  const { identity } = hello;
-  const features = `${identity.featureMin}..${identity.featureMax}`;
-  return `node ${identity.nodeId} of cluster ${identity.clusterId} means node ${hello.meantFor}, features ${features}`;
+/** Both sides of what does not fit: it is the trace that a wrong directory or address leaves in the log. */
+function differenceOf(
+  mismatch: HelloMismatch,
+  { identity: peer, meantFor }: Hello,
+  { own, dialled }: LinkSessionOptions,
+): string {
+  const node = `node ${peer.nodeId}`;
+  if (mismatch === 'another cluster')
+    return `${node} is of cluster ${peer.clusterId}, the data directory of this node is of ${own.clusterId}`;
+  if (mismatch === 'no common feature level')
+    return `${node} speaks ${peer.featureMin}..${peer.featureMax}, this node ${own.featureMin}..${own.featureMax}`;
+  return dialled === undefined || dialled.nodeId === peer.nodeId
+    ? `${node} looks for node ${meantFor} here, this is node ${own.nodeId}`
+    : `${node} listens there, not node ${dialled.nodeId}`;
 }
 
 /** The first bytes as ASCII, everything else as dots. */

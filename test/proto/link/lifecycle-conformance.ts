@@ -67,10 +67,15 @@ export function describeLifecycle(
     });
 
     test.each([
-      ['another cluster', { clusterId: otherCluster }, 2],
-      ['another node than meant', {}, 3],
-      ['no common feature level', { featureMin: 5, featureMax: 9 }, 2],
-    ])('%s is a mismatch on both sides', async (what, identity, meant) => {
+      ['another cluster', { clusterId: otherCluster }, 2, 'the data directory of this node is of'],
+      ['another node than meant', {}, 3, 'node 2 listens there, not node 3'],
+      [
+        'no common feature level',
+        { featureMin: 5, featureMax: 9 },
+        2,
+        'node 2 speaks 5..9, this node',
+      ],
+    ])('%s is a mismatch on both sides', async (what, identity, meant, difference) => {
       const a = await world.node(1);
       const b = await world.node(2, { identity });
       const accepted = acceptAll(b, 'control');
@@ -83,6 +88,7 @@ export function describeLifecycle(
       expect(accepted).toEqual([]);
       const failed = a.lines.find((line) => line.event === 'link-failed');
       expect(failed?.fields['detail']).toContain(what.split(' than')[0]);
+      expect(failed?.fields['detail']).toContain(difference);
     });
 
     test('a node without a cluster may open control streams and nothing else', async () => {
