@@ -64,6 +64,12 @@ export class Client implements AsyncDisposable {
     const deadlineMs = machine.clock.now() + connectTimeoutMs;
     const isConnected = await metadata.reached((view) => view.brokers.size > 0, deadlineMs, signal);
     if (isConnected) return;
+    if (metadata.lastHeard !== undefined)
+      throw new HighwaterError(
+        'CONTROLLER_NOT_AVAILABLE',
+        `${metadata.lastHeard} answered, but no controller has told it of the cluster since its start`,
+        { outcome: 'not-written' },
+      );
     const cause = metadata.lastError;
     const brokers = options.brokers.join(', ');
     // Without a cause the first attempt was still under way: the time may be what is wrong.

@@ -54,6 +54,7 @@ export class MetadataWatch {
   #failures = 0;
   #movedForStaleMs = Number.NEGATIVE_INFINITY;
   #lastError: HighwaterError | undefined;
+  #lastHeard: string | undefined;
   #isClosed = false;
 
   constructor(options: MetadataWatchOptions) {
@@ -74,6 +75,11 @@ export class MetadataWatch {
   /** Why the last attempt to follow a broker failed. */
   get lastError(): HighwaterError | undefined {
     return this.#lastError;
+  }
+
+  /** The address of the last broker that has told what it knows, be that nothing. */
+  get lastHeard(): string | undefined {
+    return this.#lastHeard;
   }
 
   /** The address that is followed at present: a broker that answered lately. */
@@ -184,6 +190,7 @@ export class MetadataWatch {
       return;
     }
     this.#failures = 0;
+    this.#lastHeard = open.address;
     const before = this.#view;
     this.#view = applyUpdate(before, update);
     if (this.#view.brokers !== before.brokers) this.#learnBrokers();
