@@ -1,6 +1,7 @@
 /** The options by which a verb reaches a cluster, and the client that they make. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
@@ -65,11 +66,27 @@ export async function withClient<Result>(
   const client = await (input.machine === undefined
     ? connect({ ...options, ...(tls === undefined ? {} : { tls }) })
     : openClient(input.machine, options));
+  const clock = input.machine?.clock ?? nodeClock;
+  const doubt = clock.after(doubtMs, () => void noteLostQuorum(client, input));
   try {
     return await run(client);
   } finally {
+    doubt.cancel();
     await client.close();
   }
+}
+
+/** Longer than it takes to replace a controller that has died. */
+const doubtMs = 4_000;
+
+/** Calls are tried again for half a minute: whoever is on call should not look at nothing for that long. */
+async function noteLostQuorum({ admin }: Client, { output, signal }: VerbInput): Promise<void> {
+  // What keeps this from being answered is for the verb's own calls to tell.
+  const cluster = await admin.describeCluster({ signal }).catch(() => undefined);
+  if (cluster !== undefined && cluster.controller === undefined)
+    output.note(
+      'No controller is active: what needs one, or a new leader, waits for a majority of the voters.',
+    );
 }
 
 /** A whole number from `min`, or a mistake of the user. */

@@ -71,6 +71,8 @@ export const clusterElectVerb: Verb = {
       if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
       else if (input.has('dry-run')) tellHandOver(input, target, before, { leader, hindrance });
       else tellElection(input, target, before, leader);
+      // The table is that of the dry run: by itself it does not say that the loss was accepted.
+      if (candidates.length > 0 && !input.has('dry-run')) await tellLeader(client, target, input);
       return exitCodes.done;
     }),
 };
@@ -137,21 +139,32 @@ async function partitionOf(
   return partitions.find((one) => one.partition === partition);
 }
 
-/** A mistyped node is a mistake of usage; one that is not in sync yet is waited for. */
+/** A mistyped node is a mistake of usage; one that is not in sync yet is waited for, and so is a leader. */
 function checkElection(
   input: VerbInput,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   wanted: number | undefined,
 ): void {
-  if (before === undefined || wanted === undefined) return;
+  if (before === undefined) return;
   const { replicas, isr, leader } = before;
-  if (!replicas.includes(wanted))
+  if (wanted !== undefined && !replicas.includes(wanted))
     throw new UsageError(
       `node ${wanted} has no replica of ${topic}/${partition}; they are on ${replicas.join(', ')}`,
     );
-  if (leader !== undefined && !isr.includes(wanted) && !input.has('dry-run'))
+  if (input.has('dry-run')) return;
+  if (leader === undefined && !input.has('unclean'))
+    input.output.note(
+      `${topic}/${partition} has no leader; waiting for a replica that lacks nothing. --dry-run tells what the others have, --unclean goes on with that`,
+    );
+  if (leader !== undefined && wanted !== undefined && !isr.includes(wanted))
     input.output.note(`node ${wanted} is not in sync; waiting until it is`);
+}
+
+async function tellLeader(client: Client, target: PartitionRef, input: VerbInput): Promise<void> {
+  const leader = (await partitionOf(client, target, input))?.leader;
+  if (leader === undefined) return;
+  input.output.say(`\nnode ${leader} leads ${target.topic}/${target.partition} now`);
 }
 
 /** What each would lack is counted among those that have answered: the others may have more than all of them. */

@@ -6,6 +6,7 @@ import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { clusterOptions, wholeText, withClient } from '../cluster-option.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { noteAge } from './topic-verbs.ts';
 
 export const clusterVotersVerb: Verb = {
   positionals: ['[list|add|remove|transfer]', '[node]'],
@@ -29,7 +30,8 @@ export const clusterVotersVerb: Verb = {
       const [action = 'list', node] = input.positionals;
       if (action !== 'list') await change(input, client, action, node);
       else if (node !== undefined) throw new UsageError('list takes no node');
-      const { voters } = await client.admin.describeCluster({ signal: input.signal });
+      const { voters, controller } = await client.admin.describeCluster({ signal: input.signal });
+      noteAge(input.output, 'quorum', controller);
       input.output.rows(
         ['node', 'address', 'isActive', 'isLearner', 'hasLostStorage', 'storageId'],
         voters.map((voter) => ({ ...voter })),

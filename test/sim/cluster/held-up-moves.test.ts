@@ -12,7 +12,7 @@ import { calmCluster, clientOf } from './calm-cluster.ts';
 /** A controller, and brokers 2 to 4 with a partition that has a record. */
 async function clusterWith(replicas: readonly number[]) {
   const { world, cluster } = calmCluster(['controller', 'broker', 'broker', 'broker']);
-  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
+  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 40_000);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);
   const client = await run(clientOf(cluster));
@@ -42,6 +42,34 @@ it('a dry run of an election says who has not answered, also where nobody has', 
   const one = await type(clusterElectVerb, 't/0 --dry-run');
   expect(one.out).toContain('its storage may lack what it had');
   expect(one.err).toContain('node 2 has not answered');
+});
+
+it('an election without a leader says what it waits for, and an unclean one who leads now', async () => {
+  const { time, cluster, type } = await clusterWith([2, 3]);
+  for (const id of [3, 2]) {
+    cluster.node(id)?.kill();
+    await time.advance(1_500);
+  }
+  cluster.node(3)?.loseDisk();
+  cluster.node(3)?.start();
+  await time.advance(2_000);
+  const careful = await type(clusterElectVerb, 't/0');
+  expect(careful.err).toMatch(/^t\/0 has no leader; waiting .*--dry-run.*--unclean/);
+  expect(careful.code).toBe(1);
+  expect((await type(clusterElectVerb, 't/0 --unclean --dry-run')).out).not.toContain('leads');
+  const unclean = await type(clusterElectVerb, 't/0 --unclean');
+  expect(unclean).toMatchObject({ code: 0, err: '' });
+  expect(unclean.out).toContain('node 3 leads t/0 now');
+});
+
+it('a change that waits says so where no controller is active, and only there', async () => {
+  const { time, cluster, type } = await clusterWith([2, 3]);
+  cluster.node(3)?.kill();
+  await time.advance(1_500);
+  expect((await type(clusterElectVerb, 't/0 --leader 3')).err).not.toContain('controller');
+  cluster.node(1)?.kill();
+  const { err } = await type(clusterReassignVerb, 't/0 4');
+  expect(err).toMatch(/^No controller is active.* waits/);
 });
 
 it('a dry run of an election promises a hand-over only where there would be one', async () => {

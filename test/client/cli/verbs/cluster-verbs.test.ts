@@ -30,6 +30,8 @@ test('brokers that nobody watches any more are said to be as they were', async (
   await expect
     .poll(async () => (await describe()).err, { timeout: 10_000 })
     .toMatch(/knows no active controller/);
+  const voters = await runOn(cluster.brokers.slice(0, 1), clusterVotersVerb);
+  expect(voters.err).toMatch(/knows no active controller/);
 });
 
 test('a broker that holds nothing beside others that do is pointed out, with the way to its share', async () => {
