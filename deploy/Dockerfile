@@ -24,7 +24,8 @@ EXPOSE 9092 9093 9094
 # A stopping node hands its leaderships over first.
 STOPSIGNAL SIGTERM
 # Not /readyz: whoever restarts by this would end a node that waits for the others, or reads its logs.
+# With TLS the port speaks HTTPS, under a name that is not 127.0.0.1; nothing secret is sent, so nothing is verified.
 HEALTHCHECK --interval=5s --timeout=2s --start-period=10s \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:9094/healthz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "--no-warnings", "-e", "process.env.NODE_TLS_REJECT_UNAUTHORIZED = '0'; const ask = (scheme) => fetch(scheme + '://127.0.0.1:9094/healthz'); ask('http').catch(() => ask('https')).then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["node", "dist/broker/main/highwater.cjs"]
 CMD ["server"]

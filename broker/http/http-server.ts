@@ -2,11 +2,17 @@
  * The HTTP side of a node: routes to handlers, nothing more. Read-only, bounded, and never the reason
  * for a crash: a handler that throws is answered with 500 and logged.
  */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type ServerResponse,
+} from 'node:http';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { hostPort } from '../../proto/model/host-port.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { shareConnections } from '../../proto/ports/node/connection-shares.ts';
+import { createHttpsServer, type HttpTls } from './https.ts';
 import { requestTurns } from './request-turns.ts';
 
 export type HttpHandler = (
@@ -40,20 +46,27 @@ const patience = {
   connectionsCheckingInterval: 2_500,
 };
 
-/** A server without routes. */
-export function createHttpServer(logger: Logger, bounds = defaultBounds): HttpServer {
+/** A server without routes; with `tls` it speaks HTTPS alone. */
+export function createHttpServer(
+  logger: Logger,
+  bounds = defaultBounds,
+  tls?: HttpTls,
+): HttpServer {
   const routes = new Map<string, HttpHandler>();
   const inTurn = requestTurns();
-  const server = createServer({ ...patience, maxHeaderSize: 16_384 }, (request, response) => {
+  const take: RequestListener = (request, response) => {
     inTurn(request, response, () => {
       answer(routes, logger, request, response).catch((error: unknown) => {
         logger.error('http-failed', 'A request of the HTTP side failed.', { error });
         response.destroy();
       });
     });
-  });
+  };
+  const options = { ...patience, maxHeaderSize: 16_384 };
+  const server =
+    tls === undefined ? createServer(options, take) : createHttpsServer(tls, options, take);
   server.timeout = bounds.silentMsMax;
-  shareConnections(server, { ...bounds, name: 'http', logger });
+  const open = shareConnections(server, { ...bounds, name: 'http', logger });
   return {
     route: (path, handler) => void routes.set(path, handler),
     listen: (host, port) =>
@@ -71,7 +84,8 @@ export function createHttpServer(logger: Logger, bounds = defaultBounds): HttpSe
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
-        server.closeAllConnections();
+        // Also those in a handshake, of which HTTP does not know yet.
+        for (const connection of open) connection.destroy();
       }),
   };
 }

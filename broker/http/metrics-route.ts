@@ -1,5 +1,5 @@
 /** `/metrics`, for Prometheus. They name topics, so they are for those who may read the cluster. */
-import type { IncomingHttpHeaders } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { MetricsRegistry } from '../metrics/registry.ts';
 import { end, type HttpServer } from './http-server.ts';
@@ -9,11 +9,11 @@ import { httpStatusOf } from './http-status.ts';
 export function serveMetrics(
   server: HttpServer,
   registry: MetricsRegistry,
-  checkReader: (headers: IncomingHttpHeaders) => void,
+  checkReader: (request: IncomingMessage) => void,
 ): void {
   server.route('/metrics', async (request, response) => {
     try {
-      checkReader(request.headers);
+      checkReader(request);
     } catch (caught) {
       const error = HighwaterError.from(caught);
       return end(response, httpStatusOf(error), `${error.message}\n`);

@@ -72,6 +72,12 @@ export function openCertificates(
   };
 }
 
+/** On loopback nothing crosses a network, and tools on the machine need not know the authority. */
+export function speaksHttps(settings: NodeSettings): boolean {
+  const hasTls = settingText(settings, 'tls-cert') !== '';
+  return hasTls && !hostAndPort(settingText(settings, 'http-listen')).isLoopback;
+}
+
 function warnOfName({ certificate }: Certificates, settings: NodeSettings, logger: Logger): void {
   const fault = clientNameFault(certificate, settings);
   const said =

@@ -32,10 +32,16 @@ import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.
 import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 import type { Identify } from '../../proto/rpc/grpc/strangers.ts';
 import { createHttpServer, type HttpServer } from '../http/http-server.ts';
+import type { HttpTls } from '../http/https.ts';
 import type { LogLimits } from '../log/log-config.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
 import { isSharedWithClients } from './certificate-check.ts';
-import { type Certificates, type NodeCertificates, openCertificates } from './certificates.ts';
+import {
+  type Certificates,
+  type NodeCertificates,
+  openCertificates,
+  speaksHttps,
+} from './certificates.ts';
 
 /** The rules of the cores that can be broken, to see whether anybody notices. */
 export interface NodeRules {
@@ -96,7 +102,7 @@ export function createNodeMachine(
   const stores = lmdbKeyValueOpener({ clock, flushMsMax });
   const isLossy = environment['HIGHWATER_TEST_DISK'] === 'lossy';
   const certificates = openCertificates(settings, node);
-  const asksClients = settings.get('tls-client-auth') !== 'none';
+  const tls = certificates === undefined ? undefined : tlsForClients(certificates, settings);
   return {
     clock,
     random: nodeRandom,
@@ -109,10 +115,11 @@ export function createNodeMachine(
       isSharedWithClients: isSharedWithClients(settings),
     }),
     createRpcServer: (isReady, identify) =>
-      createServer(certificates, asksClients, { logger: node, clock, isReady, identify }),
+      createServer(tls, { logger: node, clock, isReady, identify }),
     certificates,
     renewCertificates: () => certificates?.renew(),
-    createHttpServer: () => createHttpServer(node),
+    createHttpServer: () =>
+      createHttpServer(node, undefined, speaksHttps(settings) ? tls : undefined),
     bootId: bootId(),
     logLimits: limitsByOpenFiles(),
     absolutePath: (path) => resolve(path),
@@ -128,20 +135,27 @@ function logLevel(settings: NodeSettings): LogLevel {
     : 'info';
 }
 
-function createServer(
-  certificates: NodeCertificates | undefined,
-  asksClients: boolean,
-  environment: GrpcServerOptions,
-): GrpcServer {
-  const common = { ...environment, schema: publicSchema() };
-  if (certificates === undefined) return new GrpcServer(common);
+/** What clients are shown, on either address, and whose certificates they are asked for. */
+function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): HttpTls {
+  const asksClients = settings.get('tls-client-auth') !== 'none';
   const tlsOf = ({ certificate, key, authority }: Certificates): ServerTls => ({
     certificate,
     key,
     ...(authority === undefined || !asksClients ? {} : { clientAuthority: authority }),
   });
-  const server = new GrpcServer({ ...common, tls: tlsOf(certificates.current) });
-  certificates.use((renewed) => server.reloadTls(tlsOf(renewed)));
+  return {
+    get current() {
+      return tlsOf(certificates.current);
+    },
+    use: (renewed) => certificates.use((found) => renewed(tlsOf(found))),
+  };
+}
+
+function createServer(tls: HttpTls | undefined, environment: GrpcServerOptions): GrpcServer {
+  const common = { ...environment, schema: publicSchema() };
+  if (tls === undefined) return new GrpcServer(common);
+  const server = new GrpcServer({ ...common, tls: tls.current });
+  tls.use((renewed) => server.reloadTls(renewed));
   return server;
 }
 

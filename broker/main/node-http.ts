@@ -18,12 +18,14 @@ import { ownTelemetry } from '../dashboard/own-telemetry.ts';
 import { PeerTelemetry } from '../dashboard/peer-telemetry.ts';
 import { type Readiness, serveHealth } from '../http/health.ts';
 import { end, type HttpServer } from '../http/http-server.ts';
+import { certificateSubjectOf } from '../http/https.ts';
 import { serveMetrics } from '../http/metrics-route.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
 import { ControllerLinks } from '../membership/controller-links.ts';
 import { Traffic } from '../metrics/traffic.ts';
 import { hostAndPort } from './addresses.ts';
 import type { BrokerRole } from './broker-role.ts';
+import { speaksHttps } from './certificates.ts';
 import type { ControllerRole } from './controller-role.ts';
 import { Dashboard } from './dashboard/dashboard.ts';
 import { checkReader, checkScraperHost, dashboardAccess } from './dashboard/dashboard-access.ts';
@@ -85,13 +87,14 @@ export class NodeHttp {
     serveMetrics(
       this.#server,
       nodeMetrics(metricsSource(nodeId, broker, controller, machine)),
-      (headers) => {
-        checkScraperHost(headers.host, settings);
-        checkReader(authorizer, headers);
+      (request) => {
+        checkScraperHost(request.headers.host, settings);
+        checkReader(authorizer, request.headers, certificateSubjectOf(request));
       },
     );
     const isOn = dashboardAccess(settings).kind === 'on';
-    const { dashboard, links } = createDashboard(options, isOn ? this.address : '');
+    const told = speaksHttps(settings) ? `https://${this.address}` : this.address;
+    const { dashboard, links } = createDashboard(options, isOn ? told : '');
     dashboard.serve(this.#server);
     this.#closeDashboard = () => {
       links.close();

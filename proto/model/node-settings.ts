@@ -104,7 +104,11 @@ export const nodeSettings: readonly SettingRow[] = [
   },
   listen('listen', 9092, 'clients (gRPC)'),
   listen('peer-listen', 9093, 'other nodes (peer link)'),
-  listen('http-listen', 9094, 'health, metrics and the dashboard (HTTP)'),
+  listen(
+    'http-listen',
+    9094,
+    'health, metrics and the dashboard (HTTP; beyond loopback HTTPS, with tls-cert)',
+  ),
   advertised('advertised-listen', 'clients'),
   advertised('advertised-peer-listen', 'other nodes'),
   {
@@ -225,7 +229,7 @@ export const nodeSettings: readonly SettingRow[] = [
     'dashboard',
     ['auto', 'on', 'off'],
     'auto',
-    'The dashboard on the HTTP address, without TLS; auto: on loopback, and beyond it with tokens-file and insecure-listen.',
+    'The dashboard on the HTTP address; auto: on loopback, and beyond it with tokens-file and insecure-listen.',
   ),
   flag('insecure-listen', 'Allow listening beyond loopback without TLS or without authorisation.'),
 ];

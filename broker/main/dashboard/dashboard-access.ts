@@ -24,10 +24,10 @@ export function dashboardAccess(settings: NodeSettings): DashboardAccess {
   const at = hostAndPort(settings.get('http-listen') ?? '');
   const asksForToken = (settings.get('tokens-file') ?? '') !== '';
   if (choice === 'off') return { kind: 'off', reason: 'the setting dashboard is off' };
-  // It has no TLS: tokens and records would cross the network in the clear, past any check of certificates.
+  // It asks for no certificate, and without TLS tokens and records would cross the network in the clear.
   const mayBePlain = settings.get('insecure-listen') === 'true';
   if (choice === 'auto' && !at.isLoopback && !(asksForToken && mayBePlain)) {
-    const reason = 'it speaks plain HTTP: beyond loopback it needs the setting dashboard on';
+    const reason = 'beyond loopback it needs the setting dashboard on';
     return { kind: 'off', reason };
   }
   return { kind: 'on', asksForToken, isLoopback: at.isLoopback };
@@ -70,11 +70,15 @@ function nameIn(host = ''): string {
 }
 
 /** Who asks; throws UNAUTHENTICATED or PERMISSION_DENIED if that is nobody who may look. */
-export function checkReader(authorizer: Authorizer, headers: IncomingHttpHeaders): Principal {
+export function checkReader(
+  authorizer: Authorizer,
+  headers: IncomingHttpHeaders,
+  certificateSubject?: string,
+): Principal {
   const { authorization } = headers;
   const principal = authorizer.principalOf({
     headers: authorization === undefined ? {} : { authorization },
-    certificateSubject: undefined,
+    certificateSubject,
   });
   authorizer.authorize(principal, 'read', { kind: 'cluster' });
   return principal;

@@ -114,6 +114,7 @@ export class Dashboard {
     const { host } = headers;
     const isOwn = access.isLoopback ? isOwnHost(host) : isKnownHost(host, this.#options.settings);
     if (!access.asksForToken) checkHost(isOwn);
+    // No certificate counts here: brokers are asked in the reader's name, and only a token can be passed on.
     checkReader(this.#options.authorizer, headers);
   }
 }

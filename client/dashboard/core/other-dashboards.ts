@@ -24,13 +24,19 @@ export function otherDashboards({ nodes, node }: ClusterState, host: string): Ot
       reachable(one) !== ownHost,
   );
   return {
-    links: others.map((one) => ({ id: one.id, url: `http://${reachable(one)}` })),
+    links: others.map((one) => ({ id: one.id, url: `${schemeOf(one)}${reachable(one)}` })),
     areSure: host.replace(/^localhost:/, '127.0.0.1:') === ownHost,
   };
 }
 
+/** A node that speaks HTTPS says so before its address. */
+function schemeOf({ http }: NodeRow): string {
+  return http.startsWith('https://') ? 'https://' : 'http://';
+}
+
 /** A node that listens everywhere is found where its clients find it. */
-function reachable({ http, address }: NodeRow): string {
+function reachable({ http: told, address }: NodeRow): string {
+  const http = told.replace('https://', '');
   const port = http.slice(http.lastIndexOf(':'));
   const isEverywhere = http.startsWith('0.0.0.0:') || http.startsWith('[::]:');
   return isEverywhere ? address.slice(0, address.lastIndexOf(':')) + port : http;

@@ -16,6 +16,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { PeerAddress } from '../../ports/link.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { shareConnections } from '../../ports/node/connection-shares.ts';
+import { tlsRules } from '../../ports/node/tls-rules.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 
@@ -190,7 +191,7 @@ function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions &
   readonly rejectUnauthorized: true;
 } {
   const { key, certificate, authority } = credentials;
-  return { key, cert: certificate, ca: authority, minVersion: 'TLSv1.2', rejectUnauthorized: true };
+  return { key, cert: certificate, ca: authority, ...tlsRules, rejectUnauthorized: true };
 }
 
 /** Server name indication takes no addresses; the name in the certificate is checked either way. */

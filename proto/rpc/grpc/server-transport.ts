@@ -5,6 +5,7 @@
 import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
+import { subjectOf } from '../../ports/node/tls-rules.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
 import type {
   AcceptCall,
@@ -244,7 +245,7 @@ export class GrpcServerTransport implements ServerTransport {
       path: this.#options.path,
       headers: headersOf(metadata),
       remote: this.#call.getPeer(),
-      certificateSubject: subjectOf(this.#call),
+      certificateSubject: subjectOf(this.#call.getAuthContext().sslPeerCertificate),
       deadlineMs: at === Number.POSITIVE_INFINITY ? undefined : Math.max(0, at - Date.now()),
     };
   }
@@ -254,20 +255,4 @@ function bytesOf(batch: readonly RpcBytes[]): number {
   let bytes = 0;
   for (const parts of batch) for (const part of parts) bytes += part.length;
   return bytes;
-}
-
-/**
- * `CN=alice,O=example`: the subject of a certificate that was verified in the handshake. A comma within a value is
- * escaped, or whoever may choose one part of a subject could pass for any other.
- */
-function subjectOf(call: ServerInterceptingCallInterface): string | undefined {
-  const subject = call.getAuthContext().sslPeerCertificate?.subject;
-  if (subject === undefined) return undefined;
-  return Object.entries(subject)
-    .flatMap(([key, value]) => [value].flat().map((one) => `${key}=${escaped(String(one))}`))
-    .join(',');
-}
-
-function escaped(value: string): string {
-  return value.replaceAll(/[\\,]/g, '\\$&');
 }

@@ -40,3 +40,8 @@ it('a page that came through a tunnel, a published port or a proxy stays where i
   for (const host of ['localhost:8080', '127.0.0.1:9094', 'dashboard.example.org'])
     expect(found(host, () => '0.0.0.0:9094').areSure, host).toBe(false);
 });
+
+it('nodes that speak HTTPS are linked as such', () => {
+  const urls = ['https://10.0.0.2:9094', 'https://10.0.0.3:9094'];
+  expect(found('10.0.0.1:9094', () => 'https://0.0.0.0:9094')).toEqual({ areSure: true, urls });
+});

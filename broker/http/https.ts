@@ -1,0 +1,46 @@
+/**
+ * TLS for the HTTP side. Probes have no certificate, so one is asked for but not required: nothing but
+ * `certificateSubjectOf` may tell who has shown one, since it alone looks at whether that was verified.
+ */
+import type { IncomingMessage, RequestListener, ServerOptions } from 'node:http';
+import { createServer, type Server } from 'node:https';
+import { TLSSocket } from 'node:tls';
+import { limits } from '../../proto/model/limits.ts';
+import { subjectOf, tlsRules } from '../../proto/ports/node/tls-rules.ts';
+import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
+
+export interface HttpTls {
+  readonly current: ServerTls;
+  /** Calls back with what was renewed. */
+  use(renewed: (tls: ServerTls) => void): void;
+}
+
+/** Connections made after a renewal use what was renewed. */
+export function createHttpsServer(
+  tls: HttpTls,
+  options: ServerOptions,
+  listener: RequestListener,
+): Server {
+  const server = createServer(
+    {
+      ...options,
+      ...contextOf(tls.current),
+      requestCert: tls.current.clientAuthority !== undefined,
+      rejectUnauthorized: false,
+      handshakeTimeout: limits.rpcHandshakeMsMax,
+    },
+    listener,
+  );
+  tls.use((renewed) => server.setSecureContext(contextOf(renewed)));
+  return server;
+}
+
+/** Undefined unless the authority of the clients has signed what the caller showed. */
+export function certificateSubjectOf({ socket }: IncomingMessage): string | undefined {
+  const isVerified = socket instanceof TLSSocket && socket.authorized;
+  return isVerified ? subjectOf(socket.getPeerCertificate()) : undefined;
+}
+
+function contextOf({ certificate, key, clientAuthority }: ServerTls) {
+  return { ...tlsRules, cert: certificate, key, ca: clientAuthority };
+}

@@ -1,0 +1,28 @@
+/** What every listener with TLS holds to, and how it names who has shown a certificate. */
+import { constants } from 'node:crypto';
+import type { PeerCertificate } from 'node:tls';
+
+/**
+ * TLS 1.2 can be negotiated again, with another certificate: Node gives its verdict on the first one alone, and then
+ * tells of the second. HTTP/2 forbids that by itself. A renewed context has to be told these again.
+ */
+export const tlsRules = {
+  minVersion: 'TLSv1.2',
+  secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+} as const;
+
+/**
+ * `CN=alice,O=example`: the subject of a certificate that was verified in the handshake. A comma within a value is
+ * escaped, or whoever may choose one part of a subject could pass for any other.
+ */
+export function subjectOf(certificate: Partial<PeerCertificate> | undefined): string | undefined {
+  const subject = certificate?.subject;
+  if (subject === undefined) return undefined;
+  return Object.entries(subject)
+    .flatMap(([key, value]) => [value].flat().map((one) => `${key}=${escaped(String(one))}`))
+    .join(',');
+}
+
+function escaped(value: string): string {
+  return value.replaceAll(/[\\,]/g, '\\$&');
+}
