@@ -19,11 +19,24 @@ export interface Principal {
   readonly roles: ReadonlySet<string>;
 }
 
+/** What a caller shows of itself. */
+export type Caller = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
+
 export interface Authorizer {
   /** Who calls; throws UNAUTHENTICATED if that is not known and has to be. */
-  principalOf(context: Pick<RpcCallContext, 'headers' | 'certificateSubject'>): Principal;
+  principalOf(context: Caller): Principal;
   /** Throws PERMISSION_DENIED unless the principal may do this. */
   authorize(principal: Principal, operation: Operation, resource: Resource): void;
+  /**
+   * For what stays open: calls back once, when the caller is no longer who it is now, or has other roles. Returns
+   * what ends the watch. Absent where rights never change.
+   */
+  watch?(caller: Caller, onChanged: () => void): () => void;
+}
+
+/** Equal for principals that are the same in name and roles. */
+export function rightsOf({ name, roles }: Principal): string {
+  return [name, ...[...roles].sort()].join(' ');
 }
 
 const everybody: Principal = { name: 'anonymous', roles: new Set(['admin']) };

@@ -5,7 +5,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Authorizer, authorizeByRole, type Principal } from './authorizer.ts';
+import { type Authorizer, authorizeByRole, type Principal, rightsOf } from './authorizer.ts';
 
 const certificatePrefix = 'cert:';
 const roles = new Set(['admin', 'produce', 'consume', 'read']);
@@ -87,7 +87,7 @@ function refuseTwins(entries: readonly TokenEntry[]): void {
   for (const entry of entries) {
     const key = entry.digest.toString('hex');
     const before = known.get(key) ?? entry;
-    if (rightsOf(before) !== rightsOf(entry)) {
+    if (rightsOf(before.principal) !== rightsOf(entry.principal)) {
       throw new HighwaterError(
         'INVALID_CONFIG',
         `tokens file, line ${entry.line}: the token of line ${before.line} stands here again, with other rights`,
@@ -95,10 +95,6 @@ function refuseTwins(entries: readonly TokenEntry[]): void {
     }
     known.set(key, before);
   }
-}
-
-function rightsOf({ principal: { name, roles } }: TokenEntry): string {
-  return [name, ...[...roles].sort()].join(' ');
 }
 
 function findToken(entries: readonly TokenEntry[], token: string): Principal | undefined {

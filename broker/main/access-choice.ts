@@ -2,15 +2,16 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import { type Authorizer, openAuthorizer } from '../access/authorizer.ts';
+import { ChangingAuthorizer } from '../access/changing-authorizer.ts';
 import { namesCertificates, tokenAuthorizer } from '../access/token-authorizer.ts';
 import { hostAndPort } from './addresses.ts';
 import type { Machine } from './machine.ts';
+import { renewable } from './renewable.ts';
+
+type AccessMachine = Pick<Machine, 'logger' | 'readText' | 'onRenewal'>;
 
 /** Throws INVALID_CONFIG if the node would listen to strangers without asking who they are. */
-export function chooseAuthorizer(
-  settings: NodeSettings,
-  machine: Pick<Machine, 'logger' | 'readText'>,
-): Authorizer {
+export function chooseAuthorizer(settings: NodeSettings, machine: AccessMachine): Authorizer {
   const text = (name: string): string => settings.get(name) ?? '';
   const file = text('tokens-file');
   const isSecured = file !== '' && text('tls-cert') !== '';
@@ -24,12 +25,35 @@ export function chooseAuthorizer(
     );
   }
   if (file === '') return openAuthorizer;
-  const tokens = machine.readText(file);
-  const asksCertificates = text('tls-ca') !== '' && text('tls-client-auth') !== 'none';
-  if (!asksCertificates && namesCertificates(tokens))
-    machine.logger.warn(
-      'certificates-not-asked',
-      'The "cert:" lines of the tokens file have no effect: clients are asked for a certificate only with tls-ca, and not with tls-client-auth none.',
-    );
-  return tokenAuthorizer(tokens, asksCertificates);
+  return followTokens(file, text('tls-ca') !== '' && text('tls-client-auth') !== 'none', machine);
+}
+
+/** Decides by the tokens file as it was read last. */
+function followTokens(file: string, asksCertificates: boolean, machine: AccessMachine): Authorizer {
+  const { logger } = machine;
+  const warnOfCertificates = (text: string): void => {
+    if (!asksCertificates && namesCertificates(text))
+      logger.warn(
+        'certificates-not-asked',
+        'The "cert:" lines of the tokens file have no effect: clients are asked for a certificate only with tls-ca, and not with tls-client-auth none.',
+      );
+  };
+  const tokens = renewable({
+    read: () => machine.readText(file),
+    isSame: (one, other) => one === other,
+    onRenewed(text) {
+      warnOfCertificates(text);
+      logger.info('tokens-renewed', 'The changed tokens file holds, also for open streams.');
+    },
+    onRefused(message) {
+      const said =
+        'The tokens that are in use stay, also those that were to be revoked: the file cannot be used.';
+      logger.warn('tokens-refused', said, { message });
+    },
+  });
+  warnOfCertificates(tokens.current);
+  const authorizer = new ChangingAuthorizer(tokenAuthorizer(tokens.current, asksCertificates));
+  tokens.use((text) => authorizer.replace(tokenAuthorizer(text, asksCertificates)));
+  machine.onRenewal(() => tokens.renew());
+  return authorizer;
 }

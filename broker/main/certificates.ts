@@ -13,6 +13,7 @@ import type { Logger } from '../../proto/ports/logger.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { hostAndPort } from './addresses.ts';
 import { certificateFault, clientNameFault, linkFault, settingText } from './certificate-check.ts';
+import { type Renewable, renewable } from './renewable.ts';
 
 export interface Certificates {
   readonly certificate: Buffer;
@@ -21,15 +22,9 @@ export interface Certificates {
   readonly authority: Buffer | undefined;
 }
 
-export interface NodeCertificates {
-  /** What is in use, as read last. */
-  readonly current: Certificates;
+export interface NodeCertificates extends Renewable<Certificates> {
   /** When the node's own certificate expires. */
   readonly expiresMs: number;
-  /** Calls back with what was renewed. */
-  use(renewed: (certificates: Certificates) => void): void;
-  /** Looks at the files again. */
-  renew(): void;
 }
 
 /** Undefined for a node without TLS. Throws INVALID_CONFIG for settings that would protect half of it. */
@@ -40,34 +35,30 @@ export function openCertificates(
   const fault = faultOf(settings);
   if (fault !== undefined) throw new HighwaterError('INVALID_CONFIG', fault);
   if (settingText(settings, 'tls-cert') === '') return undefined;
-  let current = read(settings);
-  warnOfName(current, settings, logger);
-  const users = new Set<(certificates: Certificates) => void>();
+  const files = renewable({
+    read: () => read(settings),
+    isSame,
+    onRenewed(found) {
+      warnOfName(found, settings, logger);
+      const { subject, validTo } = new X509Certificate(found.certificate);
+      logger.info('certificates-renewed', 'Connections from here on use renewed certificates.', {
+        subject,
+        validTo,
+      });
+    },
+    onRefused(message) {
+      const said = 'The certificates that are in use stay: those in the files cannot be used.';
+      logger.warn('certificates-refused', said, { message });
+    },
+  });
+  warnOfName(files.current, settings, logger);
   return {
+    ...files,
     get current() {
-      return current;
+      return files.current;
     },
     get expiresMs() {
-      return Date.parse(new X509Certificate(current.certificate).validTo);
-    },
-    use: (renewed) => users.add(renewed),
-    renew() {
-      try {
-        const found = read(settings);
-        if (isSame(found, current)) return;
-        for (const renewed of users) renewed(found);
-        current = found;
-        warnOfName(found, settings, logger);
-        const { subject, validTo } = new X509Certificate(found.certificate);
-        logger.info('certificates-renewed', 'Connections from here on use renewed certificates.', {
-          subject,
-          validTo,
-        });
-      } catch (caught) {
-        const { message } = HighwaterError.from(caught);
-        const said = 'The certificates that are in use stay: those in the files cannot be used.';
-        logger.warn('certificates-refused', said, { message });
-      }
+      return Date.parse(new X509Certificate(files.current.certificate).validTo);
     },
   };
 }

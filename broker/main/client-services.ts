@@ -4,6 +4,7 @@ import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer } from '../access/authorizer.ts';
+import { revocableStreams } from '../access/revocable-streams.ts';
 import { GroupCoordinator } from '../group/group-coordinator.ts';
 import { createGroupsTopic } from '../group/internal-topic.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';
@@ -44,7 +45,7 @@ export function serveClients(
 ): GroupCoordinator {
   const { nodeId, machine, authorizer, source, links, table, brokerEpoch, traffic } = options;
   const { clock, random, logger } = machine;
-  const registry = timedCalls(server, clock, traffic);
+  const registry = timedCalls(revocableStreams(server, authorizer), clock, traffic);
   const image = () => source.image;
   const partitions = hostedPartitions(nodeId, image, table);
   const controller = new ActiveController({ links, source, clock });

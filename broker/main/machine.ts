@@ -68,6 +68,8 @@ export interface Machine {
   absolutePath(path: string): string;
   /** Text of a file that the operator named. */
   readText(path: string): string;
+  /** Calls back whenever such files may have changed. */
+  onRenewal(look: () => void): void;
   /** Every rule holds, unless a simulation breaks one. */
   readonly rules?: NodeRules;
   /** Bounds of the logs that depend on the machine, or that a simulation makes so small that they are reached. */
@@ -76,11 +78,11 @@ export interface Machine {
   flushLog(): void;
 }
 
-/** The machine of a real process: its gRPC server can refuse connections, its certificates change. */
+/** The machine of a real process: its gRPC server can refuse connections, its certificates and tokens change. */
 export interface NodeMachine extends Machine {
   createRpcServer(isReady: () => boolean, identify?: Identify): GrpcServer;
-  /** Looks whether the files of the certificates are others; connections from here on use them. */
-  renewCertificates(): void;
+  /** Looks whether the files of certificates and tokens are others, and uses them from here on. */
+  renew(): void;
 }
 
 /** The machine of a real process. With `HIGHWATER_TEST_DISK=lossy` a killed one loses what was not flushed. */
@@ -102,6 +104,7 @@ export function createNodeMachine(
   const stores = lmdbKeyValueOpener({ clock, flushMsMax });
   const isLossy = environment['HIGHWATER_TEST_DISK'] === 'lossy';
   const certificates = openCertificates(settings, node);
+  const looks = [() => certificates?.renew()];
   const tls = certificates === undefined ? undefined : tlsForClients(certificates, settings);
   return {
     clock,
@@ -117,7 +120,10 @@ export function createNodeMachine(
     createRpcServer: (isReady, identify) =>
       createServer(tls, { logger: node, clock, isReady, identify }),
     certificates,
-    renewCertificates: () => certificates?.renew(),
+    onRenewal: (look) => looks.push(look),
+    renew() {
+      for (const look of looks) look();
+    },
     createHttpServer: () =>
       createHttpServer(node, undefined, speaksHttps(settings) ? tls : undefined),
     bootId: bootId(),

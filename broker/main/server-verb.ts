@@ -33,19 +33,19 @@ export const serverVerb: Verb = {
   async run(input) {
     const settings = readConfiguration(input);
     const machine = createNodeMachine(settings, input.environment);
-    const stop = followCertificates(machine);
+    const stop = followFiles(machine);
     return serve(settings, machine, input).finally(stop);
   },
 };
 
-/** Beside the signal: whoever renews the files need not know of this process. */
-const certificatesCheckMs = 60_000;
+/** Beside the signal: whoever renews certificates or tokens need not know of this process. */
+const filesCheckMs = 60_000;
 
 /** The signal is taken without TLS as well: whoever sends it to all nodes ends none of them. */
-function followCertificates(machine: NodeMachine): () => void {
-  const renew = (): void => machine.renewCertificates();
+function followFiles(machine: NodeMachine): () => void {
+  const renew = (): void => machine.renew();
   process.on('SIGHUP', renew);
-  const timer = setInterval(renew, certificatesCheckMs).unref();
+  const timer = setInterval(renew, filesCheckMs).unref();
   return () => {
     clearInterval(timer);
     process.off('SIGHUP', renew);

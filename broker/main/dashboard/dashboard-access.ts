@@ -10,7 +10,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isAddress } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
-import type { Authorizer, Principal } from '../../access/authorizer.ts';
+import type { Authorizer, Caller, Principal } from '../../access/authorizer.ts';
 import { bearerTokenIn } from '../../access/token-authorizer.ts';
 import { hostAndPort, isLoopback } from '../addresses.ts';
 
@@ -75,13 +75,17 @@ export function checkReader(
   headers: IncomingHttpHeaders,
   certificateSubject?: string,
 ): Principal {
-  const { authorization } = headers;
-  const principal = authorizer.principalOf({
-    headers: authorization === undefined ? {} : { authorization },
-    certificateSubject,
-  });
+  const principal = authorizer.principalOf(callerOf(headers, certificateSubject));
   authorizer.authorize(principal, 'read', { kind: 'cluster' });
   return principal;
+}
+
+/** What a request shows, as a call would. */
+export function callerOf(
+  { authorization }: IncomingHttpHeaders,
+  certificateSubject?: string,
+): Caller {
+  return { headers: authorization === undefined ? {} : { authorization }, certificateSubject };
 }
 
 /** The token that a browser sent, to be shown to brokers in its name. */

@@ -10,6 +10,7 @@ import type { LiveFeed } from '../../dashboard/live-feed.ts';
 import { end, type HttpServer } from '../../http/http-server.ts';
 import { httpStatusOf } from '../../http/http-status.ts';
 import {
+  callerOf,
   checkHost,
   checkReader,
   type DashboardAccess,
@@ -45,7 +46,7 @@ export class Dashboard {
 
   /** Adds the routes. */
   serve(http: HttpServer): void {
-    const { feed, clock } = this.#options;
+    const { feed, clock, authorizer } = this.#options;
     http.route('/', (request, response) => this.#file(page, request, response));
     for (const prefix of ['/dashboard/', '/proto/dashboard/'])
       http.route(prefix, (request, response) => this.#file(pathOf(request), request, response));
@@ -60,7 +61,11 @@ export class Dashboard {
       // Who asks for the head alone gets no event, and would wait for its end.
       if (request.method === 'HEAD') return void response.end();
       const leave = feed.join(response);
-      request.once('close', leave);
+      const unwatch = authorizer.watch?.(callerOf(request.headers), () => response.destroy());
+      request.once('close', () => {
+        unwatch?.();
+        leave();
+      });
     });
     this.#question(http, '/api/records', async (request, response) => {
       const left = leftOf(response);

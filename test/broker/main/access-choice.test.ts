@@ -10,7 +10,7 @@ function chosen(clientAuth: 'none' | 'required', tokens: string) {
   const read = readNodeSettings(new Map(Object.entries(given)));
   if ('refusals' in read) throw new Error(read.refusals.join());
   const lines: LogLine[] = [];
-  const machine = { logger: recordingLogger(lines), readText: () => tokens };
+  const machine = { logger: recordingLogger(lines), readText: () => tokens, onRenewal() {} };
   const authorizer = chooseAuthorizer(read.settings, machine);
   const ask = () => authorizer.principalOf({ headers: {}, certificateSubject: undefined });
   return { events: lines.map(({ event }) => event), ask };
@@ -28,7 +28,7 @@ it('roles for certificates that nobody is asked for are pointed out, and strange
 });
 
 it('a name that only begins like a loopback address is not listened on without protection', () => {
-  const machine = { logger: recordingLogger([]), readText: () => '' };
+  const machine = { logger: recordingLogger([]), readText: () => '', onRenewal() {} };
   const listening = (listen: string) => () =>
     chooseAuthorizer(loneNodeSettings('data', { listen }), machine);
   expect(listening('127.rack-4.example.org:9092')).toThrow('listen listens beyond loopback');

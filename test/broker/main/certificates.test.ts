@@ -105,7 +105,7 @@ it('renewed files are used once they fit together; until then what is in use sta
 it('a node that renews its files before it serves clients shows them the renewed ones', async () => {
   const machine = createNodeMachine(settingsWith({ 'log-level': 'silent' }));
   place('renewed-server', 'renewed-server');
-  machine.renewCertificates();
+  machine.renew();
   const server = machine.createRpcServer(() => true);
   const port = await server.listen('127.0.0.1', 0);
   const shown = await new Promise((resolve, reject) => {

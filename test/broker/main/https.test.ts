@@ -76,7 +76,7 @@ it('a certificate of the authority opens the metrics, but not the dashboard', as
 
 it('shows a renewed certificate', async () => {
   place('renewed-server');
-  machine.renewCertificates();
+  machine.renew();
   const socket = tls.connect({ ...at(), rejectUnauthorized: false });
   await once(socket, 'secureConnect');
   expect(socket.getPeerCertificate().subject.CN).toBe('renewed');
@@ -101,7 +101,7 @@ it.for(['http', 'grpc', 'peer'] as const)(
         join(folder, 'ca.pem'),
         Buffer.concat([ca, readFileSync(pem('uses-authority'))]),
       );
-      machine.renewCertificates();
+      machine.renew();
       Object.assign(own, shown('both-uses'));
     }
     const socket = tls.connect({ ...at(node.addresses[name]), ...own, maxVersion: 'TLSv1.2' });

@@ -289,6 +289,7 @@ export class SimNode {
       bootId: `boot-${this.id}-${this.#boots}`,
       absolutePath: (path) => path,
       readText: () => '',
+      onRenewal: () => undefined,
       flushLog: () => undefined,
     };
   }
