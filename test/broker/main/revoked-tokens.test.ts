@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { connect } from '../../../client/connect.ts';
+import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
@@ -63,7 +64,7 @@ it('a changed file holds from the next look on; a broken or missing one changes 
 
 it('open streams end with their token or their role, and those of others go on', async () => {
   const client = new RawClient(Number(node.addresses.grpc.split(':')[1]));
-  const streams = [produceService, fetchService, groupService, metadataService]
+  const streams = [produceService, fetchService, groupService, metadataService, adminService]
     .flatMap((service) => Object.values<{ kind: string; path: string }>(service))
     .filter(({ kind }) => kind === 'stream');
   const open = (token: string) => streams.map(({ path }) => client.open(path, bearer(token)));
@@ -84,7 +85,12 @@ it('a producer and a member of a group that are at work are told that their toke
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   const producer = hw.producer();
   await producer.send({ topic: 'orders', value: 'before' });
-  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  const consumer = hw.consumer({
+    group: 'billing',
+    topics: ['orders'],
+    from: 'earliest',
+    closeTimeoutMs: 100,
+  });
   await expect(consumer.run(() => renew(kept))).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
   await expect(producer.send({ topic: 'orders', value: 'after' })).rejects.toMatchObject({
     code: 'UNAUTHENTICATED',
