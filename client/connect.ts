@@ -1,6 +1,8 @@
 /** Opens a client over real connections. */
+import { isLoopback } from '../proto/model/host-port.ts';
 import { nodeClock } from '../proto/ports/node/node-clock.ts';
 import { nodeRandom } from '../proto/ports/node/node-random.ts';
+import type { RpcConnector } from '../proto/ports/rpc.ts';
 import { type ClientTls, GrpcConnector } from '../proto/rpc/grpc/connector.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
 import { checkedOptions, checkNames, invalidRequest } from './connection/checked-input.ts';
@@ -34,7 +36,30 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     clock: nodeClock,
     ...(tls === undefined ? {} : { tls: () => tls }),
   });
-  return openClient({ clock: nodeClock, random: nodeRandom, connector }, options);
+  const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
+  const machine = { clock: nodeClock, random: nodeRandom };
+  return openClient(
+    { ...machine, connector: isTokenPlain ? warningOfToken(connector) : connector },
+    options,
+  );
+}
+
+/** Warns once. Of what is dialled, not of `brokers`: a broker on loopback may name others that are not. */
+function warningOfToken(connector: RpcConnector): RpcConnector {
+  let hasWarned = false;
+  return {
+    connect(address, purpose) {
+      const host = address.replace(/^\[|\]?:\d+$/g, '');
+      if (!hasWarned && !isLoopback(host)) {
+        hasWarned = true;
+        process.emitWarning(
+          `The token is sent to ${address} without TLS: whoever sees that network can read and use it. Give tls (on the command line: --tls-ca).`,
+          { code: 'HIGHWATER_PLAIN_TOKEN' },
+        );
+      }
+      return connector.connect(address, purpose);
+    },
+  };
 }
 
 /** Node's own names for the same (ca, cert) would leave the system's authorities and no certificate in force. */

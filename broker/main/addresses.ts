@@ -1,6 +1,6 @@
 /** Addresses as the settings write them. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { hostPort } from '../../proto/model/host-port.ts';
+import { hostPort, isLoopback } from '../../proto/model/host-port.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import type { PeerAddress } from '../../proto/ports/link.ts';
 
@@ -21,11 +21,6 @@ export function hostAndPort(text: string): Address & { readonly isLoopback: bool
     );
   }
   return { host, port, isLoopback: isLoopback(host) };
-}
-
-/** Only this machine reaches it. A name that begins like such an address may stand for any. */
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){1,3}$/.test(host);
 }
 
 /** `1@host:port,2@host:port`. Nobody but this node itself may stand at its own address. */

@@ -4,8 +4,9 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { isCertifiedFor } from '../../proto/link/node/certified-name.ts';
+import { isLoopback } from '../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
-import { hostAndPort, isLoopback, parseQuorum } from './addresses.ts';
+import { hostAndPort, parseQuorum } from './addresses.ts';
 
 /** A setting that says where this node is found, and the host in it. */
 type Place = readonly [setting: string, host: string];

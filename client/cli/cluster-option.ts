@@ -15,7 +15,11 @@ export const clusterOptions: readonly VerbOption[] = [
     value: 'HOST:PORT,…',
     meaning: 'Some brokers of the cluster (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
   },
-  { name: 'token', value: 'TOKEN', meaning: 'Bearer token (default $HIGHWATER_TOKEN).' },
+  {
+    name: 'token',
+    value: 'TOKEN',
+    meaning: 'Bearer token. Prefer $HIGHWATER_TOKEN: an option shows in the process list.',
+  },
   {
     name: 'timeout',
     value: 'MS',

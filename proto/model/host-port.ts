@@ -7,3 +7,8 @@ export function hostPort({ host, port }: { readonly host: string; readonly port:
 export function isAddress(host: string): boolean {
   return host.includes(':') || /^\d+(\.\d+){3}$/.test(host);
 }
+
+/** Only this machine reaches it. A name that begins like such an address may stand for any. */
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){1,3}$/.test(host);
+}

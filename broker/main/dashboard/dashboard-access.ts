@@ -8,11 +8,11 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { isAddress } from '../../../proto/model/host-port.ts';
+import { isAddress, isLoopback } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import type { Authorizer, Caller, Principal } from '../../access/authorizer.ts';
 import { bearerTokenIn } from '../../access/token-authorizer.ts';
-import { hostAndPort, isLoopback } from '../addresses.ts';
+import { hostAndPort } from '../addresses.ts';
 
 export type DashboardAccess =
   | { readonly kind: 'off'; readonly reason: string }
