@@ -36,6 +36,8 @@ export class Sessions {
     // So the keepalive ends a session, and no event tells of it before the socket has closed.
     const destroy = session.destroy.bind(session);
     session.destroy = (...given) => {
+      // Node says it again for each stream that ended with the session: one wait for the socket is enough.
+      session.destroy = destroy;
       destroy(...given);
       linger(socket, this.#clock);
     };

@@ -1,6 +1,8 @@
 /** What somebody without a token gets of a node's address for clients, and what it makes the node hold (row F24). */
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { constants } from 'node:http2';
+import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -30,8 +32,10 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
+const port = () => Number(node.addresses.grpc.split(':')[1]);
+
 function dial(settings = {}): RawClient {
-  const client = new RawClient(Number(node.addresses.grpc.split(':')[1]), settings);
+  const client = new RawClient(port(), settings);
   clients.push(client);
   return client;
 }
@@ -79,4 +83,33 @@ it('strangers keep a bounded number of watches, also unread ones, and a probe st
   const open = () => watches.filter((watch) => !watch.closed).length;
   await expect.poll(open).toBe(limits.rpcStrangerCallsMax);
   expect((await dial().call(healthCheck.path, nothing)).grpcStatus).toBe('0');
+});
+
+it('a connection that ends with many watches makes the process warn of nothing', async () => {
+  const warnings: string[] = [];
+  const hear = ({ name }: Error): number => warnings.push(name);
+  process.on('warning', hear);
+  // Keeps its own side open, as a stranger may.
+  const socket = net.connect({ port: port(), host: '127.0.0.1', allowHalfOpen: true });
+  const relay = net.createServer((near) => {
+    near
+      .on('error', () => undefined)
+      .pipe(socket, { end: false })
+      .pipe(near, { end: false });
+  });
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  const client = new RawClient((relay.address() as net.AddressInfo).port);
+  const watches = Array.from({ length: 32 }, () =>
+    client.open(healthWatch.path, known).end(nothing),
+  );
+  await Promise.all(watches.map((watch) => once(watch, 'data')));
+  client.session.goaway();
+  for (const watch of watches) watch.close(constants.NGHTTP2_CANCEL);
+  await once(socket, 'end');
+  await dial().call(healthCheck.path, nothing);
+  process.off('warning', hear);
+  await client.close();
+  socket.destroy();
+  relay.close();
+  expect(warnings).toEqual([]);
 });
