@@ -97,7 +97,7 @@ class NodeStart {
     this.#http = await NodeHttp.listen(this.#settings, this.#machine, directory);
     const peerAt = hostAndPort(this.#text('peer-listen'));
     const quorum = parseQuorum(this.#text('quorum'), { nodeId: self, ...peerAt });
-    const peerPort = await this.#joinCluster(self, directory, quorum, peerAt);
+    await this.#joinCluster(self, directory, quorum, peerAt);
     const identity = directory.identity;
     if (identity === undefined)
       throw new HighwaterError('CANCELLED', 'stopped before a cluster was found');
@@ -113,7 +113,7 @@ class NodeStart {
           authorizer,
         })
       : undefined;
-    const peerBound = await endpoint.listen(peerAt.host, peerPort);
+    const peerBound = await endpoint.listen(peerAt.host, peerAt.port);
     const peers = advertised(this.#text('advertised-peer-listen'), peerAt, peerBound);
     this.#http.serve({
       nodeId: self,
@@ -178,18 +178,18 @@ class NodeStart {
     await this.#directory?.release();
   }
 
-  /** Formats an empty directory; returns the port for peers, which stays the same from here on. */
+  /** Formats an empty directory. Where any port will do, the one that is let go here may be another's a moment later. */
   async #joinCluster(
     self: NodeId,
     directory: DataDirectory,
     quorum: readonly PeerAddress[],
     at: Address,
-  ): Promise<number> {
-    if (directory.identity !== undefined) return at.port;
+  ): Promise<void> {
+    if (directory.identity !== undefined) return;
     const { clock, random, logger } = this.#machine;
     const storageId = await storageIdOf(directory, random);
     const endpoint = this.#createEndpoint(self, storageId, noCluster);
-    const port = await endpoint.listen(at.host, at.port);
+    await endpoint.listen(at.host, at.port);
     const isVoter = this.#has('controller') && quorum.some((voter) => voter.nodeId === self);
     await joinOrForm({
       nodeId: self,
@@ -204,7 +204,6 @@ class NodeStart {
       signal: this.#signal,
     });
     await endpoint.close();
-    return port;
   }
 
   #createEndpoint(self: NodeId, storageId: StorageId, clusterId: ClusterId): LinkEndpoint {

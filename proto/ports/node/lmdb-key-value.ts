@@ -48,7 +48,7 @@ export function lmdbKeyValueOpener(options: LmdbOptions): KeyValueOpener {
   return {
     open: async (directory, { durability, tables }) => {
       await Promise.resolve();
-      mkdirSync(directory, { recursive: true });
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
       checkDataFile(join(directory, dataFile));
       const environment = openEnvironment(directory, durability, tables.length);
       const opened = new Map(tables.map((name) => [name, openTable(environment, name)]));

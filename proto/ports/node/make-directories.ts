@@ -6,7 +6,7 @@ import { mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { FileSystemError } from '../file-system.ts';
 
-/** Does nothing if it is there. */
+/** Does nothing if it is there. What it makes is for its owner alone: who reads the files needs no token. */
 export async function makeDirectories(path: string): Promise<void> {
   if ((await make(path)) === 'made') return;
   await makeDirectories(dirname(path));
@@ -15,7 +15,7 @@ export async function makeDirectories(path: string): Promise<void> {
 
 async function make(path: string): Promise<'made' | 'lacks-parent'> {
   try {
-    await mkdir(path);
+    await mkdir(path, 0o700);
   } catch (error) {
     const { code = 'EIO' } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' && dirname(path) !== path) return 'lacks-parent';

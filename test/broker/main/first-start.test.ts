@@ -1,0 +1,47 @@
+/** What a node takes of its machine when it starts for the first time. */
+import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { createNodeMachine } from '../../../broker/main/machine.ts';
+import { startNode } from '../../../broker/main/node.ts';
+import type { WireNetwork } from '../../../proto/link/wire.ts';
+import { loneNodeSettings, startLoneNode } from './lone-node.ts';
+
+let folder: string;
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'highwater-first-start-'));
+});
+afterEach(() => rm(folder, { recursive: true }));
+
+it('the directories that it makes are closed to other users', async () => {
+  await (await startLoneNode(join(folder, 'data'))).abandon();
+  const open: string[] = [];
+  for (const name of await readdir(folder, { recursive: true })) {
+    const found = await stat(join(folder, name));
+    if (found.isDirectory() && (found.mode & 0o077) !== 0) open.push(name);
+  }
+  expect(open).toEqual([]);
+});
+
+it('told to take any port for peers, it does not need the one that it let go after the formation', async () => {
+  const settings = loneNodeSettings(join(folder, 'data'));
+  const machine = createNodeMachine(settings);
+  const neighbour = machine.createHttpServer();
+  let former: number | undefined;
+  const network: WireNetwork = {
+    dial: (to, handlers) => machine.network.dial(to, handlers),
+    async listen(host, port, accept) {
+      // Where this fails a real neighbour was faster.
+      if (former !== undefined) await neighbour.listen(host, former).catch(() => undefined);
+      const listener = await machine.network.listen(host, port, accept);
+      former = listener.port;
+      return listener;
+    },
+  };
+  const node = await startNode(settings, { ...machine, network }, new AbortController().signal);
+  expect(node.addresses.peer).toBe(`127.0.0.1:${former}`);
+  await node.abandon();
+  await neighbour.close();
+});
