@@ -4,15 +4,20 @@
  */
 import type { IncomingMessage, RequestListener, ServerOptions } from 'node:http';
 import { createServer, type Server } from 'node:https';
-import { TLSSocket } from 'node:tls';
 import { limits } from '../../proto/model/limits.ts';
-import { subjectOf, tlsRules } from '../../proto/ports/node/tls-rules.ts';
+import { type ShownCertificate, subjectOf, tlsRules } from '../../proto/ports/node/tls-rules.ts';
 import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 
 export interface HttpTls {
   readonly current: ServerTls;
   /** Calls back with what was renewed. */
   use(renewed: (tls: ServerTls) => void): void;
+}
+
+/** What is used of a socket with TLS; a plain one has neither. */
+interface SecuredSocket {
+  readonly authorized?: boolean;
+  getPeerCertificate?(): ShownCertificate;
 }
 
 /** Connections made after a renewal use what was renewed. */
@@ -37,8 +42,8 @@ export function createHttpsServer(
 
 /** Undefined unless the authority of the clients has signed what the caller showed. */
 export function certificateSubjectOf({ socket }: IncomingMessage): string | undefined {
-  const isVerified = socket instanceof TLSSocket && socket.authorized;
-  return isVerified ? subjectOf(socket.getPeerCertificate()) : undefined;
+  const secured = socket as SecuredSocket;
+  return secured.authorized === true ? subjectOf(secured.getPeerCertificate?.()) : undefined;
 }
 
 function contextOf({ certificate, key, clientAuthority }: ServerTls) {

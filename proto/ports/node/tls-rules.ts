@@ -1,6 +1,10 @@
 /** What every listener with TLS holds to, and how it names who has shown a certificate. */
 import { constants } from 'node:crypto';
-import type { PeerCertificate } from 'node:tls';
+
+/** What is used of the certificate of a peer; it is empty where none was shown. */
+export interface ShownCertificate {
+  readonly subject?: object;
+}
 
 /**
  * TLS 1.2 can be negotiated again, with another certificate: Node gives its verdict on the first one alone, and then
@@ -15,7 +19,7 @@ export const tlsRules = {
  * `CN=alice,O=example`: the subject of a certificate that was verified in the handshake. A comma within a value is
  * escaped, or whoever may choose one part of a subject could pass for any other.
  */
-export function subjectOf(certificate: Partial<PeerCertificate> | undefined): string | undefined {
+export function subjectOf(certificate: ShownCertificate | undefined): string | undefined {
   const subject = certificate?.subject;
   if (subject === undefined) return undefined;
   return Object.entries(subject)

@@ -1,7 +1,7 @@
 /** The HTTP address of a node that has TLS and listens beyond loopback. */
 import { once } from 'node:events';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { get, type RequestOptions } from 'node:https';
+import { Agent, get, type RequestOptions } from 'node:https';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -72,6 +72,16 @@ it('a certificate of the authority opens the metrics, but not the dashboard', as
   // Its subject has a role, but another authority signed it.
   expect(await status('/metrics', shown('both-uses'))).toBe(401);
   expect(await status('/api/groups', shown('alice'))).toBe(401);
+});
+
+it('a session that is resumed proves no more than its first handshake did', async () => {
+  const twice = async (own: RequestOptions) => {
+    const options = { ...own, agent: new Agent() };
+    return [await status('/metrics', options), await status('/metrics', options)];
+  };
+  expect(await twice(shown('alice'))).toEqual([200, 200]);
+  expect(await twice(shown('both-uses'))).toEqual([401, 401]);
+  expect(await twice({})).toEqual([401, 401]);
 });
 
 it('shows a renewed certificate', async () => {
