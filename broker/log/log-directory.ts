@@ -160,9 +160,11 @@ export class LogDirectory {
     return this.#context.store.nodeValue('stamp');
   }
 
-  /** Durable when it resolves. */
+  /** Durable when it resolves. A failure is fatal: the store takes nothing after it (rule B5.2). */
   async renewStorageStamp(stamp: Buffer): Promise<void> {
-    await this.#context.store.commit(new LogChanges().nodeValue('stamp', stamp));
+    const committed = this.#context.store.commit(new LogChanges().nodeValue('stamp', stamp));
+    committed.catch((caught: unknown) => this.#context.onFatal(caught));
+    await committed;
   }
 
   /** Whether retention may have something to do: so an idle log is not opened for it. */

@@ -178,6 +178,8 @@ class Meeting {
   /** Asks everybody once; joins, or proposes when all voters are there. */
   async round(): Promise<void> {
     const { quorum, nodeId, directory, isVoter } = this.#options;
+    // What failed in an answer was told to the caller alone: it ends this start.
+    await this.#formatting;
     const others = quorum.filter((voter) => voter.nodeId !== nodeId);
     const found = await Promise.all(others.map((voter) => this.#meet(voter, undefined)));
     const cluster = found.find((one) => one !== undefined);
