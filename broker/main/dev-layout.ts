@@ -2,7 +2,7 @@
  * Where the nodes of a development cluster listen and keep their data. Chosen once for a directory and
  * kept in it, so that a second start finds the same cluster: voters know each other by address.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '../../client/cli/verb.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -54,7 +54,10 @@ export async function devLayout(directory: string, options: DevLayoutOptions): P
   const nodes = count ?? 3;
   const ports = await freePorts(nodes * (hasProxies ? 4 : 3) + 1, port);
   await makeDirectories(directory);
-  writeFileSync(path, `${JSON.stringify({ nodes, ports } satisfies Kept)}\n`);
+  // Whole or not at all. Its name is flushed by the first start of a node below it.
+  const text = `${JSON.stringify({ nodes, ports } satisfies Kept)}\n`;
+  writeFileSync(`${path}.tmp`, text, { flush: true });
+  renameSync(`${path}.tmp`, path);
   return layoutOf(directory, { nodes, ports });
 }
 
