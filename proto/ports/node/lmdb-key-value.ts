@@ -10,9 +10,9 @@
  * commit flushes its pages first, and only then becomes visible, by one write with O_DSYNC. A kill does not part
  * that write from its flush on a local disk, and the lock of the directory is held until it has returned.
  */
-import { closeSync, fdatasyncSync, fsyncSync, mkdirSync, openSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Database, open, type RootDatabase } from 'lmdb';
+import type { Database, RootDatabase } from 'lmdb';
 import { HighwaterError } from '../../model/errors.ts';
 import { invariant } from '../../model/invariant.ts';
 import type { Clock } from '../clock.ts';
@@ -20,12 +20,11 @@ import {
   checkKey,
   type KeyRange,
   type KeyValueChange,
-  type KeyValueDurability,
   type KeyValueEntry,
   type KeyValueOpener,
   type KeyValueStore,
 } from '../key-value.ts';
-import { checkDataFile } from './lmdb-file.ts';
+import { dataFile, openEnvironment, syncPath } from './lmdb-environment.ts';
 
 export interface LmdbOptions {
   readonly clock: Clock;
@@ -42,20 +41,23 @@ interface Commit {
 }
 
 const flushMsMaxDefault = 10_000;
-const dataFile = 'data.mdb';
 
 export function lmdbKeyValueOpener(options: LmdbOptions): KeyValueOpener {
   return {
     open: async (directory, { durability, tables }) => {
       await Promise.resolve();
-      mkdirSync(directory, { recursive: true, mode: 0o700 });
-      checkDataFile(join(directory, dataFile));
-      const environment = openEnvironment(directory, durability, tables.length);
-      const opened = new Map(tables.map((name) => [name, openTable(environment, name)]));
-      // The names of new files must be as durable as what is committed to them.
-      syncPath(directory);
-      syncPath(dirname(directory));
-      return new LmdbKeyValueStore(directory, environment, opened, options);
+      try {
+        const environment = await openEnvironment(directory, durability, tables.length);
+        const opened = new Map(tables.map((name) => [name, openTable(environment, name)]));
+        // The names of new files must be as durable as what is committed to them.
+        syncPath(directory);
+        syncPath(dirname(directory));
+        return new LmdbKeyValueStore(directory, environment, opened, options);
+      } catch (cause) {
+        if (cause instanceof HighwaterError) throw cause;
+        const { message } = HighwaterError.from(cause);
+        throw new HighwaterError('STORAGE_ERROR', `open ${directory}: ${message}`, { cause });
+      }
     },
     wipe: async (directory) => {
       await Promise.resolve();
@@ -222,22 +224,6 @@ class LmdbKeyValueStore implements KeyValueStore {
   }
 }
 
-function openEnvironment(
-  directory: string,
-  durability: KeyValueDurability,
-  tableCount: number,
-): RootDatabase {
-  return open({
-    path: join(directory, dataFile),
-    maxDbs: tableCount + 1,
-    overlappingSync: false,
-    // Each flush is one explicit batch. LMDB's own batch of a turn would reject a promise of its own
-    // that nobody can catch.
-    eventTurnBatching: false,
-    noSync: durability === 'unsynced',
-  });
-}
-
 function openTable(environment: RootDatabase, name: string): Table {
   return environment.openDB<Buffer, Uint8Array>(name, {
     encoding: 'binary',
@@ -262,14 +248,4 @@ function defined<Shape extends object>(
 ): { [Key in keyof Shape]: NonNullable<Shape[Key]> } {
   const kept = Object.entries(shape).filter(([, value]) => value !== undefined);
   return Object.fromEntries(kept) as { [Key in keyof Shape]: NonNullable<Shape[Key]> };
-}
-
-function syncPath(path: string): void {
-  const descriptor = openSync(path, 'r');
-  try {
-    if (path.endsWith(dataFile)) fdatasyncSync(descriptor);
-    else fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
 }

@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
 import { describe, expect, type TestContext, test } from 'vitest';
 import { lmdbKeyValueOpener } from '../../../../proto/ports/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
@@ -34,6 +35,15 @@ const failingLate = `
   process.exit(1);
 `;
 
+/** A process that makes a store, and says why it cannot. */
+const making = `
+  import { lmdbKeyValueOpener } from '${built}/lmdb-key-value.js';
+  import { nodeClock as clock } from '${built}/node-clock.js';
+  await lmdbKeyValueOpener({ clock })
+    .open('meta', { durability: 'synced', tables: ['state'] })
+    .catch(({ code, message }) => console.log(code, message));
+`;
+
 describe.skipIf(!mountable)('LMDB on a full real disk (skipped: needs root to mount)', () => {
   test('rejects the commit and all later use, and still closes', async (context) => {
     const root = await diskOf('1m', context);
@@ -46,6 +56,22 @@ describe.skipIf(!mountable)('LMDB on a full real disk (skipped: needs root to mo
     expect(await codeOf(() => store.get('state', Buffer.from('large')))).toBe('STORAGE_ERROR');
     await store.close();
   });
+
+  // No room for its lock, none for its head, room for half of that, none for its tables.
+  test.for([0, 1, 2, 3])(
+    'a store that is made with %i pages free is refused by name, and made once there is room',
+    async (pages, context) => {
+      const cwd = await diskOf('1m', context);
+      writeFileSync(`${cwd}/other`, Buffer.alloc(1024 * 1024 - pages * 4096));
+      const words = ['--input-type=module', '--eval', making];
+      const { stdout } = spawnSync(process.execPath, words, { cwd, encoding: 'utf8' });
+      rmSync(`${cwd}/other`);
+      const opener = lmdbKeyValueOpener({ clock: nodeClock });
+      const store = await opener.open(`${cwd}/meta`, { durability: 'synced', tables: ['state'] });
+      await store.close();
+      expect(stdout).toMatch(/^STORAGE_ERROR open meta: .*no space left/i);
+    },
+  );
 
   // Version 3.5.6 wrote that message into 100 bytes.
   test('ends no process by a signal where the place of a failed write has many digits', async (context) => {
