@@ -32,7 +32,7 @@ import type { KeyValueStore } from '../../proto/ports/key-value.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
 import { hasVotes, noteVotes, readFormation, votesLost } from './formation.ts';
-import { tellQuorumDamaged } from './incident-log.ts';
+import { tellOtherVoters, tellQuorumDamaged } from './incident-log.ts';
 import type { Machine } from './machine.ts';
 
 export interface ControllerRoleOptions {
@@ -116,6 +116,8 @@ export class ControllerRole {
     });
     const role = ControllerRole.#join(options, quorum, state);
     if (quorum.status.isDamaged) tellQuorumDamaged(logger, quorum.state.log.last.index);
+    const { voters } = quorum.status;
+    tellOtherVoters(logger, options.clusterId, { voters, named: options.quorum });
     quorum.start();
     role.#watch.start();
     role.#follower.start();
