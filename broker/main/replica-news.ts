@@ -28,7 +28,7 @@ export class ReplicaNews {
   tell(event: string, message: string, fields: LogFields): void {
     const span = this.#spans.get(event) ?? this.#begin(event, message);
     span.count++;
-    if (span.count <= singlesMax) this.#logger.info(event, message, fields);
+    if (span.count <= singlesMax) this.#logger[levelOf(event)](event, message, fields);
     else this.#logger.debug(event, message, fields);
   }
 
@@ -46,10 +46,15 @@ export class ReplicaNews {
       const more = span.count - singlesMax;
       if (more <= 0) return;
       const text = `${message} The same holds for ${more} more: log-level=debug tells of each.`;
-      this.#logger.info(event, text, { more });
+      this.#logger[levelOf(event)](event, text, { more });
     };
     const span: Span = { count: 0, end, timer: this.#clock.after(spanMs, end) };
     this.#spans.set(event, span);
     return span;
   }
+}
+
+/** Replicas come and go, and cut what nobody was promised: only a loss needs an operator. */
+function levelOf(event: string): 'info' | 'warn' {
+  return event === 'committed-records-cut' ? 'warn' : 'info';
 }

@@ -131,6 +131,8 @@ const sentences: Readonly<Record<PartitionEvent['event'], string>> = {
   promised: 'An election round is open: nothing more is taken from earlier leaders.',
   following: 'The replica follows a leader.',
   truncated: 'The log is cut to where it agrees with the leader.',
+  'committed-records-cut':
+    'Records that were committed are lost to an unclean election: the log is cut below its watermark. A copy of what is cut goes to kept in the data directory.',
   'isr-shrink-proposed': 'Followers lag: the leader proposes a smaller in-sync set.',
   'isr-expand-proposed': 'Followers have caught up: the leader proposes a larger in-sync set.',
   'isr-changed': 'The in-sync set has changed.',

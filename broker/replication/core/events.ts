@@ -30,7 +30,8 @@ export type PartitionEvent =
     }
   | { readonly event: 'following'; readonly leader: NodeId; readonly leaderEpoch: LeaderEpoch }
   | {
-      readonly event: 'truncated';
+      /** The second where the cut goes below the watermark, as only an unclean election allows. */
+      readonly event: 'truncated' | 'committed-records-cut';
       readonly leaderEpoch: LeaderEpoch;
       readonly logEnd: Offset;
       readonly truncateTo: Offset;

@@ -184,7 +184,8 @@ function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effec
   // Most cuts take nothing away, and only lead to the next question: whoever reads the log is told of the others.
   if (to < log.end) {
     const ends = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
-    effects.push({ kind: 'event', event: { event: 'truncated', ...ends } });
+    const event = to < watermark ? 'committed-records-cut' : 'truncated';
+    effects.push({ kind: 'event', event: { event, ...ends } });
   }
   log.end = to > log.start ? to : log.start;
   log.stored = log.stored < log.end ? log.stored : log.end;

@@ -28,3 +28,14 @@ it('what happens to thousands of replicas at once takes tens of lines, and each 
   expect(lines).toHaveLength(14 + 10 + 1);
   expect(lines.at(-1)).toContain('1 more');
 });
+
+it('a loss of records is a warning, and so is the count of further ones, however many logs were cut before', () => {
+  const warned: string[] = [];
+  const logger: Logger = { ...silentLogger, warn: (event) => void warned.push(event) };
+  const news = new ReplicaNews(new VirtualTime().clockFor('broker'), logger);
+  for (const event of ['truncated', 'committed-records-cut']) {
+    for (let partition = 0; partition < 50; partition++) news.tell(event, 'So.', { partition });
+  }
+  news.close();
+  expect(warned).toEqual(Array.from({ length: 10 + 1 }, () => 'committed-records-cut'));
+});

@@ -102,6 +102,15 @@ describe('opening', () => {
     expect(state.watermark).toBe(3);
   });
 
+  test('a cut below the watermark is told as a loss, one at the watermark is not', () => {
+    expect(only(diverged(follower(5, 4, 2), 1, 3), 'event')).toMatchObject([
+      { event: { event: 'committed-records-cut', truncateTo: 3, watermark: 4 } },
+    ]);
+    expect(only(diverged(follower(5, 3, 2), 1, 3), 'event')).toMatchObject([
+      { event: { event: 'truncated' } },
+    ]);
+  });
+
   test('it starts anew where the leader has nothing that it could agree on', () => {
     const state = follower(2);
     const answer = { kind: 'reset', logStart: offset(9) } as const;
