@@ -23,6 +23,15 @@ export const limits = {
   rpcWindowBytes: 1 * MiB,
   /** Concurrent streams on one gRPC connection; more are refused by HTTP/2 itself. */
   rpcStreamsPerConnectionMax: 256,
+  /** Time that the messages of one connection take in a turn of the event loop; the rest waits for the next. */
+  rpcConnectionTurnMs: 25,
+  /**
+   * Memory of the unanswered unary requests of one connection; beyond it one that is not small is OVERLOADED. The
+   * names of the topics that it watches may take as much again.
+   */
+  rpcConnectionRequestBytesMax: 64 * MiB,
+  /** A request that is small: taken whatever its connection holds. */
+  rpcSmallRequestBytesMax: 1 * KiB,
   /** gRPC connections of one server; more are closed at once. */
   rpcConnectionsMax: 4096,
   /** Unsent bytes of one gRPC stream before `send` says to wait. */
@@ -74,6 +83,8 @@ export const limits = {
   repeatedElementsMax: 20_000,
   /** Partitions that one stream of reads follows, and that a message about a group or a reader names. */
   readPartitionsMax: 100_000,
+  /** Partitions that all streams of reads of one connection follow; the stream that asks for more is OVERLOADED. */
+  connectionReadPartitionsMax: 200_000,
   /**
    * Groups of one partition of the internal topic, which has 16: its leader keeps them all in memory, and reads them
    * before it answers. One more is INVALID_REQUEST; those that the log has are read and go on, however many.

@@ -8,6 +8,7 @@ import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { RpcCallContext } from '../../ports/rpc.ts';
+import { ConnectionLoad } from '../connection-load.ts';
 import type { HandlerTable } from '../handler-table.ts';
 import { statusOf } from '../status.ts';
 import type { DefectSink } from './defects.ts';
@@ -32,6 +33,7 @@ interface OpenCallEntry {
 export class CallAcceptor {
   readonly #options: CallAcceptorOptions;
   readonly #open = new Map<object, OpenCallEntry>();
+  readonly #requests = new ConnectionLoad();
   #isDraining = false;
   #onIdle: (() => void)[] = [];
 
@@ -59,7 +61,8 @@ export class CallAcceptor {
     };
     if (entry.kind === 'unary') {
       const context = this.#context(call, abort.signal, this.#unaryDeadlineMs(call));
-      const options = { ...shared, context, clock: this.#options.clock };
+      const load = this.#requests.shareOf(call.remote);
+      const options = { ...shared, context, load, clock: this.#options.clock };
       const unary = new ServerUnary(entry.method, entry.handler, transport, options);
       this.#open.set(unary, { cancel: (error) => unary.cancel(error), abort });
       return unary;

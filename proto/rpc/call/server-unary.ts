@@ -2,17 +2,22 @@
  * One request and its answer as the handler sees them, bounded by a deadline that the server keeps.
  */
 import { HighwaterError } from '../../model/errors.ts';
+import { limits } from '../../model/limits.ts';
 import type { Clock, Timer } from '../../ports/clock.ts';
 import type { RpcCallContext, UnaryHandler, UnaryMethod } from '../../ports/rpc.ts';
+import type { LoadShare } from '../connection-load.ts';
 import { okStatus, statusOf } from '../status.ts';
 import { type DefectSink, isAnswer, reportDefect } from './defects.ts';
 import { malformed } from './incoming-messages.ts';
 import { measured } from './outgoing-messages.ts';
+import { weightOf } from './request-weight.ts';
 import type { ServerTransport, ServerTransportListener } from './transport.ts';
 
 export interface ServerUnaryOptions {
   readonly context: RpcCallContext;
   readonly clock: Clock;
+  /** Bytes of the requests that are worked on. */
+  readonly load: LoadShare;
   readonly defects: DefectSink;
   /** Called once the call is over, with its error if it did not end in order. */
   readonly onClosed: (call: object, error: HighwaterError | undefined) => void;
@@ -79,7 +84,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
   async #answer(bytes: Buffer): Promise<void> {
     this.#hasStarted = true;
     try {
-      const request = this.#decode(bytes);
+      const request = this.#admit(bytes);
       const response = await this.#handler(request, this.#options.context);
       if (this.#isClosed) return;
       const parts = this.#method.response.encode(response);
@@ -89,7 +94,27 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
       this.#close(undefined);
     } catch (thrown) {
       this.#fail(thrown);
+    } finally {
+      // Not when the caller goes: the handler has the request until it is done.
+      this.#options.load.set(0);
     }
+  }
+
+  /** Decodes the request, unless its connection has too much under way (row F30). */
+  #admit(bytes: Buffer): Request {
+    if (bytes.length <= limits.rpcSmallRequestBytesMax) return this.#decode(bytes);
+    const { load } = this.#options;
+    const most = limits.rpcConnectionRequestBytesMax;
+    if (load.total() >= most) {
+      throw new HighwaterError(
+        'OVERLOADED',
+        `the unanswered requests of this connection take ${load.total()} bytes; expected less than ${most}`,
+        { outcome: 'not-written' },
+      );
+    }
+    const request = this.#decode(bytes);
+    load.set(bytes.length + weightOf(request));
+    return request;
   }
 
   #decode(bytes: Buffer): Request {

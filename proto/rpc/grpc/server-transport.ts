@@ -14,6 +14,7 @@ import type {
   ServerTransportListener,
 } from '../call/transport.ts';
 import { type RpcStatus, statusOf } from '../status.ts';
+import type { ConnectionTurns } from './connection-turns.ts';
 import { type DirectStream, isDirectStream, writeDirectly } from './direct-write.ts';
 import type { HeldBytes, HeldShare } from './held-bytes.ts';
 import type { Inflate } from './inflation.ts';
@@ -31,6 +32,7 @@ const enhanceYourCalm = 11;
 /** What is had of a call before the library sees it. */
 export interface ArrivingStream {
   readonly http2Stream: ServerHttp2Stream;
+  readonly turns: ConnectionTurns;
   /** Undefined where its messages are not compressed. */
   readonly inflate: Inflate | undefined;
 }
@@ -176,12 +178,32 @@ export class GrpcServerTransport implements ServerTransport {
     );
   }
 
-  /** A unary call keeps its request until the caller ends its side, which the caller need not do. */
   #hand(message: Buffer, wireBytes: number): void {
-    if (this.#options.http2Stream !== undefined) {
-      this.#received.letGo(headBytes + wireBytes);
-      if (!this.#isStream) this.#received.hold(message.length);
-    }
+    if (this.#options.http2Stream === undefined) return this.#deliver(message);
+    if (this.#isStream) return this.#handInTurn(message, wireBytes);
+    // A unary call keeps its request until the caller ends its side, which the caller need not do.
+    this.#received.letGo(headBytes + wireBytes);
+    this.#received.hold(message.length);
+    this.#deliver(message);
+  }
+
+  /** While it waits for its turn it counts as unfinished, with what it has inflated to. */
+  #handInTurn(message: Buffer, wireBytes: number): void {
+    const grownBytes = Math.max(0, message.length - wireBytes);
+    this.#received.hold(grownBytes);
+    this.#inTurn(() => {
+      this.#received.letGo(headBytes + wireBytes + grownBytes);
+      this.#deliver(message);
+    });
+  }
+
+  #inTurn(work: () => void): void {
+    const { turns } = this.#options;
+    if (turns === undefined) work();
+    else turns.run(work);
+  }
+
+  #deliver(message: Buffer): void {
     if (!this.#isClosed) this.#listener?.onMessage(message);
   }
 
@@ -216,7 +238,7 @@ export class GrpcServerTransport implements ServerTransport {
       this.#listener?.onHalfClose();
     };
     if (this.#isStream) setImmediate(deliver);
-    else deliver();
+    else this.#inTurn(deliver);
   }
 
   #exceed(): void {

@@ -27,6 +27,7 @@ import type {
 } from '../../ports/rpc.ts';
 import { CallAcceptor } from '../call/call-acceptor.ts';
 import { HandlerTable } from '../handler-table.ts';
+import { turnsByConnection } from './connection-turns.ts';
 import type { SchemaFiles } from './descriptor-index.ts';
 import { HealthService } from './health.ts';
 import { HeldBytes } from './held-bytes.ts';
@@ -80,6 +81,7 @@ export class GrpcServer implements RpcServer {
   readonly #received: HeldBytes;
   readonly #answers: HeldBytes;
   readonly #admit: Admit;
+  readonly #turnsOf: ReturnType<typeof turnsByConnection>;
   readonly #inflation = new Inflation();
   readonly #credentials: ReloadableServerCredentials | undefined;
   readonly #server: Server;
@@ -100,6 +102,7 @@ export class GrpcServer implements RpcServer {
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new Sessions(options.clock);
+    this.#turnsOf = turnsByConnection(clock);
     this.#received = new HeldBytes(
       this.#bounds.receiveBytesMax ?? limits.rpcReceiveBytesMax,
       (remote) => this.#tellOf('unfinished messages', remote),
@@ -153,7 +156,8 @@ export class GrpcServer implements RpcServer {
         },
         onSession: (session) => this.#sessions.opened(session),
         onStream: (http2Stream, headers) => {
-          this.#arriving = { http2Stream, inflate: this.#inflation.takeOver(headers) };
+          const turns = this.#turnsOf(http2Stream);
+          this.#arriving = { http2Stream, turns, inflate: this.#inflation.takeOver(headers) };
         },
       }),
     );
