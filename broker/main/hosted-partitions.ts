@@ -2,6 +2,7 @@
 import { type MetadataImage, partitionOf, topicNamed } from '../../proto/metadata/image.ts';
 import { hostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import type { PartitionTable } from '../partitions/partition-table.ts';
 import { failureOf } from '../services/failure.ts';
 import type { HostedPartition, HostedPartitions, PartitionName } from '../services/hosted.ts';
@@ -40,7 +41,7 @@ export function hostedPartitions(
       return {
         kind: 'failed',
         failure: failureOf('UNKNOWN_TOPIC', {
-          message: `no topic ${JSON.stringify(named)}`,
+          message: `no topic ${quoted(named)}`,
           facts,
         }),
       };
@@ -73,4 +74,10 @@ export function hostedPartitions(
       };
     },
   };
+}
+
+/** No more of it than a topic may have: a name may fill a message, and six of them once it is escaped (row F32). */
+function quoted(name: string): string {
+  const shown = name.slice(0, limits.topicNameBytesMax);
+  return `${JSON.stringify(shown)}${shown.length < name.length ? '…' : ''}`;
 }

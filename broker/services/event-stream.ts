@@ -24,6 +24,8 @@ export interface EventStreamOptions {
   readonly clock: Clock;
 }
 
+/** Far above every kind and subject; what is asked for is kept as long as the stream lives (row F32). */
+const filterLengthMax = 1_024;
 const followMs = 200;
 const readMs = 2_000;
 /** Without an active controller for so long the stream ends, and the client asks elsewhere. */
@@ -36,6 +38,13 @@ export function registerEvents(registry: RpcRegistry, options: EventStreamOption
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
     return new EventStream(stream, options).handlers;
   });
+}
+
+function checkFilter({ kind, subject }: WatchEventsRequest): void {
+  const length = Math.max(kind.length, subject.length);
+  if (length <= filterLengthMax) return;
+  const text = `a kind or subject of ${length} characters; expected at most ${filterLengthMax}`;
+  throw new HighwaterError('INVALID_REQUEST', text);
 }
 
 class EventStream {
@@ -54,6 +63,7 @@ class EventStream {
 
   readonly handlers: RpcStreamHandlers<WatchEventsRequest> = {
     onMessage: (request) => {
+      checkFilter(request);
       const reader = new JournalReader(this.#source(), request, request.fromSequence);
       this.#asked = { reader, follows: request.follow };
       if (!this.#isRunning) void this.#run();

@@ -7,6 +7,7 @@ import {
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
+import { ConnectionLoad } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import { FetchStream } from './fetch-stream.ts';
@@ -39,9 +40,11 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
       share.release(),
     );
   });
+  const followed = new ConnectionLoad();
   registry.stream(fetchService.fetchStream, (stream, context) => {
     const principal = authorizer.principalOf(context);
-    return new FetchStream(stream, { ...options, principal, unsent }).handlers;
+    const load = followed.shareOf(context.remote);
+    return new FetchStream(stream, { ...options, principal, unsent, load }).handlers;
   });
   registerListOffsets(registry, options);
 }

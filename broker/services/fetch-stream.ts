@@ -14,16 +14,17 @@ import type {
   PartitionRead,
   ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { memoryBeside, memoryOf } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
+import type { LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import { bookedFor, diskBytesMax } from './disk-reads.ts';
+import { checkFollowed } from './followed-bound.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 import { openReader, PartitionReader, partBytesMax } from './partition-reader.ts';
@@ -38,6 +39,8 @@ export interface FetchStreamOptions {
   readonly proof: LeadershipProof;
   /** Of all readers. */
   readonly unsent: UnsentReads;
+  /** Partitions that it follows or has yet to refuse. */
+  readonly load: LoadShare;
 }
 
 interface Followed {
@@ -106,16 +109,15 @@ export class FetchStream {
     this.#credit += request.creditBytes;
     for (const stop of request.stop) this.#stop(`${stop.topicId}/${stop.partition}`);
     for (const start of request.start) this.#start(start);
-    // Notices wait while the reader does not read: who goes on asking meanwhile is let go (row F18).
-    if (this.#followed.size + this.#notices.length > limits.readPartitionsMax) {
-      this.#stream.cancel(
-        new HighwaterError(
-          'OVERLOADED',
-          `one stream reads at most ${limits.readPartitionsMax} partitions`,
-        ),
-      );
-    }
+    checkFollowed(this.#count(), this.#options.load.total());
     this.#schedule();
+  }
+
+  /** Notices count too: they wait while the reader does not read. */
+  #count(): number {
+    const count = this.#followed.size + this.#notices.length;
+    this.#options.load.set(count);
+    return count;
   }
 
   #start(read: PartitionRead): void {
@@ -188,6 +190,7 @@ export class FetchStream {
       const partitions = this.#notices.splice(0, noticesMax);
       const reads: LogRead[] = [];
       const diskBytes = this.#collect(partitions, reads);
+      this.#count();
       if (partitions.length === 0) {
         // Nothing can come any more of what was asked for.
         if (this.#isEnding && (this.#credit <= 0 || this.#followed.size === 0)) this.#stream.end();
@@ -280,6 +283,7 @@ export class FetchStream {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const key of [...this.#followed.keys()]) this.#stop(key);
+    this.#options.load.set(0);
     this.#unsent.release();
     this.#stream.end();
   }

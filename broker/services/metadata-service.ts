@@ -12,7 +12,9 @@ import {
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
@@ -22,6 +24,7 @@ import type {
   RpcStream,
   RpcStreamHandlers,
 } from '../../proto/ports/rpc.ts';
+import { ConnectionLoad, type LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer } from '../access/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
 import { awaitRevision } from './await-revision.ts';
@@ -44,14 +47,27 @@ export function registerMetadata(registry: RpcRegistry, options: MetadataService
     await reached(options, request, context);
     return snapshotUpdate(options.source.image, filterOf(request.topics), factsOf(options.source));
   });
+  const names = new ConnectionLoad();
   registry.stream(metadataService.watchMetadata, (stream, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
-    return new MetadataStream(stream, options).handlers;
+    return new MetadataStream(stream, options, names.shareOf(context.remote)).handlers;
   });
 }
 
 function filterOf(topics: readonly string[]): TopicFilter {
   return topics.length === 0 ? undefined : new Set(topics);
+}
+
+/** What a name in a filter takes beside its letters, roughly. */
+const nameBytes = 64;
+
+/** Counts the names that a stream keeps; throws, which ends it, where its connection keeps too many (row F31). */
+function holdNames(load: LoadShare, topics: readonly string[]): void {
+  load.set(topics.reduce((sum, name) => sum + nameBytes + name.length, 0));
+  const most = limits.rpcConnectionRequestBytesMax;
+  if (load.total() <= most) return;
+  const text = `the topics that this connection watches take ${load.total()} bytes; expected at most ${most}`;
+  throw new HighwaterError('OVERLOADED', text);
 }
 
 function isWithin(some: TopicFilter, all: TopicFilter): boolean {
@@ -84,6 +100,7 @@ async function reached(
 class MetadataStream {
   readonly #stream: RpcStream<MetadataUpdate>;
   readonly #options: MetadataServiceOptions;
+  readonly #load: LoadShare;
   readonly #stop: () => void;
   #wanted: TopicFilter;
   /** What the client was told last; undefined before it has asked, or while its revision is not reached. */
@@ -96,8 +113,9 @@ class MetadataStream {
   #hasRoom = true;
   readonly #tellSoon: () => void;
 
-  constructor(stream: RpcStream<MetadataUpdate>, options: MetadataServiceOptions) {
+  constructor(stream: RpcStream<MetadataUpdate>, options: MetadataServiceOptions, load: LoadShare) {
     this.#stream = stream;
+    this.#load = load;
     this.#options = options;
     this.#tellSoon = oncePerTurn(options.clock, () => this.#tell());
     this.#stop = options.source.watch(() => this.#schedule());
@@ -113,6 +131,7 @@ class MetadataStream {
     },
     onClose: () => {
       this.#stop();
+      this.#load.set(0);
       this.#isAsked = false;
       this.#stream.end();
     },
@@ -120,6 +139,7 @@ class MetadataStream {
 
   #ask(request: WatchMetadataRequest): void {
     const { source } = this.#options;
+    holdNames(this.#load, request.topics);
     const wanted = filterOf(request.topics);
     // Of topics that were not wanted before, the client holds nothing of any revision.
     const isWider = this.#isAsked && !isWithin(wanted, this.#wanted);

@@ -76,3 +76,15 @@ it('tells nothing from before its number when the same controller is elected aga
   stream.cancel();
   await bed.close();
 });
+
+it.each(['kind', 'subject'])('refuses a %s that is longer than any (F32)', async (field) => {
+  const closedWith: unknown[] = [];
+  const stream = (await bed.start()).stream(adminService.watchEvents, {
+    onMessage() {},
+    onClose: (error) => void closedWith.push(error?.code),
+  });
+  stream.send({ fromSequence: 0, kind: '', subject: '', follow: true, [field]: 'x'.repeat(1_025) });
+  await bed.time.advance(1_000);
+  expect(closedWith).toEqual(['INVALID_REQUEST']);
+  await bed.close();
+});

@@ -66,6 +66,16 @@ describe('a stream of metadata', () => {
     ]);
   });
 
+  it('is refused where those of its connection name too much together, until they go (F31)', async () => {
+    const topics = ['x'.repeat(12e6)];
+    const all = [];
+    for (let at = 0; at < 6; at++) all.push(await watching({ topics }));
+    expect(all.map(({ updates }) => updates.length)).toEqual([1, 1, 1, 1, 1, 0]);
+    all[0]?.stream.cancel();
+    await bed.time.advance(10);
+    expect((await watching({ topics })).updates).toHaveLength(1);
+  });
+
   it('tells who asks once and sends no more of every change', async () => {
     const { updates, stream } = await watching({});
     stream.end();

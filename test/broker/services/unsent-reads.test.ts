@@ -8,6 +8,7 @@ import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { ConnectionLoad } from '../../../proto/rpc/connection-load.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { liveBufferBytes } from '../../support/live-heap.ts';
 import { noPeers } from '../../support/no-peers.ts';
@@ -39,9 +40,11 @@ it('streams that nobody reads hold little more than the bound together, and go o
     proof: undefined as never,
     unsent: new UnsentReads(bytesMax, traffic),
   } as const;
+  const followed = new ConnectionLoad();
   bed.server.stream(
     fetchService.fetchStream,
-    (stream) => new FetchStream(stream, options).handlers,
+    (stream, { remote }) =>
+      new FetchStream(stream, { ...options, load: followed.shareOf(remote) }).handlers,
   );
   const channel = await bed.start();
   const settle = async (): Promise<void> => {

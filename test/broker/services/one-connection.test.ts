@@ -1,0 +1,65 @@
+/** Rows F30 and F31 of the bad-input table: requests that are valid one by one, and fill a node together. */
+import { expect, it } from 'vitest';
+import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { coldLeader, nameOf, nodeOf, read } from './fetch-node.ts';
+
+const atEnd = { ...read, topicId: nameOf(0), offset: offset(1) };
+const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
+
+it.each([
+  ['many partitions', times(15_000, atEnd)],
+  ['long names', [{ ...atEnd, topic: 'x'.repeat(12e6) }]],
+])('refuses large calls while others with %s wait, and no longer (F30)', async (_, partitions) => {
+  const { channel, settle } = await nodeOf([await coldLeader()]);
+  const poll = (asked = partitions): Promise<string> => {
+    const request = { partitions: asked, maxWaitMs: 1_000, minBytes: 0, maxBytes: 0 };
+    return channel
+      .unary(fetchService.fetch, { ...request, level: 'leader' }, { deadlineMs: 5_000 })
+      .then(
+        () => 'answered',
+        (caught: unknown) => {
+          const { code, outcome } = HighwaterError.from(caught);
+          return `${code} ${outcome}`;
+        },
+      );
+  };
+  const large = Array.from({ length: 12 }, () => poll());
+  await settle(500);
+  const small = poll([atEnd]);
+  await settle(2_000);
+  expect(new Set(await Promise.all(large))).toEqual(
+    new Set(['answered', 'OVERLOADED not-written']),
+  );
+  expect(await small).toBe('answered');
+  const later = poll();
+  await settle(2_000);
+  expect(await later).toBe('answered');
+});
+
+it('lets a stream go where those of its connection pile up too many partitions together (F31)', async () => {
+  const { channel, settle } = await nodeOf([]);
+  const closedWith: unknown[] = [];
+  const start = times(limits.readPartitionsMax * 0.9, atEnd);
+  const unread = async () => {
+    const stream = channel.stream(fetchService.fetchStream, {
+      onMessage() {},
+      onClose: (error) => void closedWith.push(error?.code),
+    });
+    stream.pause();
+    stream.send({ start, stop: [], creditBytes: 1, level: 'leader', maxMessageBytes: 0 });
+    await settle(100);
+    return stream;
+  };
+  const streams = [await unread(), await unread(), await unread(), await unread(), await unread()];
+  for (const stream of streams) stream.resume();
+  await settle(1_000);
+  expect(closedWith).toContain('OVERLOADED');
+  // What was told, and what was let go, counts no more.
+  closedWith.length = 0;
+  (await unread()).resume();
+  await settle(1_000);
+  expect(closedWith).toEqual([]);
+});
