@@ -29,13 +29,14 @@ export function decideCommit(
   const refusals = commit.offsets.map(({ partition }) =>
     refusalOf(group, commit, partition, rules),
   );
-  const records: GroupRecord[] = [];
+  // Of a partition that is named again the last counts: the others need not go through the log.
+  const records = new Map<PartitionKey, GroupRecord>();
   commit.offsets.forEach(({ partition, offset, leaderEpoch, note, committedAtMs }, index) => {
     if (refusals[index] !== undefined) return;
     const value = { offset, leaderEpoch, note, committedAtMs };
-    records.push({ kind: 'offset', group: group.group, partition, offset: value });
+    records.set(partition, { kind: 'offset', group: group.group, partition, offset: value });
   });
-  return { refusals, records };
+  return { refusals, records: [...records.values()] };
 }
 
 /** A group goes with everything in it, once it has no members. */
