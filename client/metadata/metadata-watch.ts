@@ -55,6 +55,8 @@ export class MetadataWatch {
   #movedForStaleMs = Number.NEGATIVE_INFINITY;
   #lastError: HighwaterError | undefined;
   #lastHeard: string | undefined;
+  /** The broker that was tried last, if it has refused the credentials. */
+  #refusedBy: string | undefined;
   #isClosed = false;
 
   constructor(options: MetadataWatchOptions) {
@@ -82,9 +84,9 @@ export class MetadataWatch {
     return this.#lastHeard;
   }
 
-  /** The address that is followed at present: a broker that answered lately. */
+  /** A broker that answered lately: the one that is followed, or one that will tell a call too why it is refused. */
   get address(): string | undefined {
-    return this.#open?.address;
+    return this.#open?.address ?? this.#refusedBy;
   }
 
   /** Where to go after a broker failed, for calls that any broker can answer. */
@@ -231,6 +233,8 @@ export class MetadataWatch {
     this.#answerTimer?.cancel();
     this.#answerTimer = undefined;
     this.#lastError = error;
+    const isRefused = error?.code === 'UNAUTHENTICATED' || error?.code === 'PERMISSION_DENIED';
+    this.#refusedBy = isRefused ? open.address : undefined;
     this.#failures++;
     // Every broker is tried once before any pause: the first that lives answers at once.
     const rounds = Math.floor(this.#failures / this.#rotation.addresses.length);

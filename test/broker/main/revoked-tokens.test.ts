@@ -98,6 +98,17 @@ it('a producer and a member of a group that are at work are told that their toke
   await hw.close();
 });
 
+it('calls are told so too, while the watch of the metadata is refused again and again', async () => {
+  const hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
+  renew(kept);
+  // Most of them fall into a pause of the watch, in which it follows no broker.
+  for (let call = 0; call < 50; call++) {
+    const asked = hw.admin.describeCluster({ timeoutMs: 5_000 });
+    await expect(asked).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+  }
+  await hw.close();
+});
+
 it('the live stream of a dashboard ends with its token', async () => {
   const live = await ask('/api/live', 'leaked');
   renew(kept);
