@@ -1,5 +1,5 @@
 /** Opens a client over real connections. */
-import { isLoopback } from '../proto/model/host-port.ts';
+import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
 import { nodeClock } from '../proto/ports/node/node-clock.ts';
 import { nodeRandom } from '../proto/ports/node/node-random.ts';
 import type { RpcConnector } from '../proto/ports/rpc.ts';
@@ -49,7 +49,7 @@ function warningOfToken(connector: RpcConnector): RpcConnector {
   let hasWarned = false;
   return {
     connect(address, purpose) {
-      const host = address.replace(/^\[|\]?:\d+$/g, '');
+      const host = parseHostPort(address)?.host ?? address;
       if (!hasWarned && !isLoopback(host)) {
         hasWarned = true;
         process.emitWarning(

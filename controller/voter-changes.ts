@@ -19,7 +19,7 @@ import { openRequests } from '../proto/link/requests.ts';
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import type { Voter as NotedVoter } from '../proto/metadata/records.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { hostPort } from '../proto/model/host-port.ts';
+import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId, StorageId } from '../proto/model/ids.ts';
 import type { Revision } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/ports/clock.ts';
@@ -236,10 +236,8 @@ function noteOf({ nodeId, storageId, host, port }: Voter, isLearner: boolean): N
 }
 
 function readAddress(nodeId: NodeId, text: string): PeerAddress {
-  const colon = text.lastIndexOf(':');
-  const port = Number(text.slice(colon + 1));
-  const host = text.slice(0, Math.max(0, colon)).replace(/^\[|\]$/g, '');
-  if (host === '' || host.length > 255 || !Number.isInteger(port) || port < 1 || port > 65_535)
+  const { host = '', port = 0 } = parseHostPort(text) ?? {};
+  if (host === '' || host.length > 255 || port === 0)
     throw new HighwaterError(
       'INVALID_REQUEST',
       `address ${JSON.stringify(text)}: expected host:port with a port from 1 to 65535`,

@@ -12,7 +12,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { hostPort } from '../../proto/model/host-port.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { shareConnections } from '../../proto/ports/node/connection-shares.ts';
-import { createHttpsServer, type HttpTls } from './https.ts';
+import type { RenewedTls } from '../../proto/rpc/grpc/server-credentials.ts';
+import { createHttpsServer } from './https.ts';
 import { requestTurns } from './request-turns.ts';
 
 export type HttpHandler = (
@@ -50,7 +51,7 @@ const patience = {
 export function createHttpServer(
   logger: Logger,
   bounds = defaultBounds,
-  tls?: HttpTls,
+  tls?: RenewedTls,
 ): HttpServer {
   const routes = new Map<string, HttpHandler>();
   const inTurn = requestTurns();

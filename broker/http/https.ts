@@ -6,13 +6,7 @@ import type { IncomingMessage, RequestListener, ServerOptions } from 'node:http'
 import { createServer, type Server } from 'node:https';
 import { limits } from '../../proto/model/limits.ts';
 import { type ShownCertificate, subjectOf, tlsRules } from '../../proto/ports/node/tls-rules.ts';
-import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
-
-export interface HttpTls {
-  readonly current: ServerTls;
-  /** Calls back with what was renewed. */
-  use(renewed: (tls: ServerTls) => void): void;
-}
+import type { RenewedTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 
 /** What is used of a socket with TLS; a plain one has neither. */
 interface SecuredSocket {
@@ -22,7 +16,7 @@ interface SecuredSocket {
 
 /** Connections made after a renewal use what was renewed. */
 export function createHttpsServer(
-  tls: HttpTls,
+  tls: RenewedTls,
   options: ServerOptions,
   listener: RequestListener,
 ): Server {

@@ -5,6 +5,7 @@ import { type Authorizer, openAuthorizer } from '../access/authorizer.ts';
 import { ChangingAuthorizer } from '../access/changing-authorizer.ts';
 import { namesCertificates, tokenAuthorizer } from '../access/token-authorizer.ts';
 import { hostAndPort } from './addresses.ts';
+import { asksClients } from './certificate-check.ts';
 import type { Machine } from './machine.ts';
 import { renewable } from './renewable.ts';
 
@@ -25,7 +26,7 @@ export function chooseAuthorizer(settings: NodeSettings, machine: AccessMachine)
     );
   }
   if (file === '') return openAuthorizer;
-  return followTokens(file, text('tls-ca') !== '' && text('tls-client-auth') !== 'none', machine);
+  return followTokens(file, asksClients(settings), machine);
 }
 
 /** Decides by the tokens file as it was read last. */

@@ -1,26 +1,19 @@
 /** Addresses as the settings write them. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { hostPort, isLoopback } from '../../proto/model/host-port.ts';
+import { type Address, hostPort, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import type { PeerAddress } from '../../proto/ports/link.ts';
 
-export interface Address {
-  readonly host: string;
-  readonly port: number;
-}
-
 /** `host:port`, `[::1]:port`. */
 export function hostAndPort(text: string): Address & { readonly isLoopback: boolean } {
-  const colon = text.lastIndexOf(':');
-  const host = text.slice(0, colon).replace(/^\[|\]$/g, '');
-  const port = Number(text.slice(colon + 1));
-  if (colon < 0 || !Number.isInteger(port) || port > 65_535) {
+  const address = parseHostPort(text);
+  if (address === undefined) {
     throw new HighwaterError(
       'INVALID_CONFIG',
       `address ${JSON.stringify(text)}: expected host:port with a port from 0 to 65535`,
     );
   }
-  return { host, port, isLoopback: isLoopback(host) };
+  return { ...address, isLoopback: isLoopback(address.host) };
 }
 
 /** `1@host:port,2@host:port`. Nobody but this node itself may stand at its own address. */

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { isCertifiedFor } from '../../proto/link/node/certified-name.ts';
-import { isLoopback } from '../../proto/model/host-port.ts';
+import { isEveryAddress, isLoopback } from '../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import { hostAndPort, parseQuorum } from './addresses.ts';
 
@@ -50,10 +50,7 @@ export function linkFault(
 
 /** Clients that may not do everything show certificates of the authority that signs the nodes. */
 export function isSharedWithClients(settings: NodeSettings): boolean {
-  return (
-    settingText(settings, 'tokens-file') !== '' &&
-    settingText(settings, 'tls-client-auth') !== 'none'
-  );
+  return settingText(settings, 'tokens-file') !== '' && asksClients(settings);
 }
 
 /** `serverAuth` and `clientAuth`. */
@@ -72,7 +69,7 @@ export function clientNameFault(certificate: Buffer, settings: NodeSettings): st
 
 function nameFault(certificate: Buffer, places: readonly Place[]): string | undefined {
   const chain = new X509Certificate(certificate);
-  const wrong = places.find(([, host]) => !isEvery(host) && !isCertifiedFor(chain, host));
+  const wrong = places.find(([, host]) => !isEveryAddress(host) && !isCertifiedFor(chain, host));
   if (wrong === undefined) return undefined;
   const [setting, host] = wrong;
   const names = chain.subjectAltName ?? 'no name';
@@ -99,8 +96,9 @@ function placeOf(settings: NodeSettings, name: 'listen' | 'peer-listen'): Place 
   return [setting, hostAndPort(settingText(settings, setting)).host];
 }
 
-function isEvery(host: string): boolean {
-  return host === '0.0.0.0' || host === '::';
+/** Whether a client has to show a certificate that the authority of `tls-ca` has signed. */
+export function asksClients(settings: NodeSettings): boolean {
+  return settingText(settings, 'tls-ca') !== '' && settings.get('tls-client-auth') !== 'none';
 }
 
 /** Nothing if it is not given. */

@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { UsageError, type VerbInput } from '../../client/cli/verb.ts';
+import { isEveryAddress } from '../../proto/model/host-port.ts';
 import {
   type NodeSettings,
   nodeSettings,
@@ -52,13 +53,9 @@ function untold(settings: NodeSettings): readonly string[] {
   return ['listen', 'peer-listen'].flatMap((name) => {
     const [at = '', given = ''] = [settings.get(name), settings.get(`advertised-${name}`)];
     const told = given === '' ? at : given;
-    if (!isEverywhere(hostAndPort(told).host)) return [];
+    if (!isEveryAddress(hostAndPort(told).host)) return [];
     return `setting advertised-${name}: give the address where others find this broker, ${told} is none`;
   });
-}
-
-function isEverywhere(host: string): boolean {
-  return /^[0:.]+$/.test(host);
 }
 
 function overlay(target: Map<string, string>, source: ReadonlyMap<string, string>): void {

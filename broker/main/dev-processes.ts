@@ -2,8 +2,10 @@
  * A development cluster whose nodes are processes of their own, with the network between them in hand.
  * They end with this process. A node that is killed leaves the others running, and its data where it is.
  */
+
 import { join } from 'node:path';
 import { PeerNetwork } from '../../proto/link/node/peer-network.ts';
+import { hostAndPort } from './addresses.ts';
 import { type DevLayout, type DevNode, devSettings } from './dev-layout.ts';
 import { ProcessNode } from './fleet/process-node.ts';
 
@@ -22,7 +24,7 @@ export async function startProcesses(layout: DevLayout, directory: string): Prom
   const network = layout.hasProxies ? new PeerNetwork() : undefined;
   try {
     for (const node of layout.nodes)
-      await network?.front(node.id, portOf(node.peerFound), portOf(node.peer));
+      await network?.front(node.id, hostAndPort(node.peerFound).port, hostAndPort(node.peer).port);
   } catch (caught) {
     await network?.close();
     throw caught;
@@ -53,8 +55,4 @@ async function stopAll(
   await Promise.all(nodes.filter((node) => node.isRunning).map((node) => node.kill('SIGTERM')));
   clearTimeout(late);
   await network?.close();
-}
-
-function portOf(address: string): number {
-  return Number(address.slice(address.lastIndexOf(':') + 1));
 }

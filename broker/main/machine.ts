@@ -29,13 +29,12 @@ import type { Random } from '../../proto/ports/random.ts';
 import type { RpcServer } from '../../proto/ports/rpc.ts';
 import type { SchemaFiles } from '../../proto/rpc/grpc/descriptor-index.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.ts';
-import type { ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
+import type { RenewedTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 import type { Identify } from '../../proto/rpc/grpc/strangers.ts';
 import { createHttpServer, type HttpServer } from '../http/http-server.ts';
-import type { HttpTls } from '../http/https.ts';
 import type { LogLimits } from '../log/log-config.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
-import { isSharedWithClients } from './certificate-check.ts';
+import { asksClients, isSharedWithClients } from './certificate-check.ts';
 import {
   type Certificates,
   type NodeCertificates,
@@ -142,12 +141,11 @@ function logLevel(settings: NodeSettings): LogLevel {
 }
 
 /** What clients are shown, on either address, and whose certificates they are asked for. */
-function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): HttpTls {
-  const asksClients = settings.get('tls-client-auth') !== 'none';
+function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): RenewedTls {
   const tlsOf = ({ certificate, key, authority }: Certificates): ServerTls => ({
     certificate,
     key,
-    ...(authority === undefined || !asksClients ? {} : { clientAuthority: authority }),
+    ...(authority === undefined || !asksClients(settings) ? {} : { clientAuthority: authority }),
   });
   return {
     get current() {
@@ -157,7 +155,7 @@ function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): 
   };
 }
 
-function createServer(tls: HttpTls | undefined, environment: GrpcServerOptions): GrpcServer {
+function createServer(tls: RenewedTls | undefined, environment: GrpcServerOptions): GrpcServer {
   const common = { ...environment, schema: publicSchema() };
   if (tls === undefined) return new GrpcServer(common);
   const server = new GrpcServer({ ...common, tls: tls.current });

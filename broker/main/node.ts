@@ -6,6 +6,7 @@ import { noCluster } from '../../proto/link/hello.ts';
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
+import type { Address } from '../../proto/model/host-port.ts';
 import {
   type ClusterId,
   type IncarnationId,
@@ -22,7 +23,7 @@ import type { Authorizer } from '../access/authorizer.ts';
 import { DataDirectory } from '../log/data-directory.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { chooseAuthorizer } from './access-choice.ts';
-import { type Address, addressText, advertised, hostAndPort, parseQuorum } from './addresses.ts';
+import { addressText, advertised, hostAndPort, parseQuorum } from './addresses.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
 import { joinOrForm, storageIdOf } from './formation.ts';

@@ -1,10 +1,10 @@
 /** What a broker says of itself when it registers. */
 import type { RegisterBrokerRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
+import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
-import type { Address } from './addresses.ts';
 import type { BrokerMemory } from './broker-state.ts';
 import type { Machine } from './machine.ts';
 

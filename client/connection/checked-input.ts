@@ -1,5 +1,7 @@
 /** What a user passes in is checked once, here: a mistake is an error of the call, never a crash. */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { parseHostPort } from '../../proto/model/host-port.ts';
 import {
   type NodeId,
   nodeId,
@@ -112,6 +114,6 @@ export function checkedCount(value: number, min: number, what: string): number {
 
 /** What a URL has in front is no part of a host: it would be looked for as a name until the time is over. */
 export function isHostPort(address: string): boolean {
-  const port = /^[^\s/]+:(\d{1,5})$/.exec(address)?.[1];
-  return port !== undefined && Number(port) > 0 && Number(port) < 2 ** 16;
+  const { host = '', port = 0 } = parseHostPort(address) ?? {};
+  return /^[^\s/]+$/.test(host) && port > 0;
 }

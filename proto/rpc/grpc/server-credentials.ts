@@ -11,6 +11,13 @@ export interface ServerTls {
   readonly clientAuthority?: Buffer;
 }
 
+/** The same over time, for every server of a node. */
+export interface RenewedTls {
+  readonly current: ServerTls;
+  /** Calls back with what was renewed. */
+  use(renewed: (tls: ServerTls) => void): void;
+}
+
 /**
  * TLS credentials that can be renewed without a restart: connections made afterwards use them.
  *

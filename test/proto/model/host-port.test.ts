@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest';
+import { hostPort, isEveryAddress, parseHostPort } from '../../../proto/model/host-port.ts';
+
+it.each([
+  ['broker-1.example:9092', { host: 'broker-1.example', port: 9092 }],
+  ['[::1]:65535', { host: '::1', port: 65_535 }],
+  ['0.0.0.0:0', { host: '0.0.0.0', port: 0 }],
+])('%s is read as it is written', (text, address) => {
+  expect(parseHostPort(text)).toEqual(address);
+  expect(hostPort(address)).toBe(text);
+});
+
+it.each(['broker', 'broker:', 'broker:65536', 'broker:-1', 'broker:1e3', 'broker:0x10', '[::1]'])(
+  '%s names no port',
+  (text) => expect(parseHostPort(text)).toBeUndefined(),
+);
+
+it('knows every address of a machine however it is spelled', () => {
+  expect(['0.0.0.0', '::', '::0', '0'].every(isEveryAddress)).toBe(true);
+  expect(['', '::1', '10.0.0.0', 'localhost'].some(isEveryAddress)).toBe(false);
+});
