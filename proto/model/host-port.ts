@@ -1,3 +1,5 @@
+/** Addresses of hosts: one way to write them and to read them, for settings, certificates and dials alike. */
+
 export interface Address {
   readonly host: string;
   readonly port: number;
