@@ -3,7 +3,6 @@
  * on which it listens: on loopback, in a container or behind a proxy that is not where the browser finds it.
  */
 import type { NodeRow } from '../../../proto/dashboard/messages.ts';
-import { hostPort, isEveryAddress, parseHostPort } from '../../../proto/model/host-port.ts';
 import type { ClusterState } from './cluster-state.ts';
 
 export interface OtherDashboards {
@@ -38,8 +37,7 @@ function schemeOf({ http }: NodeRow): string {
 /** A node that listens everywhere is found where its clients find it. */
 function reachable({ http: told, address }: NodeRow): string {
   const http = told.replace('https://', '');
-  const [listening, found] = [parseHostPort(http), parseHostPort(address)];
-  if (listening === undefined || found === undefined || !isEveryAddress(listening.host))
-    return http;
-  return hostPort({ host: found.host, port: listening.port });
+  const port = http.slice(http.lastIndexOf(':'));
+  const isEverywhere = http.startsWith('0.0.0.0:') || http.startsWith('[::]:');
+  return isEverywhere ? address.slice(0, address.lastIndexOf(':')) + port : http;
 }
