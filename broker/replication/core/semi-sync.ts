@@ -68,7 +68,7 @@ export function semiSyncNeed(state: PartitionState, leader: Leader): SemiSyncNee
   return isSettled || wanted === 0 || !canSettle(state, leader, wanted) ? undefined : 'settle';
 }
 
-/** The level works again as asked: k members have all that had been acknowledged without them. */
+/** The level is as asked again: k members have all that there was when it degraded. */
 export function maybeRecover(leader: Leader, end: Offset, effects: Effect[]): void {
   const { semiSync } = leader;
   if (semiSync.degradedUntil === undefined || end < semiSync.degradedUntil) return;

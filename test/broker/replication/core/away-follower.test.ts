@@ -8,16 +8,13 @@ import {
   offset,
   partitionEpoch,
 } from '../../../../proto/model/offset.ts';
-import { leader, metadata, nodes, only, open, replica, report, take } from './builders.ts';
+import { close, leader, metadata, nodes, only, open, replica, report, take } from './builders.ts';
 
 test('a follower that is away costs no ticks once it has left the in-sync set, until it is back', () => {
   const state = leader();
   report(state, 2, 0);
   report(state, 3, 0);
-  take(state, {
-    ...{ kind: 'follower-closed', follower: nodeId(3) },
-    ...{ brokerEpoch: brokerEpoch(3), stream: 1, nowMs: 0 },
-  });
+  close(state, 3);
   expect(needsTicks(state)).toBe(true);
   const shrunk = metadata({ isr: nodes(1, 2), partitionEpoch: partitionEpoch(2) });
   take(state, { kind: 'metadata', metadata: shrunk });

@@ -1,7 +1,8 @@
 /** Small builders for claims about one partition core: node 1 is the replica under test. */
 
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
-import type { Input, Produce } from '../../../../broker/replication/core/inputs.ts';
+import type { PartitionEvent } from '../../../../broker/replication/core/events.ts';
+import type { Input, Produce, ProposalAnswer } from '../../../../broker/replication/core/inputs.ts';
 import type {
   PartitionMetadata,
   PartitionSettings,
@@ -76,16 +77,17 @@ export function take(state: PartitionState, input: Input): Effect[] {
   return effects;
 }
 
-/** Node 1 leads, has verified its epoch, and 2 and 3 have started streams. */
+/** Node 1 leads, has verified its epoch, and `followers` have started streams. */
 export function leader(
   over: Partial<PartitionMetadata> = {},
   settings: Partial<PartitionSettings> = {},
+  followers = [2, 3],
 ): PartitionState {
   const state = replica();
   const facts = metadata(over, settings);
   take(state, { kind: 'metadata', metadata: facts });
   take(state, { kind: 'verified-epoch-persisted', epoch: facts.leaderEpoch });
-  for (const follower of [2, 3]) open(state, follower);
+  for (const follower of followers) open(state, follower);
   return state;
 }
 
@@ -124,6 +126,28 @@ export function report(
   });
 }
 
+/** The stream of a follower ends. */
+export function close(state: PartitionState, follower: number, nowMs = 0): Effect[] {
+  const stream = { follower: nodeId(follower), brokerEpoch: brokerEpoch(follower), stream: 1 };
+  return take(state, { kind: 'follower-closed', ...stream, nowMs });
+}
+
+/** The controller's answer to the latest proposal. */
+export function answerProposal(state: PartitionState, answer: ProposalAnswer): Effect[] {
+  const proposal = state.role.kind === 'leader' ? state.role.proposals : 0;
+  return take(state, { kind: 'proposal-answered', proposal, answer });
+}
+
+/** Metadata of the partition epoch `change`. */
+export function committed(
+  change: number,
+  over: Partial<PartitionMetadata> = {},
+  settings: Partial<PartitionSettings> = {},
+): Input {
+  const facts = metadata({ partitionEpoch: partitionEpoch(change), ...over }, settings);
+  return { kind: 'metadata', metadata: facts };
+}
+
 export function stored(state: PartitionState, end: number): Effect[] {
   return take(state, { kind: 'stored', end: offset(end), cuts: state.log.cuts });
 }
@@ -155,6 +179,10 @@ export function replies(effects: readonly Effect[]): string[] {
     if (result.kind === 'failed') return [`${token} ${result.code} ${result.outcome}`];
     return [`${token} acked${result.receipt.isDegraded ? ' degraded' : ''}`];
   });
+}
+
+export function events(effects: readonly Effect[]): PartitionEvent[] {
+  return only(effects, 'event').map(({ event }) => event);
 }
 
 export function only<Kind extends Effect['kind']>(

@@ -41,3 +41,9 @@ test('resigns an epoch in which it was elected during a cut that fails', () => {
   expect(take(state, { kind: 'log-failed' })).toEqual([{ kind: 'resign', leaderEpoch: 3 }]);
   expect(take(state, told(4, 3, 1))).toEqual([]);
 });
+
+test('a follower has nothing to resign', () => {
+  const state = replica(3);
+  take(state, told(2, 2, 2));
+  expect(take(state, { kind: 'log-failed' })).toEqual([{ kind: 'close-stream', stream: 1 }]);
+});

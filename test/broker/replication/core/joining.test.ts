@@ -3,9 +3,19 @@ import { expect, test } from 'vitest';
 import { nearMs } from '../../../../broker/replication/core/joining.ts';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
-import { nodeId } from '../../../../proto/model/ids.ts';
-import { brokerEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { leader, metadata, nodes, only, produce, report, stored, take, tick } from './builders.ts';
+import { partitionEpoch } from '../../../../proto/model/offset.ts';
+import {
+  close,
+  leader,
+  metadata,
+  nodes,
+  only,
+  produce,
+  report,
+  stored,
+  take,
+  tick,
+} from './builders.ts';
 
 /** One more record, which both members store. */
 function write(state: PartitionState): void {
@@ -32,6 +42,38 @@ test('one that keeps up is waited for, and is proposed when it has reached the w
   expect(state.watermark).toBe(2);
   expect(only(report(state, 3, 2), 'propose')).toHaveLength(1);
   report(state, 3, 3);
+  expect(state.watermark).toBe(3);
+});
+
+test('the watermark moves with the one that is waited for, also while another proposal keeps it from joining', () => {
+  const state = chasing(10);
+  produce(state, { acks: 'semi-sync' });
+  write(state);
+  report(state, 3, 3);
+  expect([state.watermark, state.log.end]).toEqual([3, 4]);
+});
+
+test('and never beyond a member, however far that one is', () => {
+  const state = chasing(10);
+  produce(state, { acks: 'semi-sync' });
+  stored(state, 3);
+  report(state, 3, 3);
+  expect(state.watermark).toBe(2);
+});
+
+test('one that does not reach a watermark is not waited for, however often the leader looks', () => {
+  const state = chasing(nearMs);
+  tick(state, nearMs + 10, 10);
+  write(state);
+  expect(state.watermark).toBe(3);
+});
+
+test('one that was far behind is waited for once it keeps up', () => {
+  const state = chasing(nearMs);
+  write(state);
+  report(state, 3, 2);
+  tick(state, nearMs + 10, 10);
+  write(state);
   expect(state.watermark).toBe(3);
 });
 
@@ -70,8 +112,7 @@ test('also one that stops at the watermark, while another proposal keeps it from
 test('one whose stream ends is waited for no longer', () => {
   const state = chasing(10);
   write(state);
-  const stream = { follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 };
-  take(state, { kind: 'follower-closed', ...stream, nowMs: 10 });
+  close(state, 3, 10);
   expect(state.watermark).toBe(3);
 });
 

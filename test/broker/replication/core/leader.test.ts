@@ -1,14 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
 import { everyRule } from '../../../../broker/replication/core/rules.ts';
-import { nodeId } from '../../../../proto/model/ids.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
-  brokerEpoch,
-  leaderEpoch,
-  offset,
-  partitionEpoch,
-} from '../../../../proto/model/offset.ts';
-import {
+  answerProposal,
+  close,
   leader,
   metadata,
   nodes,
@@ -56,21 +52,21 @@ describe('watermark', () => {
     report(state, 2, 1);
     expect(state.watermark).toBe(0);
     const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    take(state, { kind: 'proposal-answered', proposal: 1, answer });
+    answerProposal(state, answer);
     expect(state.watermark).toBe(1);
   });
 
   test('keeps waiting for the union where the outcome is unknown and the retry is refused', () => {
     const state = leader({ isr: nodes(1, 2) });
     report(state, 3, 0);
-    take(state, { kind: 'proposal-answered', proposal: 1, answer: { kind: 'unknown' } });
+    answerProposal(state, { kind: 'unknown' });
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
     const again = only(tick(state, 1_000, 0), 'propose');
     expect(again.map(({ proposal }) => proposal.proposal)).toEqual([2]);
     const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    const reaffirmed = take(state, { kind: 'proposal-answered', proposal: 2, answer });
+    const reaffirmed = answerProposal(state, answer);
     expect(only(reaffirmed, 'propose')[0]?.proposal.isr.length).toBe(2);
     expect(state.watermark).toBe(0);
     const isr = nodes(1, 2);
@@ -249,10 +245,7 @@ describe('lag', () => {
     report(state, 2, 0);
     report(state, 3, 0);
     tick(state, 0, 0);
-    take(state, {
-      ...{ kind: 'follower-closed', follower: nodeId(3) },
-      ...{ brokerEpoch: brokerEpoch(3), stream: 1, nowMs: 0 },
-    });
+    close(state, 3);
     expect(needsTicks(state)).toBe(true);
     expect(only(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
     const [proposed] = only(tick(state, 6_000, 2_000), 'propose');
@@ -264,10 +257,7 @@ describe('lag', () => {
     report(state, 2, 0);
     report(state, 3, 0);
     tick(state, 0, 0);
-    take(state, {
-      ...{ kind: 'follower-closed', follower: nodeId(3) },
-      ...{ brokerEpoch: brokerEpoch(3), stream: 1, nowMs: 0 },
-    });
+    close(state, 3);
     tick(state, 4_000, 4_000);
     open(state, 3, 2);
     report(state, 3, 0, 2);
@@ -283,15 +273,4 @@ describe('lag', () => {
     produce(state);
     expect(needsTicks(state)).toBe(true);
   });
-});
-
-test('a hand-over holds appends and is ready once the successor has stored everything', () => {
-  const state = leader();
-  produce(state, { token: 1 });
-  stored(state, 1);
-  take(state, { kind: 'hand-over', successor: nodeId(2), deadlineMs: 500 });
-  expect(replies(produce(state, { token: 2 }))).toEqual(['2 LEADER_NOT_AVAILABLE not-written']);
-  expect(only(report(state, 2, 1), 'hand-over-ready')).toHaveLength(1);
-  tick(state, 500, 0);
-  expect(only(produce(state, { token: 3 }), 'append')).toHaveLength(1);
 });

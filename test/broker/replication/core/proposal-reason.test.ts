@@ -22,6 +22,17 @@ describe('the reason of a proposal', () => {
     });
   });
 
+  test('names several in order, and tells no records of one that has never reported', () => {
+    const state = leader({ isr: nodes(3, 2, 1) });
+    produce(state, { count: 5 });
+    report(state, 2, 2);
+    const [proposed] = only(tick(state, 6_000), 'propose');
+    if (proposed === undefined) throw new Error('nothing was proposed');
+    const { reason, evidence } = proposalReason(state, proposed.proposal);
+    expect(reason).toBe('nodes 2 and 3 have fallen behind');
+    expect([2, 3].map((node) => evidence.get(`behindRecords.${node}`))).toEqual(['3', undefined]);
+  });
+
   test('names who has caught up', () => {
     const state = leader({ isr: nodes(1, 2) });
     const [proposed] = only(report(state, 3, 0), 'propose');

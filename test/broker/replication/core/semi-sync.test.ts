@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
+  answerProposal,
+  committed,
   leader,
   metadata,
   nodes,
@@ -13,12 +15,6 @@ import {
   take,
   tick,
 } from './builders.ts';
-
-/** What the controller commits next: the same partition with other sets. */
-function committed(version: number, sets: Parameters<typeof metadata>[0]) {
-  const facts = metadata({ partitionEpoch: partitionEpoch(version), ...sets });
-  return { kind: 'metadata', metadata: facts } as const;
-}
 
 describe('semi-sync', () => {
   test('is acknowledged only once the set is committed', () => {
@@ -76,7 +72,7 @@ describe('semi-sync', () => {
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
     const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    const refused = take(state, { kind: 'proposal-answered', proposal: 1, answer });
+    const refused = answerProposal(state, answer);
     expect(replies(refused)).toEqual(['1 acked']);
   });
 
@@ -85,10 +81,10 @@ describe('semi-sync', () => {
     report(state, 2, 0);
     report(state, 3, 0);
     tick(state, 61_000);
-    take(state, { kind: 'proposal-answered', proposal: 1, answer: { kind: 'unknown' } });
+    answerProposal(state, { kind: 'unknown' });
     tick(state, 62_000, 0);
     const answer = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
-    take(state, { kind: 'proposal-answered', proposal: 2, answer });
+    answerProposal(state, answer);
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
@@ -118,7 +114,7 @@ describe('semi-sync', () => {
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual(['1 acked']);
     take(state, withK(1));
-    take(state, { kind: 'proposal-answered', proposal: 1, answer: { kind: 'unknown' } });
+    answerProposal(state, { kind: 'unknown' });
     // Two have the record: with a k of three an election would do without both.
     take(state, withK(3));
     expect(only(tick(state, 200), 'propose')).toMatchObject([

@@ -2,20 +2,25 @@
 import { expect, test } from 'vitest';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import { followerLagsOf } from '../../../../broker/services/replica-progress.ts';
-import { nodeId } from '../../../../proto/model/ids.ts';
-import { brokerEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { leader, metadata, nodes, open, produce, replica, report, take, tick } from './builders.ts';
+import { partitionEpoch } from '../../../../proto/model/offset.ts';
+import {
+  close,
+  leader,
+  metadata,
+  nodes,
+  open,
+  produce,
+  replica,
+  report,
+  take,
+  tick,
+} from './builders.ts';
 
 const hour = 3_600_000;
 
 function toldOf3(state: PartitionState, nowMs: number): number | undefined {
   const lags = followerLagsOf({ state, watermark: state.watermark, nowMs, ledSinceMs: 1_000 });
   return lags.find((lag) => lag.nodeId === 3)?.ms;
-}
-
-function close3(state: PartitionState, nowMs: number): void {
-  const of3 = { follower: nodeId(3), brokerEpoch: brokerEpoch(3), stream: 1 };
-  take(state, { kind: 'follower-closed', ...of3, nowMs });
 }
 
 /** Node 3 has everything at 2 s. */
@@ -28,7 +33,7 @@ function level(): PartitionState {
 
 test('the time that a follower is away counts without ticks, and until it has caught up', () => {
   const state = level();
-  close3(state, 5_000);
+  close(state, 3, 5_000);
   produce(state, { count: 10, nowMs: 6_000 });
   expect(toldOf3(state, hour)).toBe(hour - 5_000);
   open(state, 3, 2);
@@ -43,7 +48,7 @@ test('one that was behind when its stream ended lags since it fell behind', () =
   const state = level();
   produce(state, { nowMs: 3_000 });
   tick(state, 3_000, 100);
-  close3(state, 5_000);
+  close(state, 3, 5_000);
   expect(toldOf3(state, hour)).toBe(hour - 3_000);
 });
 
@@ -75,6 +80,7 @@ test.each([
   take(state, { kind: 'metadata', metadata: { ...first, replicas } });
   produce(state, { count: 10 });
   take(state, { kind: 'metadata', metadata: { ...first, partitionEpoch: partitionEpoch(2) } });
+  open(state, 2);
   open(state, 3);
   tick(state, hour - 500, 100);
   expect(toldOf3(state, hour)).toBe(ms);

@@ -1,0 +1,60 @@
+/** `semi-sync` on a topic that lets it degrade after a second. No follower answers. */
+import { expect, test } from 'vitest';
+import {
+  committed,
+  events,
+  leader,
+  nodes,
+  produce,
+  replies,
+  report,
+  stored,
+  take,
+  tick,
+} from './builders.ts';
+
+const sets = { semiSyncMembers: nodes(1, 2, 3) };
+
+function waiting() {
+  const state = leader(sets, { semiSyncOnTimeout: 'degrade' });
+  produce(state, { acks: 'semi-sync' });
+  return state;
+}
+
+test('a write is given its time, and one that is late takes along those that the leader has stored', () => {
+  const state = waiting();
+  produce(state, { token: 2, acks: 'semi-sync', nowMs: 500 });
+  produce(state, { token: 3, acks: 'semi-sync', nowMs: 600 });
+  stored(state, 2);
+  expect(replies(tick(state, 999))).toEqual([]);
+  expect(replies(tick(state, 1_000, 1))).toEqual(['1 acked degraded', '2 acked degraded']);
+  expect(replies(stored(state, 3))).toEqual(['3 acked degraded']);
+});
+
+test('a slow disk of the leader does not degrade the level', () => {
+  expect(tick(waiting(), 1_000)).toEqual([]);
+});
+
+test('nothing is acknowledged by the leader alone without its lease', () => {
+  const state = waiting();
+  stored(state, 1);
+  take(state, { kind: 'lease', isHeld: false });
+  expect(tick(state, 1_000)).toEqual([]);
+});
+
+test('a write that came after the topic was set to fail is never degraded', () => {
+  const state = waiting();
+  stored(state, 1);
+  tick(state, 1_000);
+  take(state, committed(1, sets));
+  produce(state, { token: 2, acks: 'semi-sync', nowMs: 1_000 });
+  expect(replies(stored(state, 2))).toEqual([]);
+});
+
+test('the level recovers though nothing waits, as soon as a follower has what there was when it degraded', () => {
+  const state = waiting();
+  stored(state, 1);
+  tick(state, 1_000);
+  expect(events(report(state, 2, 0))).toEqual([]);
+  expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
+});

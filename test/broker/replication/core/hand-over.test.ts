@@ -1,0 +1,39 @@
+/** A planned move to node 2, which lacks one record. */
+import { expect, test } from 'vitest';
+import { nodeId } from '../../../../proto/model/ids.ts';
+import { leader, nodes, only, produce, replies, report, stored, take, tick } from './builders.ts';
+
+function handingOver(isr = nodes(1, 2, 3)) {
+  const state = leader({ isr });
+  produce(state, { acks: 'none' });
+  stored(state, 1);
+  take(state, { kind: 'hand-over', successor: nodeId(2), deadlineMs: 500 });
+  return state;
+}
+
+const held = ['1 LEADER_NOT_AVAILABLE not-written'];
+
+test('is ready once the successor has stored everything, and says so once', () => {
+  const state = handingOver();
+  expect(only(report(state, 2, 0), 'hand-over-ready')).toEqual([]);
+  expect(only(report(state, 2, 1), 'hand-over-ready')).toMatchObject([{ successor: 2 }]);
+  expect(only(report(state, 3, 1), 'hand-over-ready')).toEqual([]);
+});
+
+test('is not ready for a successor outside the in-sync set', () => {
+  expect(only(report(handingOver(nodes(1, 3)), 2, 1), 'hand-over-ready')).toEqual([]);
+});
+
+test('holds appends until its deadline', () => {
+  const state = handingOver();
+  tick(state, 499);
+  expect(replies(produce(state))).toEqual(held);
+  tick(state, 500, 1);
+  expect(only(produce(state), 'append')).toHaveLength(1);
+});
+
+test('holds none once it is cancelled', () => {
+  const state = handingOver();
+  take(state, { kind: 'hand-over-cancelled' });
+  expect(only(produce(state), 'append')).toHaveLength(1);
+});
