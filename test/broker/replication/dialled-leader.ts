@@ -63,7 +63,7 @@ export async function dialledLeader(limits: Partial<LogLimits> = {}) {
       };
       return { payloads: () => waiting.flatMap(({ payload }) => payload), goOn };
     };
-    return { frames, say, open, stall, lose: () => handlers.onClose('silent') };
+    return { frames, say, open, stall, handlers, lose: () => handlers.onClose('silent') };
   };
   return { ...leader, dial };
 }

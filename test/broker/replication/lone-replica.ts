@@ -17,6 +17,7 @@ export async function loneReplica(
   self: number,
   endpoint: LinkEndpoint,
   limits: Partial<LogLimits> = {},
+  conversation?: ReplicaNode['conversation'],
 ) {
   const world = new LogWorld();
   world.limits = { ...world.limits, ...limits };
@@ -32,7 +33,7 @@ export async function loneReplica(
   });
   const node: ReplicaNode = {
     ...{ clock, streams, troubled: new Set(), record() {}, wantTicks() {}, judgeLease() {} },
-    conversation: {
+    conversation: conversation ?? {
       ...{ answerPromise() {}, resign() {}, handOverReady() {} },
       propose: (_replica, proposal) => void proposals.push(proposal),
     },

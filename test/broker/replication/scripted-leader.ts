@@ -11,17 +11,28 @@ export type SendFrame = (frame: Partial<LeaderFrame>, payload?: Buffer) => void;
 
 type Reported = FollowerFrame['reports'][number];
 
+/** With what the follower has done to its link. */
+export interface ScriptedLeader extends LinkEndpoint {
+  readonly seen: { creditBytes: number; closes: number };
+  sendHeader(header: Buffer, payload?: Buffer): void;
+}
+
 export function scriptedLeader(
   onOpening: (open: Opening, send: SendFrame) => void,
   onReport: (report: Reported) => void = () => {},
-): LinkEndpoint {
+): ScriptedLeader {
   let handlers: LinkStreamHandlers | undefined;
-  const send: SendFrame = (frame, payload = Buffer.alloc(0)) => {
+  const seen = { creditBytes: 0, closes: 0 };
+  const sendHeader = (header: Buffer, payload: Buffer = Buffer.alloc(0)): void =>
+    handlers?.onFrame(header, payload);
+  const send: SendFrame = (frame, payload) => {
     const header = LeaderFrame.encode({ opened: [], batches: [], watermarks: [], ...frame });
-    handlers?.onFrame(Buffer.concat(header), payload);
+    sendHeader(Buffer.concat(header), payload);
   };
   return {
     ...noPeers,
+    seen,
+    sendHeader,
     open(_, __, own) {
       handlers = own;
       return {
@@ -31,8 +42,8 @@ export function scriptedLeader(
           for (const report of frame.reports) onReport(report);
           return true;
         },
-        consumed() {},
-        close() {},
+        consumed: (bytes) => void (seen.creditBytes += bytes),
+        close: () => void seen.closes++,
       };
     },
   };
