@@ -68,12 +68,18 @@ it('the program of the dashboard is in it', () => {
   expect(existsSync(installed)).toBe(true);
 });
 
-it('the documents that its README and its messages name are in it', () => {
+it('its documents link only to what is in it', () => {
   const installed = join(folder, 'node_modules/highwater');
-  const readme = readFileSync(join(installed, 'README.md'), 'utf8');
-  const named = readme.match(/(?<=\]\()(docs|deploy)\/[^)#]+/g) ?? [];
-  expect(named).toContain('docs/operations.md');
-  expect(named.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
+  const linked = readdirSync(installed, { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.md') && !path.startsWith('node_modules'))
+    .flatMap((path) => {
+      const links = readFileSync(join(installed, path), 'utf8').match(
+        /(?<=\]\()(?!https?:)[^)#]+/g,
+      );
+      return (links ?? []).map((link) => join(path, '..', link));
+    });
+  expect(linked).toContain('docs/operations.md');
+  expect(linked.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
 });
 
 it('the contracts for other languages are in it', async () => {
