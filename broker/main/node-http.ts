@@ -31,6 +31,7 @@ import { Dashboard } from './dashboard/dashboard.ts';
 import { checkReader, checkScraperHost, dashboardAccess } from './dashboard/dashboard-access.ts';
 import type { Machine } from './machine.ts';
 import { metricsSource } from './metrics-source.ts';
+import { NamedPeers } from './named-peers.ts';
 import { loopDelayMs, nodeMetrics } from './node-metrics.ts';
 
 export interface NodeHttpOptions {
@@ -80,13 +81,23 @@ export class NodeHttp {
     return new NodeHttp(server, hostPort({ host: at.host, port }), directory);
   }
 
+  /** What `/readyz` says; whoever else tells of readiness says the same. */
+  get isReady(): boolean {
+    return this.#readiness().length === 0;
+  }
+
   /** The node has its roles: they say what it waits for from here on. */
   serve(options: NodeHttpOptions): void {
     const { nodeId, settings, broker, controller, machine, authorizer } = options;
-    this.#readiness = () => (broker ?? controller)?.readiness() ?? [];
+    const named = new NamedPeers({ ...options, logger: machine.logger });
+    this.#readiness = () => {
+      const { fault } = named;
+      return fault === undefined ? ((broker ?? controller)?.readiness() ?? []) : [fault];
+    };
+    const isReady = (): boolean => this.isReady;
     serveMetrics(
       this.#server,
-      nodeMetrics(metricsSource(nodeId, broker, controller, machine)),
+      nodeMetrics({ ...metricsSource(nodeId, broker, controller, machine), isReady }),
       (request) => {
         checkScraperHost(request.headers.host, settings);
         checkReader(authorizer, request.headers, certificateSubjectOf(request));
@@ -94,7 +105,7 @@ export class NodeHttp {
     );
     const isOn = dashboardAccess(settings).kind === 'on';
     const told = speaksHttps(settings) ? `https://${this.address}` : this.address;
-    const { dashboard, links } = createDashboard(options, isOn ? told : '');
+    const { dashboard, links } = createDashboard(options, isOn ? told : '', isReady);
     dashboard.serve(this.#server);
     this.#closeDashboard = () => {
       links.close();
@@ -111,6 +122,7 @@ export class NodeHttp {
 function createDashboard(
   options: NodeHttpOptions,
   address: string,
+  isReady: () => boolean,
 ): { readonly dashboard: Dashboard; readonly links: ControllerLinks } {
   const { nodeId, settings, machine, endpoint, quorum, authorizer, broker, controller } = options;
   const { clock, random, logger, certificates } = machine;
@@ -135,7 +147,7 @@ function createDashboard(
     own: () =>
       ownTelemetry({
         http: () => address,
-        isReady: () => (broker ?? controller)?.readiness().length === 0,
+        isReady,
         residentBytes: () => process.memoryUsage.rss(),
         loopDelayUs: () => Math.round(loopDelayMs() * 1_000),
         replicas: () => broker?.replicas() ?? [],

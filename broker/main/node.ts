@@ -278,7 +278,7 @@ class NodeStart {
       onFailure: this.#fail,
     });
     const at = hostAndPort(this.#text('listen'));
-    const isReady = () => this.#broker?.readiness().length === 0;
+    const isReady = () => this.#http?.isReady === true;
     this.#rpc = this.#machine.createRpcServer(isReady, (by) => given.authorizer.principalOf(by));
     this.#broker.serve(this.#rpc);
     const port = await this.#rpc.listen(at.host, at.port);

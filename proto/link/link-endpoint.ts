@@ -160,6 +160,7 @@ class Endpoint implements LinkEndpoint {
         this.#presence.up(peer);
         if (dialled === undefined) this.#pacing.dialledBy(peer);
       },
+      onOtherCluster: (peer) => this.#presence.otherCluster(peer),
       onHungUp: (gone) => this.#sessions.delete(gone),
       onDown: (down, reason, detail) => {
         ended(down);

@@ -38,6 +38,10 @@ export class LinkPresence {
     this.#tell((watcher) => watcher.onDown(peer, reason));
   }
 
+  otherCluster(peer: PeerIdentity): void {
+    this.#tell((watcher) => watcher.onOtherCluster?.(peer));
+  }
+
   /** Later in the turn, in order: a watcher may open and close streams. */
   #tell(say: (watcher: LinkWatcher) => void): void {
     this.#clock.soon(() => this.#watchers.forEach(say));

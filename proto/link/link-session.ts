@@ -33,6 +33,8 @@ export interface LinkSessionOptions {
   readonly dialled: PeerAddress | undefined;
   acceptorOf(kind: LinkStreamKind): LinkAcceptor | undefined;
   onUp(session: LinkSession, peer: PeerIdentity): void;
+  /** The node that was dialled has answered, and is of another cluster. */
+  onOtherCluster(peer: PeerIdentity): void;
   /** `detail` is for the log: what was seen. */
   onDown(session: LinkSession, reason: LinkCloseReason, detail: string): void;
   /** The wire is closed: with the link, or after a silent one has lingered. */
@@ -210,6 +212,8 @@ export class LinkSession implements WireHandlers {
     const peer = hello.identity;
     if (dialled === undefined) this.#sendHello(peer.nodeId);
     const mismatch = findMismatch(own, hello, dialled?.nodeId);
+    if (mismatch === 'another cluster' && peer.nodeId === dialled?.nodeId)
+      this.#options.onOtherCluster(peer);
     if (mismatch !== undefined) {
       this.fail('mismatch', `${mismatch}: ${differenceOf(mismatch, hello, this.#options)}`);
       return;

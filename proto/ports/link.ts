@@ -52,6 +52,8 @@ export interface LinkWatcher {
   onUp(peer: PeerIdentity): void;
   /** The link to a peer that was up is gone. */
   onDown(peer: PeerIdentity, reason: LinkCloseReason): void;
+  /** A node that this side dialled is of another cluster. Never told of one that dials here. */
+  onOtherCluster?(peer: PeerIdentity): void;
 }
 
 /**

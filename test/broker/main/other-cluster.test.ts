@@ -1,0 +1,46 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import type { RunningNode } from '../../../broker/main/node.ts';
+import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
+import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
+import { startLoneNode } from './lone-node.ts';
+
+const readyz = async (node: RunningNode): Promise<string> =>
+  (await fetch(`http://${node.addresses.http}/readyz`)).text();
+
+/** Forms a cluster of one in a new directory; `again` starts the node anew with other settings. */
+async function clusterOfOne(id: number) {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-other-'));
+  const own = { 'node-id': `${id}`, quorum: `${id}@127.0.0.1:1` };
+  let node = await startLoneNode(data, own);
+  onTestFinished(async () => {
+    await node.abandon();
+    await rm(data, { recursive: true });
+  });
+  await expect.poll(() => readyz(node), { timeout: 10_000 }).toBe('ready\n');
+  const again = async (settings: Record<string, string>): Promise<RunningNode> => {
+    await node.stop();
+    node = await startLoneNode(data, { ...own, ...settings });
+    return node;
+  };
+  return { node, named: `${id}@${node.addresses.peer}`, again };
+}
+
+it('a node whose quorum setting names nodes of another cluster is not ready, says why, and harms none of them', async () => {
+  const [one, two, three] = await Promise.all([clusterOfOne(1), clusterOfOne(2), clusterOfOne(3)]);
+  const quorum = `1@127.0.0.1:1,${two.named},${three.named}`;
+  const why = /^the data directory is of another cluster.*node 2 is of .*node 3 is of /;
+  const both = await one.again({ quorum });
+  await expect.poll(() => both.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
+  await expect.poll(() => readyz(both)).toMatch(why);
+  const probe = new GrpcConnector({ clock: nodeClock }).connect(both.addresses.grpc, 'probe');
+  const health = await probe.unary(healthCheck, { service: '' }, { deadlineMs: 10_000 });
+  await probe.close();
+  expect(health).toEqual({ status: 2 });
+  const controller = await one.again({ quorum, roles: 'controller' });
+  await expect.poll(() => readyz(controller)).toMatch(why);
+  expect([await readyz(two.node), await readyz(three.node)]).toEqual(['ready\n', 'ready\n']);
+});
