@@ -18,7 +18,7 @@ export interface NamedPeersOptions {
   readonly logger: Logger;
 }
 
-/** Asks from its beginning on, until the endpoint is closed or all were found to be of this cluster. */
+/** Asks from its beginning on, until the endpoint is closed or too few are in doubt to be a majority. */
 export class NamedPeers {
   readonly #options: NamedPeersOptions;
   /** Those not found to be of this cluster, with the other one that they have answered with. */
@@ -28,22 +28,27 @@ export class NamedPeers {
     this.#options = options;
     const { nodeId, endpoint, quorum } = options;
     endpoint.watch({ onUp() {}, onDown() {}, onOtherCluster: (peer) => this.#heard(peer) });
-    for (const peer of quorum.filter((one) => one.nodeId !== nodeId)) {
-      this.#doubted.set(peer.nodeId, undefined);
-      this.#ask(peer);
-    }
+    const others = quorum.filter((one) => one.nodeId !== nodeId);
+    for (const peer of others) this.#doubted.set(peer.nodeId, undefined);
+    for (const peer of others) this.#ask(peer);
   }
 
   /** Why this node is not to be taken for ready, whatever its roles say. */
   get fault(): string | undefined {
     const others = [...this.#doubted].filter(([, cluster]) => cluster !== undefined);
-    if (2 * others.length <= this.#options.quorum.length) return undefined;
+    if (!this.#isMajority(others.length)) return undefined;
     const told = others.map(([node, cluster]) => `node ${node} is of ${cluster}`).join(', ');
     return `the data directory is of another cluster than most nodes of the setting quorum: ${told}`;
   }
 
+  #isMajority(count: number): boolean {
+    return 2 * count > this.#options.quorum.length;
+  }
+
   /** The hello says it all. The link paces the dials; a peer without a cluster closes it when it has found one. */
   #ask(to: PeerAddress): void {
+    // A voter that was removed and is gone would be dialled, and warned of, for ever.
+    if (!this.#isMajority(this.#doubted.size)) return;
     const stream = this.#options.endpoint.open(to, 'control', {
       onOpen: ({ clusterId }) => {
         if (clusterId === noCluster) return;

@@ -17,7 +17,7 @@ const other = { identity: { clusterId: clusterId('c0000000-0000-4000-8000-000000
 async function namingThree() {
   const world = createMemoryWorld('named');
   onTestFinished(() => world.close());
-  const { endpoint, address } = await world.node(1);
+  const { endpoint, address, lines: linkLines } = await world.node(1);
   const lines: LogLine[] = [];
   const at = (number: number) => ({ ...world.nobody(number), port: address.port });
   const quorum = [1, 2, 3].map(at);
@@ -34,7 +34,7 @@ async function namingThree() {
     for (const node of nodes) void node.endpoint.close();
     return world.settle();
   };
-  return { world, endpoint, at, address, named, lines, start, end };
+  return { world, endpoint, at, address, named, lines, linkLines, start, end };
 }
 
 it('it takes most of the named nodes, and is told once', async () => {
@@ -75,4 +75,14 @@ it('nodes of this cluster end the doubt, also where their addresses go to anothe
   for (const number of [2, 3]) endpoint.open(at(number), 'control', recorder());
   await start([2, 3], other);
   expect(named.fault).toBeUndefined();
+});
+
+it('a named node that is gone is not dialled on once it could make no majority', async () => {
+  const { world, linkLines, start } = await namingThree();
+  const failed = () => linkLines.filter(({ event }) => event === 'link-failed').length;
+  await start([2]);
+  const before = failed();
+  expect(before).toBeGreaterThan(0);
+  await world.time.advance(30_000);
+  expect(failed()).toBe(before);
 });
