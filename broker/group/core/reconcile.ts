@@ -13,9 +13,9 @@ import type {
   PartitionKey,
   Subscription,
 } from './group-state.ts';
+import { matchedTopics } from './matched-topics.ts';
 import { bounded } from './partition-bound.ts';
 import { everyGroupRule, type GroupRules } from './rules.ts';
-import { compilePattern } from './topic-pattern.ts';
 
 /** A group as a decision wants it: members before partitions are given and taken. */
 export interface Draft {
@@ -54,17 +54,15 @@ export function topicsIn(image: MetadataImage): (member: Member) => readonly Ass
   };
 }
 
-function topicsOf({ topics, pattern }: Subscription, image: MetadataImage): AssignableTopic[] {
+function topicsOf(subscription: Subscription, image: MetadataImage): AssignableTopic[] {
   const found = new Map<string, AssignableTopic>();
   const take = (topic: ReturnType<typeof topicNamed>): void => {
     if (topic === undefined || topic.isInternal) return;
     const { topicId, name } = topic;
     found.set(name, { topicId, name, partitions: topic.partitions.size });
   };
-  for (const name of topics) take(topicNamed(image, name));
-  const matcher = pattern === '' ? undefined : compilePattern(pattern);
-  if (matcher?.kind === 'pattern')
-    for (const topic of image.topics.values()) if (matcher.matches(topic.name)) take(topic);
+  for (const name of subscription.topics) take(topicNamed(image, name));
+  for (const id of matchedTopics(subscription, image.topics)) take(image.topics.get(id));
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
