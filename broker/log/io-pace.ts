@@ -27,6 +27,11 @@ export class IoPace {
     return this.#isStopped;
   }
 
+  /** The time by which it goes. */
+  get nowMs(): number {
+    return this.#clock.now();
+  }
+
   /** Takes bytes; resolves when the rate allows the next. One caller at a time. */
   async take(bytes: number): Promise<void> {
     const now = this.#clock.now();

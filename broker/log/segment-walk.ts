@@ -12,6 +12,8 @@ import { type ScanEnd, type ScannedBatch, scanSegment } from './segment-scan.ts'
 
 /** Bytes between two pauses. */
 const stepBytes = 512 * 1024;
+/** And time: few bytes may inflate to thousands of times as many. */
+const stepMs = 25;
 
 /** The segment, and what its first batch must continue. */
 export interface WalkedSegment {
@@ -52,6 +54,7 @@ export async function walkSegment(
     for (;;) {
       const step = { wanted: undefined as CompressionId | undefined, hasEnough: false };
       let before = range;
+      let beganMs: number | undefined;
       const end = await scanSegment(lease.handle, range, (batch) => {
         const { compression } = batch.header;
         if (
@@ -63,13 +66,13 @@ export async function walkSegment(
           before = { ...range, from: batch.position, nextOffset: batch.header.baseOffset };
           return 'stop';
         }
+        beganMs ??= options.pace.nowMs;
         if (visit(batch) === 'stop') {
           step.hasEnough = true;
           return 'stop';
         }
-        return batch.position + batch.header.byteLength - range.from >= stepBytes
-          ? 'stop'
-          : 'go-on';
+        const bytes = batch.position + batch.header.byteLength - range.from;
+        return bytes >= stepBytes || options.pace.nowMs - beganMs >= stepMs ? 'stop' : 'go-on';
       });
       await options.afterStep?.();
       await options.pace.take(end.position - range.from);
