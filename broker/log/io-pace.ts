@@ -38,7 +38,12 @@ export class IoPace {
     const from = Math.max(this.#paidMs, now - burstMs);
     this.#paidMs = from + (bytes * 1000) / this.#bytesPerSecond;
     const waitMs = this.#paidMs - now;
-    if (waitMs < 1 || this.#isStopped) return;
+    if (waitMs >= 1) await this.pause(waitMs);
+  }
+
+  /** Leaves the event loop to others, however short the wait is. */
+  async pause(waitMs: number): Promise<void> {
+    if (this.#isStopped) return;
     await new Promise<void>((resolve) => {
       this.#wake = resolve;
       this.#timer = this.#clock.after(waitMs, resolve);

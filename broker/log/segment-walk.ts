@@ -8,11 +8,12 @@ import { isCompressionLoaded, loadCompression } from '../../proto/wire/compressi
 import { type CompressionId, compressionNames } from '../../proto/wire/compression-id.ts';
 import type { HandlePool } from './handle-pool.ts';
 import type { IoPace } from './io-pace.ts';
+import type { Pausable } from './pausable.ts';
 import { type ScanEnd, type ScannedBatch, scanSegment } from './segment-scan.ts';
 
 /** Bytes between two pauses. */
 const stepBytes = 512 * 1024;
-/** And time: few bytes may inflate to thousands of times as many. */
+/** And time: few bytes may inflate to thousands of times as many, and to millions of records. */
 const stepMs = 25;
 
 /** The segment, and what its first batch must continue. */
@@ -34,11 +35,13 @@ export interface WalkOptions {
 /** `stopped`: by the visitor or the pace. */
 export type WalkEnd = Pick<ScanEnd, 'kind' | 'position' | 'nextOffset' | 'reason'>;
 
-/** Visits every batch, its checksum verified; `stop` ends the walk. */
+type Wish = 'go-on' | 'stop';
+
+/** Visits every batch, its checksum verified; `stop` ends the walk. A visit that pauses keeps its bytes. */
 export async function walkSegment(
   segment: WalkedSegment,
   options: WalkOptions,
-  visit: (batch: ScannedBatch) => 'go-on' | 'stop',
+  visit: (batch: ScannedBatch) => Wish | Pausable<Wish>,
 ): Promise<WalkEnd> {
   const missing = new Set<CompressionId>();
   const lease = await options.handles.lease(segment.path, 'write');
@@ -52,9 +55,12 @@ export async function walkSegment(
   };
   try {
     for (;;) {
-      const step = { wanted: undefined as CompressionId | undefined, hasEnough: false };
+      const step = {
+        wanted: undefined as CompressionId | undefined,
+        wish: 'go-on' as Wish | Pausable<Wish>,
+      };
       let before = range;
-      let beganMs: number | undefined;
+      let untilMs: number | undefined;
       const end = await scanSegment(lease.handle, range, (batch) => {
         const { compression } = batch.header;
         if (
@@ -66,17 +72,16 @@ export async function walkSegment(
           before = { ...range, from: batch.position, nextOffset: batch.header.baseOffset };
           return 'stop';
         }
-        beganMs ??= options.pace.nowMs;
-        if (visit(batch) === 'stop') {
-          step.hasEnough = true;
-          return 'stop';
-        }
+        untilMs ??= options.pace.nowMs + stepMs;
+        step.wish = runUntil(visit(batch), options.pace, untilMs);
+        if (step.wish !== 'go-on') return 'stop';
         const bytes = batch.position + batch.header.byteLength - range.from;
-        return bytes >= stepBytes || options.pace.nowMs - beganMs >= stepMs ? 'stop' : 'go-on';
+        return bytes >= stepBytes || options.pace.nowMs >= untilMs ? 'stop' : 'go-on';
       });
+      const wish = await finished(step.wish, options.pace);
       await options.afterStep?.();
       await options.pace.take(end.position - range.from);
-      if (step.hasEnough || end.kind === 'bad') return end;
+      if (wish === 'stop' || end.kind === 'bad') return end;
       if (options.pace.isStopped) return { ...end, kind: 'stopped' };
       if (end.kind === 'whole') return end;
       const { wanted } = step;
@@ -91,4 +96,28 @@ export async function walkSegment(
   } finally {
     lease.release();
   }
+}
+
+/** What the visit wishes, or the rest of it when the time is over. */
+function runUntil(
+  visit: Wish | Pausable<Wish>,
+  pace: IoPace,
+  untilMs: number,
+): Wish | Pausable<Wish> {
+  if (typeof visit === 'string') return visit;
+  for (;;) {
+    const next = visit.next();
+    if (next.done === true) return next.value;
+    if (pace.nowMs >= untilMs) return visit;
+  }
+}
+
+/** The rest of a visit, in steps of its own; it is left undone when the pace is stopped. */
+async function finished(visit: Wish | Pausable<Wish>, pace: IoPace): Promise<Wish> {
+  let rest = visit;
+  while (typeof rest !== 'string') {
+    await pace.pause(0);
+    rest = pace.isStopped ? 'stop' : runUntil(rest, pace, pace.nowMs + stepMs);
+  }
+  return rest;
 }

@@ -13,6 +13,7 @@ import { attributeBits } from '../../../proto/wire/batch-layout.ts';
 import { type EmptySpan, emptyBatch } from '../../../proto/wire/empty-batch.ts';
 import { checkedRecords } from '../../../proto/wire/open-batch.ts';
 import type { RecordSpan } from '../../../proto/wire/record-check.ts';
+import { mayPauseAt, type Pausable } from '../pausable.ts';
 import { emptied, horizonOf, rewritten } from './batch-rewrite.ts';
 import type { OffsetMap } from './core/offset-map.ts';
 import { staysInLog } from './core/record-verdict.ts';
@@ -73,7 +74,7 @@ export class BatchFilter {
     this.#emit = emit;
   }
 
-  take(batch: TakenBatch): void {
+  *take(batch: TakenBatch): Pausable<void> {
     const { header, piece } = batch;
     if (header.recordCount === 0) {
       this.#takeEmpty(batch, bytesOf(batch));
@@ -86,7 +87,7 @@ export class BatchFilter {
       this.#send(bytesOf(batch), header);
       return;
     }
-    this.#takeRecords(batch, span);
+    yield* this.#takeRecords(batch, span);
   }
 
   /** Emits what was held back; nothing is taken behind it. */
@@ -94,10 +95,10 @@ export class BatchFilter {
     this.#endRun();
   }
 
-  #takeRecords(batch: TakenBatch, span: RecordSpan): void {
+  *#takeRecords(batch: TakenBatch, span: RecordSpan): Pausable<void> {
     const { header, piece } = batch;
     const { pass, horizonMs } = this.#factsOf(header);
-    const verdict = judge(new RawRecords(span, header.recordCount), header, {
+    const verdict = yield* judge(new RawRecords(span, header.recordCount), header, {
       map: this.#pass.map,
       facts: pass,
     });
@@ -109,16 +110,16 @@ export class BatchFilter {
     }
     const mayBegin = header.lastOffset < this.#pass.mapEnd && this.#pass.stuckAt < 0;
     const begins = verdict.hasMarks && horizonMs === undefined && mayBegin;
-    const rewrite = (horizon: number | undefined): Buffer | undefined => {
+    const rewrite = (horizon: number | undefined): Pausable<Buffer | undefined> => {
       const records = new RawRecords(span, header.recordCount);
       return rewritten(piece, header, { records, stays: verdict.stays, horizonMs: horizon });
     };
-    const begun = begins ? rewrite(this.#newHorizon()) : undefined;
+    const begun = begins ? yield* rewrite(this.#newHorizon()) : undefined;
     const horizon = begun === undefined ? horizonMs : this.#newHorizon();
     if (verdict.hasMarks && horizon !== undefined) this.#noteHorizon(horizon);
     // A horizon makes records longer. Without room for it those that were replaced go all the same.
     const isThinned = verdict.count < header.recordCount;
-    const bytes = begun ?? (isThinned ? rewrite(undefined) : undefined);
+    const bytes = begun ?? (isThinned ? yield* rewrite(undefined) : undefined);
     if (isThinned && bytes === undefined) this.#pass.stuckAt = header.lastOffset;
     this.hasChanged ||= bytes !== undefined;
     this.#send(bytes ?? bytesOf(batch), header);
@@ -193,18 +194,19 @@ interface BatchVerdict {
   readonly hasMarks: boolean;
 }
 
-function judge(
+function* judge(
   records: RawRecords,
   header: BatchHeader,
   rests: {
     readonly map: OffsetMap;
     readonly facts: Parameters<typeof staysInLog>[1];
   },
-): BatchVerdict {
+): Pausable<BatchVerdict> {
   const stays: boolean[] = [];
   let count = 0;
   let hasMarks = false;
   while (records.next()) {
+    if (mayPauseAt(stays.length)) yield;
     const key = records.key();
     const newest = key === undefined ? undefined : rests.map.get(hashKey(key));
     const offset = header.baseOffset + records.offsetDelta;

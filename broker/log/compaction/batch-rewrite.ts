@@ -18,6 +18,7 @@ import { decompressedBytesAllowed, findCodec } from '../../../proto/wire/compres
 import { crc32c } from '../../../proto/wire/crc32c.ts';
 import { writeInt64 } from '../../../proto/wire/int64.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/wire/varint.ts';
+import { mayPauseAt, type Pausable } from '../pausable.ts';
 import type { RawRecords } from './raw-records.ts';
 
 /** When the marks in the batch may go; undefined until that was set. */
@@ -46,12 +47,12 @@ export interface RecordsToKeep {
 }
 
 /** The batch with the records that stay; undefined if it would become longer than a batch may be. */
-export function rewritten(
+export function* rewritten(
   piece: Buffer,
   header: BatchHeader,
   keep: RecordsToKeep,
-): Buffer | undefined {
-  const kept = keptRecords(header, keep);
+): Pausable<Buffer | undefined> {
+  const kept = yield* keptRecords(header, keep);
   const codec = header.compression === 0 ? undefined : findCodec(header.compression);
   const packed = codec?.compress(kept.bytes);
   // What stays may pack so well that every reader would refuse it as a bomb.
@@ -79,14 +80,20 @@ export function rewritten(
 /** Length, attributes, timestamp delta and offset delta of a record, at most. */
 const recordHeadBytesMax = 5 + 1 + 10 + 5;
 
-function keptRecords(
+function* keptRecords(
   header: BatchHeader,
   keep: RecordsToKeep,
-): { readonly bytes: Buffer; readonly count: number } {
+): Pausable<{ readonly bytes: Buffer; readonly count: number }> {
   const { records, stays, horizonMs } = keep;
+  const joined: Buffer[] = [];
   const pieces: Buffer[] = [];
   let count = 0;
   for (let index = 0; records.next(); index++) {
+    if (mayPauseAt(index)) {
+      // Millions of pieces would take long to join at once.
+      joined.push(Buffer.concat(pieces.splice(0)));
+      yield;
+    }
     if (stays[index] !== true) continue;
     count++;
     if (horizonMs === undefined) {
@@ -97,7 +104,7 @@ function keptRecords(
     pieces.push(recordHead(records, timestamp - horizonMs));
     pieces.push(records.bytes.subarray(records.bodyAt, records.end));
   }
-  return { bytes: Buffer.concat(pieces), count };
+  return { bytes: Buffer.concat(joined.concat(pieces)), count };
 }
 
 /** What stands before the key of a record whose timestamp counts from another base. */

@@ -7,6 +7,7 @@ import { type FileHandle, FileSystemError, writeAll } from '../../../proto/ports
 import { SparseIndex } from '../core/sparse-index.ts';
 import type { IoPace } from '../io-pace.ts';
 import type { LogContext } from '../log-context.ts';
+import type { Pausable } from '../pausable.ts';
 import {
   type WalkEnd,
   type WalkedSegment,
@@ -102,8 +103,10 @@ async function filterAll(
   isEnough: () => boolean = () => false,
 ): Promise<Exclude<GroupResult, { kind: 'same' | 'written' }> | undefined> {
   for (const segment of group.segments) {
-    const end: WalkEnd = await walkSegment(segment, options, ({ header, piece }) => {
-      filter.take({ header, piece });
+    const end: WalkEnd = await walkSegment(segment, options, function* (batch): Pausable<
+      'go-on' | 'stop'
+    > {
+      yield* filter.take(batch);
       return isEnough() ? 'stop' : 'go-on';
     });
     if (isEnough()) return undefined;

@@ -1,6 +1,7 @@
 /** Reads the keys of the dirty part of a log into the map of a pass, as far as the map has room. */
 import { attributeBits } from '../../../proto/wire/batch-layout.ts';
 import { checkedRecords } from '../../../proto/wire/open-batch.ts';
+import { mayPauseAt, type Pausable } from '../pausable.ts';
 import type { ScannedBatch } from '../segment-scan.ts';
 import { type WalkedSegment, type WalkOptions, walkSegment } from '../segment-walk.ts';
 import type { CompactionPass } from './batch-filter.ts';
@@ -31,9 +32,9 @@ export async function buildMap(
   for (const segment of dirty.segments) {
     if (segment.endOffset <= dirty.from) continue;
     let fullAt: number | undefined;
-    const end = await walkSegment(segment, options, (batch) => {
+    const end = await walkSegment(segment, options, function* (batch): Pausable<'go-on' | 'stop'> {
       if (batch.header.lastOffset < dirty.from) return 'go-on';
-      fullAt = putKeys(map, batch, dirty.from);
+      fullAt = yield* putKeys(map, batch, dirty.from);
       mapEnd = fullAt ?? batch.header.lastOffset + 1;
       return fullAt === undefined ? 'go-on' : 'stop';
     });
@@ -47,17 +48,18 @@ export async function buildMap(
 }
 
 /** The offset of the first record that found no room; undefined if all did. */
-function putKeys(
+function* putKeys(
   map: OffsetMap,
   { header, piece }: ScannedBatch,
   from: number,
-): number | undefined {
+): Pausable<number | undefined> {
   const isControl = (header.attributes & attributeBits.control) !== 0;
   if (header.recordCount === 0 || isControl) return undefined;
   const span = checkedRecords(piece, header);
   if ('kind' in span) return undefined;
   const records = new RawRecords(span, header.recordCount);
-  while (records.next()) {
+  for (let index = 0; records.next(); index++) {
+    if (mayPauseAt(index)) yield;
     const offset = header.baseOffset + records.offsetDelta;
     const key = offset < from ? undefined : records.key();
     if (key !== undefined && !map.put(hashKey(key), offset)) return offset;
