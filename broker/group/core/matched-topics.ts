@@ -5,7 +5,7 @@
  *
  * What is remembered changes no answer, whichever image is asked about, and goes with the subscription.
  */
-import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
+import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import type { Subscription } from './group-state.ts';
 import { compilePattern } from './topic-pattern.ts';
@@ -15,7 +15,7 @@ type Topics = MetadataImage['topics'];
 const remembered = new WeakMap<Subscription, { topics: Topics; matched: Set<TopicId> }>();
 
 /** In no particular order; none without a pattern. */
-export function matchedTopics(subscription: Subscription, topics: Topics): TopicId[] {
+export function matchedTopics(subscription: Subscription, topics: Topics): TopicImage[] {
   const pattern = subscription.pattern === '' ? undefined : compilePattern(subscription.pattern);
   if (pattern?.kind !== 'pattern') return [];
   const known = remembered.get(subscription);
@@ -27,5 +27,5 @@ export function matchedTopics(subscription: Subscription, topics: Topics): Topic
     else matched.delete(key);
   }
   remembered.set(subscription, { topics, matched });
-  return [...matched];
+  return [...matched].flatMap((id) => topics.get(id) ?? []);
 }

@@ -62,7 +62,7 @@ function topicsOf(subscription: Subscription, image: MetadataImage): AssignableT
     found.set(name, { topicId, name, partitions: topic.partitions.size });
   };
   for (const name of subscription.topics) take(topicNamed(image, name));
-  for (const id of matchedTopics(subscription, image.topics)) take(image.topics.get(id));
+  for (const topic of matchedTopics(subscription, image.topics)) take(topic);
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
