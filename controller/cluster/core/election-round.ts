@@ -12,6 +12,7 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import { union } from './partition-step.ts';
 
 /** An open round: the committed facts and what has been answered so far. */
 export interface ElectionRound {
@@ -123,7 +124,11 @@ export function decideRound(
 }
 
 /** Positive if `a` must win over `b`: what a later epoch verified holds all that was acknowledged. */
-function compareAnswers(a: RoundAnswer, b: RoundAnswer, rules: RoundRules): number {
+export function compareAnswers(
+  a: RoundAnswer,
+  b: RoundAnswer,
+  rules: RoundRules = everyRoundRule,
+): number {
   const byEpoch = rules.comparesEpochFirst ? a.verifiedEpoch - b.verifiedEpoch : 0;
   return byEpoch === 0 ? a.storedEnd - b.storedEnd : byEpoch;
 }
@@ -176,9 +181,4 @@ function uncleanVerdict(round: ElectionRound, rules: RoundRules): RoundVerdict |
 
 function isSuspect(round: ElectionRound, answer: RoundAnswer): boolean {
   return answer.isSuspect || round.suspects.includes(answer.nodeId);
-}
-
-function union(a: readonly NodeId[], b: readonly NodeId[]): readonly NodeId[] {
-  const missing = b.filter((node) => !a.includes(node));
-  return missing.length === 0 ? a : [...a, ...new Set(missing)];
 }

@@ -134,8 +134,7 @@ export function decideDrains(moves: MovesState, image: MetadataImage): Decided<u
   const plan = new MovePlan(moves);
   for (const broker of image.brokers.values()) {
     const isGoing = broker.state === 'stopping' || broker.intent !== 'serve';
-    if (!isGoing || broker.state === 'fenced') continue;
-    if ((image.hosting.get(broker.nodeId)?.leaders ?? 0) === 0) continue;
+    if (!isGoing || (image.hosting.get(broker.nodeId)?.leaders ?? 0) === 0) continue;
     const reason = broker.state === 'stopping' ? 'its leader stops' : 'its leader is drained';
     for (const hosted of partitionsOn(image, broker.nodeId)) {
       if (hosted.partition.leader !== broker.nodeId) continue;

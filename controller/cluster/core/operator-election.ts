@@ -7,7 +7,7 @@ import type { HostedPartition, MetadataImage } from '../../../proto/metadata/ima
 import { record } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import { decided, type Outcome, refused } from './decision.ts';
-import type { RoundAnswer } from './election-round.ts';
+import { compareAnswers, type RoundAnswer } from './election-round.ts';
 import { electedState } from './elections.ts';
 import { findPartition } from './lookup.ts';
 import { askHandOver } from './moves.ts';
@@ -181,9 +181,8 @@ function previewOf(hosted: HostedPartition, answers: readonly RoundAnswer[]): Lo
 }
 
 function greatest(answers: readonly RoundAnswer[]): RoundAnswer | undefined {
-  return answers.reduce<RoundAnswer | undefined>((best, answer) => {
-    if (best === undefined) return answer;
-    const byEpoch = answer.verifiedEpoch - best.verifiedEpoch;
-    return byEpoch > 0 || (byEpoch === 0 && answer.storedEnd > best.storedEnd) ? answer : best;
-  }, undefined);
+  return answers.reduce<RoundAnswer | undefined>(
+    (best, answer) => (best === undefined || compareAnswers(answer, best) > 0 ? answer : best),
+    undefined,
+  );
 }
