@@ -75,6 +75,16 @@ describe('a registration', () => {
     expect(world.partition('orders').suspects).toEqual([]);
   });
 
+  it('with an older image is found out also behind an incarnation that never served', () => {
+    const world = worldWithTopic();
+    const older = world.broker(2).brokerEpoch;
+    world.restart(2, 2);
+    world.propose(world.proposal('orders', [1, 2, 3]));
+    world.commit(world.register(2, 3));
+    world.commit(world.register(2, 4, { lastBrokerEpoch: older }));
+    expect(world.partition('orders').suspects).toEqual([2]);
+  });
+
   it('makes only the damaged replicas suspect', () => {
     const world = worldWithTopic();
     world.createTopic('other', { assignment: [[nodeId(1), nodeId(2)]] });
@@ -142,6 +152,7 @@ describe('a registration', () => {
     ['INVALID_REQUEST', { port: 0 }],
     ['INVALID_REQUEST', { peerPort: 70_000 }],
     ['INVALID_REQUEST', { host: '' }],
+    ['INVALID_REQUEST', { peerHost: '' }],
     ['INVALID_REQUEST', { rack: 'x'.repeat(65) }],
   ])('that cannot be is %s: %o', (code, change) => {
     expect(refusal(new DecisionWorld().register(9, 1, change)).code).toBe(code);
@@ -196,6 +207,15 @@ describe('a heartbeat', () => {
     expect(world.partition('orders').suspects).toEqual([2]);
   });
 
+  it('of a broker that serves is answered that it does, with or without a new stamp', () => {
+    const world = new DecisionWorld();
+    for (const storageStamp of [0, 1])
+      expect(world.heartbeat(2, { storageStamp })).toMatchObject({
+        fenced: false,
+        mayShutDown: false,
+      });
+  });
+
   it('with a failing disk fences the broker', () => {
     const world = worldWithTopic();
     expect(world.heartbeat(1, { diskFailing: true }).fenced).toBe(true);
@@ -215,6 +235,13 @@ describe('a heartbeat', () => {
     expect(world.partition('orders')).toMatchObject({ leader: 2, isr: [1, 2, 3] });
     expect(world.heartbeat(1, stop)).toMatchObject({ mayShutDown: true, fenced: true });
     expect(world.partition('orders').isr).toEqual([2, 3]);
+  });
+
+  it('asking to stop waits neither for what others lead nor for a successor that stops too', () => {
+    const world = worldWithTopic();
+    world.createTopic('pair', { assignment: [[2, 1].map(nodeId)] });
+    expect(world.heartbeat(1, { wantsShutdown: true }).mayShutDown).toBe(false);
+    expect(world.heartbeat(2, { wantsShutdown: true }).mayShutDown).toBe(true);
   });
 
   it('asking to stop does not wait for leaderships that nobody can take', () => {

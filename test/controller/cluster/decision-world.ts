@@ -45,6 +45,8 @@ import { brokerEpoch, leaderEpoch, offset, revision } from '../../../proto/model
 import { clusterOf, uuid } from '../../proto/metadata/metadata-builders.ts';
 import { Violation } from '../../scenario/replication/violation.ts';
 
+type Said = { readonly verified: number; readonly end: number; readonly suspect: boolean };
+
 /** A controller without its log: what is decided is committed at once. */
 export class DecisionWorld {
   image: MetadataImage;
@@ -220,6 +222,11 @@ export class DecisionWorld {
 
   /** A replica answers the open round; what is decided by it is committed. */
   answer(name: string, id: number, verified: number, end: number): void {
+    this.answerWith(name, id, { verified, end, suspect: false });
+  }
+
+  /** The same of a replica that may say that its storage is suspect. */
+  answerWith(name: string, id: number, { verified, end, suspect }: Said): void {
     const state = this.partition(name);
     const from = { nodeId: nodeId(id), brokerEpoch: this.broker(id).brokerEpoch };
     const touched = takeAnswers(this.upkeep.rounds, this.image, from, [
@@ -229,7 +236,7 @@ export class DecisionWorld {
         leaderEpoch: state.leaderEpoch,
         verifiedEpoch: leaderEpoch(verified),
         storedEnd: offset(end),
-        suspect: false,
+        suspect,
       },
     ]);
     this.commit(decideElections(this.upkeep.rounds, this.image, touched, this.nowMs));
@@ -272,5 +279,13 @@ export function fourBrokers(config: [string, string][] = []): DecisionWorld {
     assignment: [[1, 2, 3].map(nodeId)],
     config: new Map(config),
   });
+  return world;
+}
+
+/** A topic on three brokers whose leader was just fenced: its round is open. */
+export function leaderless(config: [string, string][] = []): DecisionWorld {
+  const world = new DecisionWorld();
+  world.createTopic('orders', { assignment: [[1, 2, 3].map(nodeId)], config: new Map(config) });
+  world.heartbeat(1, { diskFailing: true });
   return world;
 }

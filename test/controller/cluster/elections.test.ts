@@ -1,8 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { decided } from '../../../controller/cluster/core/decision.ts';
-import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
-import { opened, stepped, withRound } from '../../../controller/cluster/core/partition-step.ts';
-import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
 import { type RoundsState, takeAnswers } from '../../../controller/cluster/core/rounds.ts';
 import {
   createUpkeep,
@@ -14,22 +10,7 @@ import { emptyImage } from '../../../proto/metadata/image.ts';
 import { nodeId, partitionNumber, storageId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
-import { DecisionWorld, refusal } from './decision-world.ts';
-
-function leaderless(config: [string, string][] = []): DecisionWorld {
-  const world = new DecisionWorld();
-  world.createTopic('orders', { assignment: [[1, 2, 3].map(nodeId)], config: new Map(config) });
-  world.heartbeat(1, { diskFailing: true });
-  return world;
-}
-
-const elect = (change: object) => ({
-  topic: 'orders',
-  partition: partitionNumber(0),
-  unclean: false,
-  dryRun: false,
-  ...change,
-});
+import { DecisionWorld, leaderless } from './decision-world.ts';
 
 describe('an election round', () => {
   it('elects the greatest answer, verified epoch first, when all that can answer have', () => {
@@ -139,29 +120,6 @@ describe('an election round', () => {
     expect(world.partition('orders')).toMatchObject({ leader: 2, leaderEpoch: 2, isr: [3, 2] });
   });
 
-  it('after a recovery of the quorum waits a while for replicas that may have been in sync since', () => {
-    const world = leaderless();
-    const topic = world.topic('orders');
-    const state = world.partition('orders');
-    const sets = { isr: [], elr: [1, 2, 3].map(nodeId) };
-    const recovered = stepped(topic, state, { ...withRound(state, 'operator'), ...sets });
-    world.commit(decided(undefined, [opened(topic.topicId, recovered)]));
-    world.answer('orders', 2, 1, 10);
-    world.nowMs += 2_000;
-    world.passGrace();
-    expect(world.events.at(-1)).toMatchObject({
-      kind: 'round-waiting',
-      evidence: { waitingFor: '1,3' },
-    });
-    world.nowMs += 26_000;
-    world.passGrace();
-    expect(world.partition('orders').leader).toBeUndefined();
-    world.nowMs += 2_000;
-    world.passGrace();
-    expect(world.partition('orders')).toMatchObject({ leader: 2, isr: [2], elr: [] });
-    expect(world.events.at(-1)).toMatchObject({ kind: 'unclean-election' });
-  });
-
   it('never elects a suspect replica by itself; the partition waits for its former members', () => {
     const world = leaderless();
     for (const id of [2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
@@ -215,66 +173,5 @@ describe('an election round', () => {
     const empty = deltaBetween(world.image, { ...world.image, topics: emptyImage.topics });
     followImage(world.upkeep, empty, 0);
     expect(world.upkeep.rounds.open.size).toBe(0);
-  });
-});
-
-describe('an operator’s election', () => {
-  it('prints what each candidate would lose before anything is lost', () => {
-    const world = leaderless();
-    for (const id of [2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
-    world.answer('orders', 2, 1, 30);
-    world.answer('orders', 3, 1, 10);
-    const before = world.image;
-    const preview = world.commit(
-      decideElectLeader(world.image, world.upkeep.rounds, elect({ dryRun: true, unclean: true })),
-    );
-    expect(preview.candidates).toMatchObject([
-      { nodeId: 2, storedEnd: 30, recordsLostAtLeast: 0, suspect: true },
-      { nodeId: 3, storedEnd: 10, recordsLostAtLeast: 20, suspect: true },
-    ]);
-    expect(world.image).toBe(before);
-    const careful = decideElectLeader(world.image, world.upkeep.rounds, elect({}));
-    expect(refusal(careful).code).toBe('LEADER_NOT_AVAILABLE');
-    const absent = elect({ unclean: true, leader: nodeId(1) });
-    expect(refusal(decideElectLeader(world.image, world.upkeep.rounds, absent)).code).toBe(
-      'INELIGIBLE_REPLICA',
-    );
-    const chosen = elect({ unclean: true, leader: nodeId(3) });
-    world.commit(decideElectLeader(world.image, world.upkeep.rounds, chosen));
-    expect(world.partition('orders')).toMatchObject({ leader: 3, isr: [3], uncleanEpoch: 2 });
-    expect(world.events.at(-1)).toMatchObject({ evidence: { recordsLostAtLeast: 20 } });
-  });
-
-  it('of the replica that a reassignment adds lets that end', () => {
-    const world = new DecisionWorld();
-    world.createTopic('orders', { assignment: [[nodeId(1)]] });
-    const grown = { topic: 'orders', partition: partitionNumber(0), replicas: [1, 2].map(nodeId) };
-    world.commit(decideReassignment(world.image, grown));
-    world.heartbeat(1, { diskFailing: true });
-    world.answer('orders', 2, 1, 0);
-    const chosen = elect({ unclean: true, leader: nodeId(2) });
-    world.commit(decideElectLeader(world.image, world.upkeep.rounds, chosen));
-    world.nowMs += defaultUpkeep.balanceMs;
-    world.settle();
-    expect(world.partition('orders')).toMatchObject({ leader: 2, replicas: [1, 2], adding: [] });
-  });
-
-  it('with a leader in place is a planned move to an in-sync replica', () => {
-    const world = new DecisionWorld();
-    world.createTopic('orders', { assignment: [[1, 2, 3].map(nodeId)] });
-    world.propose(world.proposal('orders', [1, 2]));
-    const ask = (leader: number) =>
-      decideElectLeader(world.image, world.upkeep.rounds, elect({ leader: nodeId(leader) }));
-    expect(refusal(ask(3))).toMatchObject({
-      code: 'INELIGIBLE_REPLICA',
-      message: 'orders/0: broker 3 is not in sync',
-    });
-    expect(refusal(ask(9)).code).toBe('INVALID_REQUEST');
-    world.commit(ask(2));
-    expect(world.partition('orders')).toMatchObject({ leader: 1, successor: 2, leaderEpoch: 1 });
-    world.propose(world.proposal('orders', [1, 2], { handedOverTo: nodeId(2) }));
-    expect(world.partition('orders')).toMatchObject({ leader: undefined, roundPurpose: 'planned' });
-    for (const id of [1, 3, 2]) world.answer('orders', id, 1, 10);
-    expect(world.partition('orders')).toMatchObject({ leader: 2, isr: [1, 2] });
   });
 });

@@ -128,6 +128,27 @@ describe('a proposal', () => {
     expect(world.partition('orders')).toMatchObject({ isr: [1, 4, 2], elr: [] });
   });
 
+  it('is told with the leader’s reason and evidence, unless it changes nothing', () => {
+    const world = threeReplicas();
+    const before = world.events.length;
+    const why = { reason: 'lags', evidence: new Map([['lagMs', '900']]) };
+    world.propose(world.proposal('orders', [1, 2], why));
+    world.propose(world.proposal('orders', [2, 1]));
+    world.propose(world.proposal('orders', [1, 3]));
+    world.propose(world.proposal('orders', [1, 3], { semiSync: 'open', semiSyncReplicas: 2 }));
+    world.propose(world.proposal('orders', [1, 3], { resigns: true, reason: 'a write failed' }));
+    expect(world.events.slice(before)).toMatchObject([
+      {
+        kind: 'isr-changed',
+        reason: 'lags',
+        evidence: { lagMs: '900', before: '1,2,3', isr: '1,2' },
+      },
+      { kind: 'isr-changed', evidence: { isr: '1,3' } },
+      { kind: 'semi-sync-changed', evidence: { semiSyncMembers: '1,3', k: 2 } },
+      { kind: 'round-opened', reason: 'a write failed' },
+    ]);
+  });
+
   it('clears suspicion of who has caught up', () => {
     const world = threeReplicas();
     world.restart(2, 2, { storageId: storageId(uuid(999)) });
@@ -161,6 +182,21 @@ describe('the semi-sync members', () => {
     world.propose(world.proposal('orders', [1, 2]));
     world.propose(world.proposal('orders', [1, 2, 4]));
     expect(members(world)).toEqual([[1, 2, 3, 4], 2]);
+  });
+
+  it('are in the answer with their k, also where the proposal is refused', () => {
+    const world = threeReplicas();
+    const proposal = world.proposal('orders', [1, 2, 3], open);
+    const committed = { semiSyncMembers: [1, 2, 3], semiSyncReplicas: 2 };
+    expect(world.propose(proposal)).toMatchObject({ code: '', ...committed });
+    expect(world.propose(proposal)).toMatchObject({ code: 'STALE_PARTITION_EPOCH', ...committed });
+  });
+
+  it.each([1, 5])('are opened with k %i, however few are in sync', (semiSyncReplicas) => {
+    const world = fiveReplicas();
+    world.propose(world.proposal('orders', [1, 2, 3]));
+    world.propose(world.proposal('orders', [1, 2, 3], { ...open, semiSyncReplicas }));
+    expect(members(world)).toEqual([[1, 2, 3], semiSyncReplicas]);
   });
 
   it('stay when they are fenced', () => {
@@ -207,5 +243,12 @@ describe('the semi-sync members', () => {
       const proposal = world.proposal('orders', [1, 2], { semiSync, semiSyncReplicas: 2 });
       expect(world.propose(proposal).code).toBe('INVALID_REQUEST');
     }
+  });
+
+  it('are not settled on another set of the same size', () => {
+    const world = fiveReplicas();
+    world.propose(world.proposal('orders', [1, 2, 3]));
+    const proposal = world.proposal('orders', [1, 2, 4], { ...open, semiSync: 'settle' });
+    expect(world.propose(proposal).code).toBe('INVALID_REQUEST');
   });
 });

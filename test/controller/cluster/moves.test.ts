@@ -224,6 +224,19 @@ describe('a reassignment', () => {
     expect(stayingReplicas(world.partition('orders'))).toEqual([2, 3]);
   });
 
+  it('leaves a suspect replica suspect', () => {
+    const world = fourBrokers();
+    const damaged = [{ topicId: world.topic('orders').topicId, partition: partitionNumber(0) }];
+    world.restart(2, 2, { damaged });
+    world.commit(decideReassignment(world.image, to(1, 2, 4)));
+    expect(world.partition('orders').suspects).toEqual([2]);
+  });
+
+  it('is refused where it leaves fewer replicas than a write at semi-sync needs', () => {
+    const world = fourBrokers([['semi.sync.replicas', '3']]);
+    expect(refusal(decideReassignment(world.image, to(1, 2))).message).toContain('asks for 3');
+  });
+
   it('only in order just changes who is preferred', () => {
     const world = fourBrokers();
     world.commit(decideReassignment(world.image, to(3, 2, 1)));

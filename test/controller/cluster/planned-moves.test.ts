@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
+import { decideDeleteTopic } from '../../../controller/cluster/core/topics.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber, storageId } from '../../../proto/model/ids.ts';
@@ -90,6 +91,17 @@ describe('a planned move', () => {
     expect(successors.filter((node) => node === 3).length).toBe(5);
   });
 
+  it('goes to the preferred leader if that can take it, else to the one that leads least', () => {
+    const world = fourBrokers();
+    world.createTopic('led-by-2', { assignment: [[nodeId(2)]] });
+    world.createTopic('other', { assignment: [[2, 1, 4].map(nodeId)] });
+    world.propose(world.proposal('other', [], { resigns: true }));
+    world.electAll(1);
+    world.commit(decideIntent(world.image, nodeId(1), 'drain'));
+    world.settle();
+    expect(['orders', 'other'].map((name) => world.partition(name).successor)).toEqual([3, 2]);
+  });
+
   it('is not made to a replica whose storage is suspect', () => {
     const world = fourBrokers();
     world.restart(2, 2, { storageId: storageId(uuid(999)) });
@@ -150,50 +162,60 @@ describe('a planned move', () => {
     expect(world.upkeep.moves.missed.size).toBe(0);
   });
 
-  it('that is never done holds back no other one for ever, and none from another leader', () => {
-    const world = new DecisionWorld([1, 2, 3]);
-    const assignment = [2, 2, 2, 3, 3].map((other) => [1, other].map(nodeId));
-    world.createTopic('orders', { assignment });
-    const states = () => [...world.topic('orders').partitions.values()];
-    /** Those that lead answer; the one of partition 0 never does, while `isCut` neither do the others on node 2. */
-    const handOver = (isCut = false): void => {
-      for (const { partition, leaderEpoch, partitionEpoch, leader, successor } of states()) {
-        if (successor === undefined || partition === 0 || (isCut && leader === 2)) continue;
-        const change = { partition, leaderEpoch, partitionEpoch, handedOverTo: successor };
-        world.propose(world.proposal('orders', [], change), leader);
-      }
-      world.electAll(1);
-    };
-    /** A balance, and what was not done in time by then. */
-    const balance = (isCut = false): void => {
-      world.nowMs += defaultUpkeep.balanceMs;
-      world.settle();
-      handOver(isCut);
-      world.nowMs += defaultUpkeep.moveTimeoutMs;
-      world.settle();
-    };
-    /** The preferred leader is in sync with what this one leads. */
-    const join = (leader: number): void => {
-      for (const state of states()) {
-        if (state.leader !== leader) continue;
-        const { partition, leaderEpoch, partitionEpoch } = state;
-        const change = { partition, leaderEpoch, partitionEpoch };
-        world.propose(world.proposal('orders', [1, leader], change), leader);
-      }
-    };
-    const leaders = () => states().map(({ leader }) => leader);
-    world.restart(1, 2);
-    world.electAll(2);
-    world.electAll(3);
-    join(2);
-    balance(true);
-    expect(leaders()).toEqual([2, 2, 2, 3, 3]);
-    join(3);
-    balance(true);
-    expect(leaders()).toEqual([2, 2, 2, 1, 1]);
-    for (let times = 0; times < 3; times++) balance();
-    expect(leaders()).toEqual([2, 1, 1, 1, 1]);
-  });
+  it.each([0, 1, 2])(
+    'that is never done (%i) holds back no other for ever, nor any from elsewhere',
+    (stuck) => {
+      const world = new DecisionWorld([1, 2, 3]);
+      const assignment = [2, 2, 2, 3, 3].map((other) => [1, other].map(nodeId));
+      world.createTopic('orders', { assignment });
+      const states = () => [...world.topic('orders').partitions.values()];
+      /** Those that lead answer; the one that is stuck never does, while `isCut` neither do the others on node 2. */
+      const handOver = (isCut = false): void => {
+        for (const { partition, leaderEpoch, partitionEpoch, leader, successor } of states()) {
+          if (successor === undefined || partition === stuck || (isCut && leader === 2)) continue;
+          const change = { partition, leaderEpoch, partitionEpoch, handedOverTo: successor };
+          world.propose(world.proposal('orders', [], change), leader);
+        }
+        world.electAll(1);
+      };
+      /** A balance, and what was not done in time by then. */
+      const balance = (isCut = false): void => {
+        world.nowMs += defaultUpkeep.balanceMs;
+        world.settle();
+        handOver(isCut);
+        world.nowMs += defaultUpkeep.moveTimeoutMs;
+        world.settle();
+      };
+      /** The preferred leader is in sync with what this one leads. */
+      const join = (leader: number): void => {
+        for (const state of states()) {
+          if (state.leader !== leader) continue;
+          const { partition, leaderEpoch, partitionEpoch } = state;
+          const change = { partition, leaderEpoch, partitionEpoch };
+          world.propose(world.proposal('orders', [1, leader], change), leader);
+        }
+      };
+      const leaders = () => states().map(({ leader }) => leader);
+      world.restart(1, 2);
+      world.electAll(2);
+      world.electAll(3);
+      join(2);
+      balance(true);
+      expect(leaders()).toEqual([2, 2, 2, 3, 3]);
+      join(3);
+      balance(true);
+      expect(leaders()).toEqual([2, 2, 2, 1, 1]);
+      // Each of them stops its partition until it is given up: one at a time shows whether it can be done by now.
+      const before = world.events.length;
+      balance(true);
+      expect(world.events.slice(before).map(({ kind }) => kind)).toEqual([
+        'hand-over-asked',
+        'hand-over-cancelled',
+      ]);
+      for (let times = 0; times < 3; times++) balance();
+      expect(leaders()).toEqual([1, 1, 1, 1, 1].with(stuck, 2));
+    },
+  );
 
   it('whose round cannot be decided does not keep the room of others', () => {
     const world = new DecisionWorld([1, 2, 3, 4], { movesMax: 1 });
@@ -206,6 +228,37 @@ describe('a planned move', () => {
     world.nowMs += defaultUpkeep.moveTimeoutMs;
     world.settle();
     expect(world.partition('orders').successor).toBe(4);
+  });
+
+  it('of a deleted topic does not keep the room of others', () => {
+    const world = new DecisionWorld([1, 2, 3, 4], { movesMax: 1 });
+    world.createTopic('deleted', { assignment: [[1, 2].map(nodeId)] });
+    world.createTopic('orders', { assignment: [[3, 4].map(nodeId)] });
+    elect(world, 'deleted', 2);
+    world.commit(decideDeleteTopic(world.image, 'deleted'));
+    world.commit(decideIntent(world.image, nodeId(3), 'drain'));
+    world.settle();
+    expect(world.partition('orders').successor).toBe(4);
+  });
+
+  it('off a drained broker leaves alone what it only follows, and goes to no other drained one', () => {
+    const world = fourBrokers();
+    world.createTopic('followed', { assignment: [[3, 1, 4].map(nodeId)] });
+    for (const id of [1, 2]) world.commit(decideIntent(world.image, nodeId(id), 'drain'));
+    world.settle();
+    expect(world.partition('orders').successor).toBe(3);
+    expect(world.partition('followed').successor).toBeUndefined();
+  });
+
+  it('back to the preferred leader is not asked before that is in sync, nor while nobody leads', () => {
+    const world = fourBrokers();
+    world.restart(1, 2);
+    world.electAll(2);
+    world.createTopic('leaderless', { assignment: [[3, 4].map(nodeId)] });
+    world.propose(world.proposal('leaderless', [3, 4], { resigns: true }));
+    world.nowMs += defaultUpkeep.balanceMs;
+    world.settle();
+    expect(world.events.map(({ kind }) => kind)).not.toContain('hand-over-asked');
   });
 
   it('is tried again with one that missed it, whatever else waits for a leader', () => {

@@ -144,6 +144,45 @@ describe('a removal', () => {
     expect(names.map((name) => world.partition(name).replicas)).toEqual(names.map(() => [3, 2]));
   });
 
+  it('moves so many replicas at a time, and spreads them over the brokers that can take them', () => {
+    const world = new DecisionWorld([1, 2, 3, 4], { reassignmentsMax: 4 });
+    world.createTopic('orders', {
+      assignment: Array.from({ length: 9 }, () => [1, 2].map(nodeId)),
+    });
+    world.commit(decideIntent(world.image, nodeId(2), 'remove'));
+    world.settle();
+    const added = [...world.topic('orders').partitions.values()].flatMap(({ adding }) => adding);
+    expect(added.toSorted((a, b) => a - b)).toEqual([3, 3, 4, 4]);
+  });
+
+  it('waits for a reassignment that is adding a replica', () => {
+    const world = new DecisionWorld([1, 2, 3, 4]);
+    world.createTopic('orders', { assignment: [[1, 2].map(nodeId)] });
+    const move = {
+      topic: 'orders',
+      partition: partitionNumber(0),
+      replicas: [1, 2, 3].map(nodeId),
+    };
+    world.commit(decideReassignment(world.image, move));
+    world.commit(decideIntent(world.image, nodeId(2), 'remove'));
+    world.settle();
+    expect(world.partition('orders')).toMatchObject({ adding: [3], removing: [] });
+  });
+
+  it.each([
+    ['the topic of groups while a broker that could take it is down', true, 'fenced'],
+    ['a user’s topic, though too few brokers have come to be left', false, 'drained'],
+  ])('takes no replica from %s', (_, isInternal, third) => {
+    const world = new DecisionWorld([1, 2, 3]);
+    const name = isInternal ? '__groups' : 'orders';
+    world.createTopic(name, { assignment: [[1, 2].map(nodeId)], isInternal });
+    world.commit(decideIntent(world.image, nodeId(2), 'remove'));
+    if (third === 'fenced') world.heartbeat(3, { diskFailing: true });
+    else world.commit(decideIntent(world.image, nodeId(3), 'drain'));
+    world.settle();
+    expect(world.partition(name)).toMatchObject({ replicas: [1, 2], removing: [] });
+  });
+
   it('that waits for a broker is looked at again once the metadata has changed, and not before', () => {
     const world = new DecisionWorld([1, 2, 3]);
     world.createTopic('orders', { assignment: [[1, 2].map(nodeId)] });

@@ -63,12 +63,22 @@ describe('a reassignment that took the place of another one and is cancelled', (
   });
 
   it('does not go back behind a move that has ended', () => {
-    const world = worldWith(1, 2, 3);
-    move(world, 1, 2);
+    const world = worldWith(1, 2);
     move(world, 1, 4, 5);
     world.propose(world.proposal('orders', [1, 2, 4, 5]));
     move(world, 1, 6);
     move(world);
     expect(world.partition('orders').replicas).toEqual([1, 4, 5]);
+  });
+});
+
+describe('a reassignment that takes the place of another one', () => {
+  it('drops at once a replica that counts for nothing, and no more than are too many', () => {
+    const world = handingOver();
+    for (const id of [2, 3]) world.heartbeat(id, { diskFailing: true });
+    move(world, 4, 5, 6);
+    expect(world.partition('orders')).toMatchObject({ adding: [5, 6], removing: [2, 1] });
+    move(world);
+    expect(world.partition('orders')).toMatchObject({ replicas: [4, 2, 1], removing: [] });
   });
 });

@@ -6,6 +6,7 @@ import {
   isLive,
   linkBroke,
   listen,
+  soonestEndMs,
   takeStampTurn,
 } from '../../../controller/cluster/core/sessions.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -84,6 +85,42 @@ describe('a session', () => {
     expect(expired()).toContain(2);
     heard(sessions, nodeId(2), brokerEpoch(old));
     expect(isLive(sessions, world.broker(2))).toBe(false);
+  });
+
+  it('is live, so that its id is taken, until it is silent or its connection breaks', () => {
+    const { sessions, all, world } = listening();
+    const live = () => [1, 2, 3].filter((id) => isLive(sessions, world.broker(id)));
+    listen(sessions, 5000);
+    expect(live()).toEqual([]);
+    all();
+    listen(sessions, 1999);
+    linkBroke(sessions, nodeId(2), false);
+    expect(live()).toEqual([1, 3]);
+  });
+
+  it('of a new incarnation does not end by what became of the one before', () => {
+    const { sessions, expired, world } = listening();
+    linkBroke(sessions, nodeId(2), true);
+    world.restart(2, 2);
+    expect(expired()).toEqual([]);
+  });
+
+  it('that was heard of after a refusal has its grace again when the connection breaks', () => {
+    const { sessions, all, expired } = listening();
+    listen(sessions, 1000);
+    linkBroke(sessions, nodeId(2), true);
+    all();
+    linkBroke(sessions, nodeId(2), false);
+    expect(expired()).toEqual([]);
+  });
+
+  it('that ends first says when to look again, unless its broker is fenced already', () => {
+    const { sessions, world } = listening();
+    listen(sessions, 100);
+    linkBroke(sessions, nodeId(2), false);
+    expect(soonestEndMs(sessions, world.image)).toBe(200);
+    world.heartbeat(2, { diskFailing: true });
+    expect(soonestEndMs(sessions, world.image)).toBe(2000);
   });
 
   it('of a fenced broker is nobody’s business', () => {
