@@ -108,7 +108,7 @@ function decodeMap(field: Field, keyType: string, check: string): string {
     `          ${check}; const stop = nested(reader); let key: ${scalar(keyType)} = ${none}; let value: ${elementType(field)} | undefined;`,
     '          while (reader.pos < stop) {',
     '            const inner = reader.tag();',
-    `            if (inner === ${(1 << 3) | wireType(keyType)}) key = reader.${keyType}();`,
+    `            if (inner === ${(1 << 3) | wireType(keyType)}) key = counted(reader.${keyType}());`,
     `            else if (inner === ${(2 << 3) | valueWire(field)}) value = ${readValue(field)};`,
     '            else reader.skipType(inner & 7, 0, inner >>> 3);',
     '          }',
@@ -136,6 +136,11 @@ function initialScalar(field: Field): string {
 function readValue(field: Field): string {
   if (field.resolvedType instanceof Type)
     return `${field.resolvedType.name}.read(reader, nested(reader))`;
+  const takesMemory = field.repeated || field.type === 'string' || field.type === 'bytes';
+  return takesMemory ? `counted(${readScalar(field)})` : readScalar(field);
+}
+
+function readScalar(field: Field): string {
   if (field.resolvedType instanceof Enum)
     return `${field.resolvedType.name}.fromWire(reader.int32())`;
   let read = `reader.${field.type}()`;

@@ -99,6 +99,7 @@ function imports(file: SchemaFile, body: string): string {
     'asBuffer',
     'bounded',
     'branded',
+    'counted',
     'exact',
     'guarded',
     'nested',

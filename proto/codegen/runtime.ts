@@ -17,6 +17,8 @@ export type Writer = protobuf.Writer;
  * and a hundred in memory, so lists of lists are bounded as a whole and not only each.
  */
 let messagesRead = 0;
+/** Its values that take memory of their own, and so time: two bytes on the wire as well. */
+let valuesRead = 0;
 
 /** Decodes with every failure turned into INVALID_REQUEST that names the message. */
 export function guarded<Message>(
@@ -26,6 +28,7 @@ export function guarded<Message>(
 ): Message {
   try {
     messagesRead = 0;
+    valuesRead = 0;
     return decode(Reader.create(bytes));
   } catch (caught) {
     if (caught instanceof HighwaterError) throw caught;
@@ -98,6 +101,14 @@ export function bounded(
   if (count >= max) throw refused(field, `at most ${max} elements`);
 }
 
+/** Passes a text, a byte string or a number of a list on, unless the message has had too many. */
+export function counted<Value>(value: Value): Value {
+  valuesRead += 1;
+  if (valuesRead > limits.messageValuesMax)
+    throw new RangeError(`more than ${limits.messageValuesMax} values`);
+  return value;
+}
+
 function refused(field: string, expected: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', `field ${field}: expected ${expected}`, {
     facts: { field },
@@ -114,7 +125,7 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 
 /** The one buffer that a payload arrives as; none for a payload of no bytes. */
 export function parts(reader: Reader): readonly Uint8Array[] {
-  const bytes = reader.bytes();
+  const bytes = counted(reader.bytes());
   return bytes.length === 0 ? [] : [bytes];
 }
 

@@ -92,6 +92,11 @@ export const limits = {
   shardGroupsMax: 5_000,
   /** Messages inside one message from outside, at all depths; more is INVALID_REQUEST. */
   nestedMessagesMax: 400_000,
+  /**
+   * Texts, byte strings and numbers in lists inside one such message; more is INVALID_REQUEST. A field may come again
+   * and again, and the last counts. Five for each nested message, or for each replica of a cluster.
+   */
+  messageValuesMax: 2_000_000,
   /** Ids chosen by clients: group, member, client and request ids. */
   clientIdBytesMax: 255,
   /** Topic names, as Kafka's. */

@@ -8,6 +8,7 @@
  * | HealthCheckResponse | 1 status (1 SERVING, 2 NOT_SERVING, 3 SERVICE_UNKNOWN) |
  */
 import protobuf from 'protobufjs/minimal.js';
+import { counted, guarded } from '../../codegen/runtime.ts';
 import { HighwaterError } from '../../model/errors.ts';
 import type { Clock, Timer } from '../../ports/clock.ts';
 import type { RpcStream, StreamMethod, UnaryMethod } from '../../ports/rpc.ts';
@@ -36,16 +37,16 @@ const requestCodec = {
       ? Buffer.alloc(0)
       : Writer.create().uint32(10).string(message.service).finish(),
   ],
-  decode(bytes: Buffer): HealthRequest {
-    const reader = Reader.create(bytes);
-    let service = '';
-    while (reader.pos < reader.len) {
-      const tag = reader.uint32();
-      if (tag === 10) service = reader.string();
-      else reader.skipType(tag & 7);
-    }
-    return { service };
-  },
+  decode: (bytes: Buffer): HealthRequest =>
+    guarded('HealthCheckRequest', bytes, (reader) => {
+      let service = '';
+      while (reader.pos < reader.len) {
+        const tag = reader.uint32();
+        if (tag === 10) service = counted(reader.string());
+        else reader.skipType(tag & 7);
+      }
+      return { service };
+    }),
 };
 
 const responseCodec = {

@@ -6,12 +6,10 @@
  * | ServerReflectionRequest | 1 host, 3 file by name, 4 file containing symbol, 7 list services |
  * | ServerReflectionResponse | 1 host, 2 the request, 4 files, 6 services, 7 error |
  */
-import protobuf from 'protobufjs/minimal.js';
+import { counted, guarded, type Reader, Writer } from '../../codegen/runtime.ts';
 import type { StreamMethod } from '../../ports/rpc.ts';
 import type { HandlerTable } from '../handler-table.ts';
 import { DescriptorIndex, type SchemaFiles } from './descriptor-index.ts';
-
-const { Reader, Writer } = protobuf;
 
 type Question =
   | { readonly kind: 'file'; readonly name: string }
@@ -78,7 +76,11 @@ function reflectionMethod(version: string): StreamMethod<ReflectionRequest, Refl
   return {
     kind: 'stream',
     path: `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
-    request: { encode: (request) => [request.bytes], decode: decodeRequest },
+    request: {
+      encode: (request) => [request.bytes],
+      decode: (bytes) =>
+        guarded('ServerReflectionRequest', bytes, (reader) => readRequest(reader, bytes)),
+    },
     response: {
       encode: (response) => [encodeResponse(response)],
       decode: () => {
@@ -88,15 +90,14 @@ function reflectionMethod(version: string): StreamMethod<ReflectionRequest, Refl
   };
 }
 
-function decodeRequest(bytes: Buffer): ReflectionRequest {
-  const reader = Reader.create(bytes);
+function readRequest(reader: Reader, bytes: Buffer): ReflectionRequest {
   let host = '';
   let question: Question = { kind: 'unsupported' };
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
-    if (tag === 10) host = reader.string();
-    else if (tag === 26) question = { kind: 'file', name: reader.string() };
-    else if (tag === 34) question = { kind: 'symbol', name: reader.string() };
+    if (tag === 10) host = counted(reader.string());
+    else if (tag === 26) question = { kind: 'file', name: counted(reader.string()) };
+    else if (tag === 34) question = { kind: 'symbol', name: counted(reader.string()) };
     else if (tag === 58) {
       question = { kind: 'services' };
       reader.skipType(2);

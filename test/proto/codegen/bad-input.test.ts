@@ -5,6 +5,7 @@ import { CreateTopicRequest } from '../../../proto/generated/highwater/v1/admin.
 import { Failure } from '../../../proto/generated/highwater/v1/common.ts';
 import { PlainRecord, ProduceRequest } from '../../../proto/generated/highwater/v1/produce.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 
 /** Tags of the fields used here: number × 8 + wire type. */
 const tag = { requestId: 8, partitions: 34, records: 42 };
@@ -79,6 +80,23 @@ describe('a message from outside', () => {
   it('with a packed list of millions of numbers is refused at the bound of a list (F13)', () => {
     const assignment = field(50, field(10, Buffer.alloc(4 * 1024 * 1024, 1)));
     expect(caughtFrom(() => CreateTopicRequest.decode(assignment))).toMatchObject(refusal);
+  });
+
+  it.each([
+    ['a payload', ProduceRequest, Buffer.of(122, 0)],
+    ['bytes', PlainRecord, Buffer.of(10, 0)],
+    ['a text', CreateTopicRequest, Buffer.of(18, 0)],
+    ['a text, asking for health,', healthCheck.request, Buffer.of(10, 0)],
+  ])('that has %s millions of times is refused (F13)', (_what, codec, once) => {
+    const many = Buffer.alloc(once.length * (limits.messageValuesMax + 1), once);
+    expect(() => codec.decode(many.subarray(once.length))).not.toThrow();
+    expect(caughtFrom(() => codec.decode(many))).toMatchObject(refusal);
+  });
+
+  it('with millions of numbers in many lists is refused (F13)', () => {
+    const assignment = field(50, field(10, Buffer.alloc(limits.repeatedElementsMax, 1)));
+    const many = Buffer.alloc(assignment.length * 101, assignment);
+    expect(caughtFrom(() => CreateTopicRequest.decode(many))).toMatchObject(refusal);
   });
 
   it('with lists of lists is refused once it holds too many messages in all (F13)', () => {
