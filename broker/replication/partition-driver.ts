@@ -89,7 +89,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     return this.state;
   }
 
-  /** Appends a checked batch; `done` is called once, perhaps before this returns. */
+  /** Appends a checked batch, or lets go of a duplicate; `done` is called once, perhaps before this returns. */
   produce(
     batch: Buffer,
     header: BatchHeader,
@@ -105,7 +105,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     }
     this.step({
       kind: 'produce',
-      token: this.#requests.add(batch, done),
+      token: this.#requests.add(verdict.kind === 'duplicate' ? undefined : batch, done),
       count: header.lastOffsetDelta + 1,
       acks: options.acks,
       deadlineMs: options.deadlineMs,

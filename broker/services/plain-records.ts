@@ -27,7 +27,7 @@ export function encodePlainRecords(records: readonly PlainRecord[], nowMs: numbe
 /** What objects take beside the bytes that they hold, roughly. */
 const objectBytes = 128;
 
-/** Bytes that a request keeps in memory until it is answered. */
+/** What a request counts towards the bound of its stream until it is answered. */
 export function bytesHeld({ partitions, batches }: ProduceRequest): number {
   let bytes = (batches[0]?.length ?? 0) + objectBytes;
   for (const { records } of partitions) {

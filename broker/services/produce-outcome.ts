@@ -1,10 +1,15 @@
 /** What a producer is told of the batch of one partition. */
-import type { PartitionOutcome } from '../../proto/generated/highwater/v1/produce.ts';
+import type {
+  PartitionOutcome,
+  ProduceResponse,
+} from '../../proto/generated/highwater/v1/produce.ts';
 import type { ErrorFacts } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import { failureOf } from './failure.ts';
+
+export type Answer = (response: ProduceResponse) => void;
 
 /** What a refusal tells beside its code. */
 export interface RefusalFacts {

@@ -3,11 +3,8 @@
  * its own, and the answer leaves when the last of them is decided. Requests of one stream are appended
  * in the order in which they came.
  *
- * Bytes that wait for an acknowledgement are bounded per stream, and so are answers that the producer
- * does not read: beyond either bound the stream is not read, so the producer's own bound takes hold.
- *
- * Invariant: a stream ends in order only when all that it has taken is decided, and takes nothing after that.
- * So a producer knows that what has no answer by then was not written.
+ * Invariant: what waits for an acknowledgement keeps nothing of its request, whose records take many times their
+ * bytes. Callbacks of one function share all that any of them names, so those that wait are made apart.
  */
 import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
 import {
@@ -16,7 +13,6 @@ import {
   type PartitionOutcome,
   type PartitionWrite,
   type ProduceRequest,
-  type ProduceResponse,
   produceService,
 } from '../../proto/generated/highwater/v1/produce.ts';
 import { internalPrefix } from '../../proto/metadata/topic-name.ts';
@@ -25,28 +21,24 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
-import type {
-  RpcCallContext,
-  RpcRegistry,
-  RpcStream,
-  RpcStreamHandlers,
-} from '../../proto/ports/rpc.ts';
+import type { RpcCallContext, RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { BatchFault } from '../../proto/wire/batch-fault.ts';
 import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import { checkProducedBatch } from '../../proto/wire/produce-check.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { Traffic } from '../metrics/traffic.ts';
+import type { ProduceResult } from '../replication/core/effects.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
 import type { HostedPartition, HostedPartitions } from './hosted.ts';
 import { KeptMessages, type MessageBatches } from './kept-messages.ts';
-import { bytesHeld, encodePlainRecords } from './plain-records.ts';
-import { receiptOf, refusalOf } from './produce-outcome.ts';
+import { encodePlainRecords } from './plain-records.ts';
+import { type Answer, receiptOf, refusalOf } from './produce-outcome.ts';
+import { serveStream } from './produce-stream.ts';
 import type { ProducerIds } from './producer-ids.ts';
+import { type CallWrites, type WaitingBounds, WaitingWrites } from './waiting-writes.ts';
 
-/** Unacknowledged bytes of one stream before it is no longer read. */
-const pendingBytesMax = 16 * 1024 * 1024;
 const timeoutMsDefault = 30_000;
 const timeoutMsMax = 120_000;
 
@@ -56,22 +48,37 @@ export interface ProduceServiceOptions {
   readonly clock: Clock;
   readonly producerIds: Pick<ProducerIds, 'init'>;
   readonly traffic: Traffic;
+  /** Absent: those of `limits`. */
+  readonly bounds?: WaitingBounds | undefined;
 }
 
-interface Producing extends ProduceServiceOptions {
+/** What the requests of one call have in common. */
+interface Caller {
+  readonly options: ProduceServiceOptions;
   readonly kept: KeptMessages;
+  readonly principal: Principal;
+  readonly writes: CallWrites;
 }
+
+type Hosted = Extract<HostedPartition, { kind: 'hosted' }>;
+type Decide = (topicId: PartitionOutcome['topicId'], outcome: PartitionOutcome['outcome']) => void;
 
 /** Registers every method of the produce service. */
-export function registerProduce(registry: RpcRegistry, given: ProduceServiceOptions): void {
-  const options = { ...given, kept: new KeptMessages() };
-  registry.unary(produceService.produce, (request, context) => {
+export function registerProduce(registry: RpcRegistry, options: ProduceServiceOptions): void {
+  const kept = new KeptMessages();
+  const waiting = new WaitingWrites(options.bounds);
+  const callerOf = (context: RpcCallContext): Caller => {
     const principal = options.authorizer.principalOf(context);
-    return new Promise((resolve) => produce(options, principal, request, resolve));
+    return { options, kept, principal, writes: waiting.ofCall(context.remote) };
+  };
+  registry.unary(produceService.produce, (request, context) => {
+    const caller = callerOf(context);
+    return new Promise((resolve) => produce(caller, request, resolve));
   });
-  registry.stream(produceService.produceStream, (stream, context) =>
-    serveStream(options, stream, context),
-  );
+  registry.stream(produceService.produceStream, (stream, context) => {
+    const caller = callerOf(context);
+    return serveStream(stream, caller.writes, (request, done) => produce(caller, request, done));
+  });
   registry.unary(produceService.awaitStored, (request, context) =>
     stored(options, request, context),
   );
@@ -95,101 +102,53 @@ async function stored(
   return awaitStored(found.replica, request, options.clock, context.signal);
 }
 
-function serveStream(
-  options: Producing,
-  stream: RpcStream<ProduceResponse>,
-  context: RpcCallContext,
-): RpcStreamHandlers<ProduceRequest> {
-  const principal = options.authorizer.principalOf(context);
-  let pendingBytes = 0;
-  let unanswered = 0;
-  let hasRoom = true;
-  let isPaused = false;
-  let isEnding = false;
-  const isOver = (): boolean => isEnding && unanswered === 0;
-  const regulate = (): void => {
-    if (isOver()) return stream.end();
-    const mustPause = !hasRoom || pendingBytes > (isPaused ? pendingBytesMax / 2 : pendingBytesMax);
-    if (mustPause === isPaused) return;
-    isPaused = mustPause;
-    if (mustPause) stream.pause();
-    else stream.resume();
-  };
-  const endOnceAnswered = (): void => {
-    isEnding = true;
-    regulate();
-  };
-  return {
-    onMessage(request) {
-      if (isOver()) return;
-      const bytes = bytesHeld(request);
-      pendingBytes += bytes;
-      unanswered++;
-      regulate();
-      produce(options, principal, request, (response) => {
-        pendingBytes -= bytes;
-        unanswered--;
-        if (request.acks !== 'none' || hasFailure(response)) hasRoom = stream.send(response);
-        regulate();
-      });
-    },
-    onDrain() {
-      hasRoom = true;
-      regulate();
-    },
-    // Who sends no more still waits for the answers.
-    onEnd: endOnceAnswered,
-    onStopping: endOnceAnswered,
-    onClose: () => stream.end(),
-  };
-}
-
-function hasFailure(response: ProduceResponse): boolean {
-  return response.partitions.some((partition) => partition.outcome?.kind === 'failure');
-}
-
 /** Appends every partition's batch and calls back once all are decided. */
-function produce(
-  options: Producing,
-  principal: Principal,
-  request: ProduceRequest,
-  done: (response: ProduceResponse) => void,
-): void {
-  const outcomes: PartitionOutcome[] = [];
+function produce(caller: Caller, request: ProduceRequest, done: Answer): void {
+  const { options, kept, principal, writes } = caller;
   const { requestId, partitions } = request;
-  let undecided = partitions.length;
+  if (partitions.length === 0) return done({ requestId, partitions: [] });
   const nowMs = options.clock.now();
   const timeoutMs = Math.min(
     request.timeoutMs === 0 ? timeoutMsDefault : request.timeoutMs,
     timeoutMsMax,
   );
   const acks = request.acks === 'unspecified' ? 'all' : request.acks;
-  const batches = options.kept.open(request.batches[0]);
-  if (undecided === 0) done({ requestId, partitions: [] });
+  const batches = kept.open(request.batches[0]);
+  const deciderOf = gather(caller, { requestId, count: partitions.length, nowMs }, done);
+  // Level `none` waits for nothing, and its producer would never send it again.
+  const isRefused = acks !== 'none' && writes.mustRefuse();
+  const deadlineMs = nowMs + timeoutMs;
   let at = 0;
   partitions.forEach((write, index) => {
     const span = { at, end: at + write.batchBytes };
     at = span.end;
-    const decide = (
-      topicId: PartitionOutcome['topicId'],
-      outcome: PartitionOutcome['outcome'],
-    ): void => {
-      outcomes[index] = { topicId, partition: write.partition, outcome };
-      undecided--;
-      if (undecided > 0) return;
-      options.traffic.produceMs.add(options.clock.now() - nowMs);
-      done({ requestId, partitions: outcomes });
-    };
+    const decide = deciderOf(index, write.partition);
     try {
-      append(
-        { options, principal, write, batches, span, acks, deadlineMs: nowMs + timeoutMs },
-        decide,
-      );
+      append({ options, principal, write, batches, span, acks, deadlineMs, isRefused }, decide);
     } catch (caught) {
       decide(write.topicId, { kind: 'failure', value: failureFrom(caught) });
     }
   });
-  options.kept.close(batches);
+  kept.close(batches);
+}
+
+/** Collects the outcomes of a request, each at its place, and answers with the last. */
+function gather(
+  { options, writes }: Caller,
+  { requestId, count, nowMs }: Readonly<Record<'requestId' | 'count' | 'nowMs', number>>,
+  done: Answer,
+): (index: number, partition: PartitionOutcome['partition']) => Decide {
+  const outcomes: PartitionOutcome[] = [];
+  let undecided = count;
+  writes.begun(count);
+  return (index, partition) => (topicId, outcome) => {
+    outcomes[index] = { topicId, partition, outcome };
+    undecided--;
+    if (undecided > 0) return;
+    writes.decided(count);
+    options.traffic.produceMs.add(options.clock.now() - nowMs);
+    done({ requestId, partitions: outcomes });
+  };
 }
 
 interface OneWrite {
@@ -200,12 +159,11 @@ interface OneWrite {
   readonly span: { readonly at: number; readonly end: number };
   readonly acks: Acks;
   readonly deadlineMs: number;
+  /** Too many writes wait (row F34). */
+  readonly isRefused: boolean;
 }
 
-function append(
-  one: OneWrite,
-  decide: (topicId: PartitionOutcome['topicId'], outcome: PartitionOutcome['outcome']) => void,
-): void {
+function append(one: OneWrite, decide: Decide): void {
   const { options, write, acks, deadlineMs } = one;
   const found = options.partitions.find(write);
   if (found.kind === 'failed')
@@ -224,18 +182,14 @@ function append(
       value: failureOf(header.code, { message: header.reason, outcome: 'not-written' }),
     });
   }
+  if (one.isRefused)
+    return decide(topic.topicId, { kind: 'failure', value: tooMany(found, header) });
   const endBefore = replica.state.log.end;
   replica.produce(
     batch,
     header,
     { acks, deadlineMs, expectedOffset: write.expectedOffset },
-    (result) => {
-      if (result.kind !== 'failed') return decide(topic.topicId, receiptOf(result));
-      const leader = options.partitions.leaderFacts(write);
-      const { expectedOffset } = write;
-      const logEndOffset = replica.state.log.end;
-      decide(topic.topicId, refusalOf(result, { leader, logEndOffset, expectedOffset }));
-    },
+    onResult(options.partitions, found, write, decide),
   );
   // No answer tells whether the log has taken it now: a duplicate may time out as the first one did.
   if (replica.state.log.end <= endBefore) return;
@@ -243,12 +197,29 @@ function append(
   if (write.records.length === 0) one.batches.appendedBytes += batch.length;
 }
 
+/** A duplicate would wait too, so it is refused too; but it never hears `not-written` (rule 6.9). */
+function tooMany({ replica }: Hosted, header: BatchHeader): Failure {
+  const isDuplicate = replica.log.judgeProducer(header)?.kind === 'duplicate';
+  const outcome = isDuplicate ? 'maybe-written' : 'not-written';
+  return failureOf('OVERLOADED', { message: 'too many writes wait', outcome });
+}
+
+function onResult(
+  partitions: HostedPartitions,
+  { topic: { topicId, name }, replica }: Hosted,
+  { partition, expectedOffset }: PartitionWrite,
+  decide: Decide,
+): (result: ProduceResult) => void {
+  return (result) => {
+    if (result.kind !== 'failed') return decide(topicId, receiptOf(result));
+    const leader = partitions.leaderFacts({ topicId, topic: name, partition });
+    const logEndOffset = replica.state.log.end;
+    decide(topicId, refusalOf(result, { leader, logEndOffset, expectedOffset }));
+  };
+}
+
 /** What the log has already is no new batch, whatever the topic takes and the clock says by now (rule 6.9). */
-function check(
-  batch: Buffer,
-  { topic, replica }: Extract<HostedPartition, { kind: 'hosted' }>,
-  nowMs: number,
-): BatchHeader | BatchFault {
+function check(batch: Buffer, { topic, replica }: Hosted, nowMs: number): BatchHeader | BatchFault {
   const span = { at: 0, end: batch.length };
   const header = checkProducedBatch(batch, span, { batchBytesMax: topic.batchBytesMax, nowMs });
   if (header.kind === 'batch') return header;

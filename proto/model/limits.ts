@@ -59,6 +59,13 @@ export const limits = {
   rpcAnswerBytesMax: 128 * MiB,
   /** Bytes read from the disks and not sent; beyond it a stream reads a message at a time, and a fetch waits no more. */
   readUnsentBytesMax: 64 * MiB,
+  /**
+   * Batches that wait for their acknowledgement, all producers together; beyond it streams of a connection that has
+   * more than an equal share of this are not read.
+   */
+  waitingWritesPauseFrom: 32_768,
+  /** Beyond it, what such a connection still brings is OVERLOADED. Room for 200 messages to 1,000 partitions each. */
+  waitingWritesMax: 262_144,
   /** Payload of one frame between nodes: a batch of the largest size and its neighbours. */
   linkFrameBytesMax: 16 * MiB,
   /** Header of one frame between nodes. */

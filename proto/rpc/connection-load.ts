@@ -2,6 +2,17 @@
 export class ConnectionLoad {
   /** By remote address and port; none that holds nothing. */
   readonly #held = new Map<string, number>();
+  #all = 0;
+
+  /** Of all connections. */
+  get all(): number {
+    return this.#all;
+  }
+
+  /** Those that hold something. */
+  get connectionCount(): number {
+    return this.#held.size;
+  }
 
   shareOf(remote: string): LoadShare {
     let own = 0;
@@ -11,6 +22,7 @@ export class ConnectionLoad {
       set: (amount) => {
         if (amount === own) return;
         const sum = total() - own + amount;
+        this.#all += amount - own;
         own = amount;
         if (sum === 0) this.#held.delete(remote);
         else this.#held.set(remote, sum);

@@ -67,13 +67,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
 
   onHalfClose(): void {
     if (this.#isClosed) return;
-    const request = this.#request;
-    if (request === undefined) {
-      this.cancel(new HighwaterError('INVALID_REQUEST', 'a unary call without a request'));
-    } else {
-      this.#request = undefined;
-      void this.#answer(request);
-    }
+    void this.#answer();
   }
 
   onGone(): void {
@@ -81,11 +75,10 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
   }
 
   /** Never rejects: whatever the handler does ends as a status. */
-  async #answer(bytes: Buffer): Promise<void> {
+  async #answer(): Promise<void> {
     this.#hasStarted = true;
     try {
-      const request = this.#admit(bytes);
-      const response = await this.#handler(request, this.#options.context);
+      const response = await this.#start();
       if (this.#isClosed) return;
       const parts = this.#method.response.encode(response);
       measured(parts);
@@ -98,6 +91,15 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
       // Not when the caller goes: the handler has the request until it is done.
       this.#options.load.set(0);
     }
+  }
+
+  /** Apart from what awaits the answer, which would keep the request for longer than its handler does. */
+  #start(): Promise<Response> {
+    const bytes = this.#request;
+    this.#request = undefined;
+    if (bytes === undefined)
+      throw new HighwaterError('INVALID_REQUEST', 'a unary call without a request');
+    return this.#handler(this.#admit(bytes), this.#options.context);
   }
 
   /** Decodes the request, unless its connection has too much under way (row F30). */

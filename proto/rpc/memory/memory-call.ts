@@ -6,6 +6,7 @@ import type {
   AcceptCall,
   ClientTransport,
   ClientTransportListener,
+  IncomingCall,
   OutgoingCall,
   ServerTransport,
   ServerTransportListener,
@@ -44,8 +45,16 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
       onEnd() {},
     });
     client.add(this);
+    const incoming = {
+      ...call,
+      remote: `${client.host} (in memory)`,
+      certificateSubject: undefined,
+    };
     client.send(() =>
-      this.#server.arrive(call, accept, { requests: this.#requests, responses: this.#responses }),
+      this.#server.arrive(incoming, accept, {
+        requests: this.#requests,
+        responses: this.#responses,
+      }),
     );
   }
 
@@ -139,11 +148,10 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
   }
 
   /** The call has reached the server. */
-  arrive(call: OutgoingCall, accept: AcceptCall, lanes: Lanes): void {
+  arrive(call: IncomingCall, accept: AcceptCall, lanes: Lanes): void {
     this.#lanes = lanes;
     this.#end.add(this);
-    const remote = `${this.#end.host} (in memory)`;
-    this.#listener = accept({ ...call, remote, certificateSubject: undefined }, this);
+    this.#listener = accept(call, this);
   }
 
   open(): void {

@@ -1,0 +1,145 @@
+/** Row F34 of the bad-input table: writes that wait for a follower which does not answer. */
+import { expect, it } from 'vitest';
+import {
+  type PartitionWrite,
+  type ProduceRequest,
+  type ProduceResponse,
+  produceService,
+} from '../../../proto/generated/highwater/v1/produce.ts';
+import type { RpcChannel } from '../../../proto/ports/rpc.ts';
+import { liveBufferBytes, liveHeapBytes } from '../../support/live-heap.ts';
+import { batch } from '../log/batches.ts';
+import { leaderOfOne } from '../replication/one-leader.ts';
+import { produceBed } from './produce-bed.ts';
+
+const bounds = { waitingWritesPauseFrom: 512, waitingWritesMax: 2048 };
+
+const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
+
+async function stalledNode() {
+  const { driver, world, commit } = await leaderOfOne();
+  const bed = produceBed(driver, 'orders', bounds);
+  const { address } = await bed.start();
+  const place = { topicId: driver.topicId, topic: '', partition: driver.partition };
+  const settle = async (): Promise<void> => {
+    await bed.time.advance(100);
+    await world.settle();
+  };
+  const request = (writes: Partial<PartitionWrite>[], batches: Buffer[] = []): ProduceRequest => {
+    const partitions = writes.map((write) => ({ ...place, records: [], batchBytes: 0, ...write }));
+    return { requestId: 1, acks: 'all', timeoutMs: 0, partitions, batches };
+  };
+  const dial = (host: string): RpcChannel =>
+    bed.network.host(host, bed.time.clockFor(host)).connector.connect(address, 'test');
+  const sequenced = (baseSequence: number): ProduceRequest => {
+    const bytes = batch({ baseOffset: 0, producerId: 7, producerEpoch: 0, baseSequence });
+    return request([{ batchBytes: bytes.length }], [bytes]);
+  };
+  return { driver, commit, settle, request, sequenced, dial };
+}
+
+const codesOf = ({ partitions }: ProduceResponse): string[] => [
+  ...new Set(
+    partitions.map(({ outcome }) => {
+      if (outcome?.kind !== 'failure') return 'written';
+      return `${outcome.value.code}${outcome.value.maybeWritten ? ', maybe written' : ''}`;
+    }),
+  ),
+];
+
+function streamOf(channel: RpcChannel, heard: string[] = []) {
+  return channel.stream(produceService.produceStream, {
+    onMessage: (response) => void heard.push(...codesOf(response)),
+    onClose() {},
+  });
+}
+
+const ways = {
+  stream: (channel: RpcChannel, request: ProduceRequest) => void streamOf(channel).send(request),
+  call: (channel: RpcChannel, request: ProduceRequest) =>
+    void channel.unary(produceService.produce, request, { deadlineMs: 60_000 }),
+};
+
+it.each(['stream', 'call'] as const)('keeps no records of a %s that waits', async (way) => {
+  const { driver, settle, request, dial } = await stalledNode();
+  const many = request(times(5, { records: times(10_000, { headers: [] }) }));
+  const before = liveHeapBytes();
+  for (let at = 0; at < 6; at++) ways[way](dial(`c${at}`), many);
+  await settle();
+  expect(driver.log.endOffset).toBe(300_001);
+  expect(liveHeapBytes() - before).toBeLessThan(8e6);
+});
+
+it('keeps no message for a duplicate that waits', async () => {
+  const { driver, settle, sequenced, dial } = await stalledNode();
+  const first = sequenced(0);
+  const padded = { ...first, batches: [...first.batches, Buffer.alloc(4e6)] };
+  const heard: string[] = [];
+  streamOf(dial('first'), heard).send(first);
+  await settle();
+  const before = liveBufferBytes();
+  for (let at = 0; at < 8; at++) streamOf(dial(`c${at}`), heard).send(padded);
+  await settle();
+  expect([driver.log.endOffset, heard]).toEqual([2, []]);
+  expect(liveBufferBytes() - before).toBeLessThan(8e6);
+});
+
+const one = { records: [{ headers: [] }] };
+
+it('stops reading who has most of what waits, reads the others, and goes on once it is decided', async () => {
+  const { driver, commit, settle, request, dial } = await stalledNode();
+  const each = bounds.waitingWritesPauseFrom / 2;
+  const heard: string[] = [];
+  const greedy = streamOf(dial('greedy'), heard);
+  for (let sent = 0; sent < 4; sent++) greedy.send(request(times(each, one)));
+  await settle();
+  const modest = streamOf(dial('modest'), heard);
+  for (let sent = 0; sent < 5; sent++) modest.send(request(times(10, one)));
+  await settle();
+  expect([driver.log.endOffset, heard]).toEqual([1 + 3 * each + 50, []]);
+
+  await commit();
+  await settle();
+  expect([driver.log.endOffset, heard]).toEqual([1 + 4 * each + 50, times(8, 'written')]);
+});
+
+it('refuses who has filled the node by streams that are gone; no write is lost or overtaken', async () => {
+  const { driver, commit, settle, request, sequenced, dial } = await stalledNode();
+  const greedy = dial('greedy');
+  const heard: string[] = [];
+  const producer = streamOf(greedy, heard);
+  producer.send(sequenced(0));
+  const each = bounds.waitingWritesMax / 16;
+  for (let opened = 0; opened < 16; opened++) {
+    const stream = streamOf(greedy);
+    // With the producer's they are as many as may wait.
+    stream.send(request(times(opened === 0 ? each - 1 : each, one)));
+    await settle();
+    stream.cancel();
+  }
+  const full = 1 + bounds.waitingWritesMax;
+  const ask = async (channel: RpcChannel, asked: ProduceRequest): Promise<string[]> => {
+    const answer = channel.unary(produceService.produce, asked, { deadlineMs: 1_000 });
+    await settle();
+    return codesOf(await answer);
+  };
+  expect(await ask(greedy, sequenced(0))).toEqual(['OVERLOADED, maybe written']);
+  producer.send(sequenced(1));
+  producer.send(sequenced(2));
+  await settle();
+  expect([driver.log.endOffset, heard]).toEqual([full, ['OVERLOADED']]);
+
+  // What waits for nothing is taken, and so is what stays within its share.
+  expect(await ask(greedy, { ...request([one]), acks: 'none' })).toEqual(['written']);
+  streamOf(dial('modest')).send(request(times(10, one)));
+  await settle();
+  expect(driver.log.endOffset).toBe(full + 11);
+
+  await commit();
+  await settle();
+  expect(heard).toEqual(['OVERLOADED', 'written', 'OUT_OF_ORDER_SEQUENCE']);
+  producer.send(sequenced(1));
+  producer.send(sequenced(2));
+  await settle();
+  expect(driver.log.endOffset).toBe(full + 13);
+});
