@@ -53,7 +53,15 @@ export const limits = {
   rpcReceiveBytesMax: 128 * MiB,
   /** Calls for health of callers that are not known; above the number of connections, so that each may have one. */
   rpcStrangerCallsMax: 5120,
-  /** Bytes that such a call may send, and inflate to. */
+  /**
+   * Calls that begin in one turn of the event loop on connections without a known caller. Beyond `all` of them
+   * together, a connection that has begun more than `own` is closed: first who floods, then who does so from many.
+   */
+  rpcStrangerTurnCallsMax: [
+    { all: 512, own: 8 },
+    { all: 1024, own: 1 },
+  ],
+  /** Bytes that a stranger's call may send, and inflate to. */
   rpcStrangerBytesMax: 1 * KiB,
   /** Bytes of answers that callers have not read, all calls together; beyond it who has left most of them is ended. */
   rpcAnswerBytesMax: 128 * MiB,

@@ -32,7 +32,7 @@ export interface ServerSession {
 /** What is used of an HTTP/2 stream of a server. */
 export interface ServerHttp2Stream {
   /** Its connection; undefined once it is destroyed. */
-  readonly session?: object | undefined;
+  readonly session?: Pick<ServerSession, 'destroy'> | undefined;
   readonly destroyed: boolean;
   readonly closed: boolean;
   /** Its peer reset it, or its connection broke, before this side had ended. */

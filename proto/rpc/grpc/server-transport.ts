@@ -22,6 +22,7 @@ import { headBytes, MessageFlags } from './message-flags.ts';
 import { grpcStatusOf, headersOf, trailersOf } from './metadata.ts';
 import { ropeSupport } from './rope-support.ts';
 import type { ServerHttp2Stream } from './server-internals.ts';
+import type { StrangerPace } from './stranger-pace.ts';
 import type { Admit } from './strangers.ts';
 import { messageOf } from './write-batch.ts';
 
@@ -41,6 +42,7 @@ export interface ArrivingStream {
 export interface ServerTransportOptions extends Partial<ArrivingStream> {
   readonly path: string;
   readonly admit: Admit;
+  readonly pace: StrangerPace;
   readonly accept: AcceptCall;
   /** Messages that are not complete or not taken yet. */
   readonly received: HeldBytes;
@@ -146,17 +148,19 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   #begin(call: IncomingCall): void {
+    const { http2Stream, pace } = this.#options;
     try {
       const place = this.#options.admit(call, {
         remote: () => call.remote,
         end: () => this.#cut(),
       });
       if (place !== undefined) this.#stranger = { place, bytes: 0 };
+      else if (http2Stream !== undefined) pace.vouchFor(http2Stream);
     } catch (refusal) {
       return this.close(statusOf(refusal));
     }
     this.#listener = this.#options.accept(call, this);
-    if (this.#options.http2Stream !== undefined) this.#stranger?.place.hold(1);
+    if (http2Stream !== undefined) this.#stranger?.place.hold(1);
   }
 
   #count(chunk: Buffer): void {

@@ -38,6 +38,7 @@ import { ReloadableServerCredentials, type ServerTls } from './server-credential
 import { hookSessions, setStreamWindow } from './server-internals.ts';
 import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
 import { Sessions } from './sessions.ts';
+import { StrangerPace } from './stranger-pace.ts';
 import { type Admit, admission, type Identify } from './strangers.ts';
 
 export interface GrpcServerOptions {
@@ -81,6 +82,7 @@ export class GrpcServer implements RpcServer {
   readonly #received: HeldBytes;
   readonly #answers: HeldBytes;
   readonly #admit: Admit;
+  readonly #pace: StrangerPace;
   readonly #turnsOf: ReturnType<typeof turnsByConnection>;
   readonly #inflation = new Inflation();
   readonly #credentials: ReloadableServerCredentials | undefined;
@@ -102,6 +104,7 @@ export class GrpcServer implements RpcServer {
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new Sessions(options.clock);
+    this.#pace = new StrangerPace(clock, this.#logger);
     this.#turnsOf = turnsByConnection(clock);
     this.#received = new HeldBytes(
       this.#bounds.receiveBytesMax ?? limits.rpcReceiveBytesMax,
@@ -156,6 +159,7 @@ export class GrpcServer implements RpcServer {
         },
         onSession: (session) => this.#sessions.opened(session),
         onStream: (http2Stream, headers) => {
+          this.#pace.arrived(http2Stream);
           const turns = this.#turnsOf(http2Stream);
           this.#arriving = { http2Stream, turns, inflate: this.#inflation.takeOver(headers) };
         },
@@ -273,6 +277,7 @@ export class GrpcServer implements RpcServer {
       received: this.#received,
       answers: this.#answers,
       admit: this.#admit,
+      pace: this.#pace,
       ...this.#arriving,
     });
     this.#arriving = undefined;

@@ -1,12 +1,12 @@
 /** What somebody without a token gets of a node's address for clients, and what it makes the node hold (row F24). */
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { constants } from 'node:http2';
+import { type ClientHttp2Stream, constants } from 'node:http2';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { RunningNode } from '../../../broker/main/node.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -32,10 +32,10 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-const port = () => Number(node.addresses.grpc.split(':')[1]);
+const port = (of = node) => Number(of.addresses.grpc.split(':')[1]);
 
-function dial(settings = {}): RawClient {
-  const client = new RawClient(port(), settings);
+function dial(settings = {}, at = port()): RawClient {
+  const client = new RawClient(at, settings);
   clients.push(client);
   return client;
 }
@@ -67,19 +67,78 @@ it('a stranger asks for health in few bytes, whether they are compressed or not'
   expect(packed.grpcStatus).toBe('8');
 });
 
+const times = <Item>(length: number, make: () => Item): Item[] => Array.from({ length }, make);
+const ask = (client: RawClient, headers = {}) => client.call(healthCheck.path, nothing, headers);
+const statusesOf = async (calls: ReturnType<typeof ask>[]) =>
+  (await Promise.all(calls)).map(({ grpcStatus }) => grpcStatus);
+
+/** Connections that are up. What is then written in one turn is there before the node, of this process, reads any. */
+async function dialled(count: number, at = port()): Promise<RawClient[]> {
+  const more = times(count, () => dial({}, at));
+  await Promise.all(more.map((client) => client.call('/no.Such/Method', nothing)));
+  return more;
+}
+
+const [flooding, floodingFromMany] = limits.rpcStrangerTurnCallsMax;
+
+it.each([healthCheck.path, produceService.produce.path, '/no.Such/Method'])(
+  'strangers that flood %s lose their connections, and nobody else does (F35)',
+  async (path) => {
+    const flooders = await dialled(8);
+    const [balancer, fresh, rotated] = [dial(), dial(), dial()];
+    await Promise.all([ask(balancer), ask(fresh), ask(rotated, known)]);
+    const flood = flooders.flatMap((client) => times(200, () => client.call(path, nothing)));
+    const served = [
+      ...times(flooding.own, () => ask(balancer)),
+      ...times(100, () => ask(fresh, known)),
+      ...times(100, () => ask(rotated, { authorization: 'Bearer former' })),
+    ];
+    const answered = (await statusesOf(flood)).filter((status) => status !== undefined);
+    expect(answered.length).toBeLessThanOrEqual(flooding.all + flooders.length * flooding.own);
+    expect(new Set(await statusesOf(served))).toEqual(new Set(['0']));
+  },
+);
+
+it('strangers that flood by a few calls on each of many connections lose them; a probe does not', async () => {
+  const flooders = await dialled(160);
+  const probe = dial();
+  await ask(probe);
+  const flood = flooders.flatMap((client) => times(flooding.own, () => ask(client)));
+  expect((await ask(probe)).grpcStatus).toBe('0');
+  const answered = (await statusesOf(flood)).filter((status) => status !== undefined);
+  expect(answered.length).toBeLessThanOrEqual(floodingFromMany.all + flooders.length);
+});
+
+it('a client with a wrong token is told so in each of all the calls that it begins at once', async () => {
+  const client = dial();
+  const calls = times(limits.rpcStreamsPerConnectionMax, () =>
+    client.call(produceService.produce.path, nothing, { authorization: 'Bearer wrong' }),
+  );
+  expect(new Set(await statusesOf(calls))).toEqual(new Set(['16']));
+});
+
+it('a node that asks for no token knows every caller, however many call at once', async () => {
+  const open = await startLoneNode(join(folder, 'open'), {});
+  onTestFinished(() => open.abandon());
+  const callers = await dialled(4, port(open));
+  const calls = callers.flatMap((client) => times(200, () => ask(client)));
+  expect(new Set(await statusesOf(calls))).toEqual(new Set(['0']));
+});
+
 it('strangers keep a bounded number of watches, also unread ones, and a probe still gets through', async () => {
   const each = limits.rpcStreamsPerConnectionMax;
-  const watchers = Array.from({ length: limits.rpcStrangerCallsMax / each + 1 }, () =>
-    dial({ initialWindowSize: 0 }),
-  );
-  const watches = watchers.flatMap((client) =>
-    Array.from({ length: each }, () => client.open(healthWatch.path).end(nothing)),
-  );
-  await Promise.all(
-    watches.map((watch) =>
-      Promise.race([once(watch, 'response'), endOf(watch)]).catch(() => undefined),
-    ),
-  );
+  const watches: ClientHttp2Stream[] = [];
+  // One connection after the other: all at once would be a flood.
+  while (watches.length <= limits.rpcStrangerCallsMax) {
+    const client = dial({ initialWindowSize: 0 });
+    const more = Array.from({ length: each }, () => client.open(healthWatch.path).end(nothing));
+    watches.push(...more);
+    await Promise.all(
+      more.map((watch) =>
+        Promise.race([once(watch, 'response'), endOf(watch)]).catch(() => undefined),
+      ),
+    );
+  }
   const open = () => watches.filter((watch) => !watch.closed).length;
   await expect.poll(open).toBe(limits.rpcStrangerCallsMax);
   expect((await dial().call(healthCheck.path, nothing)).grpcStatus).toBe('0');
