@@ -71,7 +71,7 @@ export class RecordBuffer {
   /** Puts a record into a batch, if that can be done at once. Throws what is wrong with the record. */
   place(record: ProducerRecord, acks: Acks): Placing {
     if (!this.#isOpen) return 'full';
-    if (this.#line.awaits(record)) return 'unknown-place';
+    if (this.#line.awaited(record) !== undefined) return 'unknown-place';
     const topic = this.#topics.of(record);
     if (topic === undefined) return 'unknown-place';
     const deadlineMs = this.#deadlineMs();
@@ -211,11 +211,11 @@ export class RecordBuffer {
   }
 
   #topicOf({ isAsked }: Waiting, record: ProducerRecord): WrittenTopic | undefined {
-    return this.#line.awaits(record) ? undefined : this.#topics.of(record, isAsked);
+    return this.#line.awaited(record) === undefined ? this.#topics.of(record, isAsked) : undefined;
   }
 
   #awaitPlace(record: ProducerRecord, waiting: Waiting): void {
-    const place = this.#topics.unknownOf(record);
+    const place = this.#line.awaited(record) ?? this.#topics.unknownOf(record);
     if (this.#line.pushUnknown(place, waiting)) this.#options.placeWanted(place);
   }
 

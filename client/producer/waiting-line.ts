@@ -115,10 +115,13 @@ export class WaitingLine {
     }
   }
 
-  /** True while something waits for that topic or partition: what is sent to it waits behind. */
-  awaits({ topic, partition }: UnknownPlace): boolean {
-    if (this.#byPlace.size === 0) return false;
-    return this.#byPlace.has(topic) || this.#byPlace.has(nameOf({ topic, partition }));
+  /**
+   * What others wait for, of that partition or its topic: what is sent to it waits behind them. Both are waited for
+   * only if the topic has gone since the partition was asked for, which is then the older question.
+   */
+  awaited({ topic, partition }: UnknownPlace): UnknownPlace | undefined {
+    if (this.#byPlace.size === 0) return undefined;
+    return [{ topic, partition }, { topic }].find((place) => this.#byPlace.has(nameOf(place)));
   }
 
   /** The record waits until its place is known; false if others wait for that already. */
