@@ -186,7 +186,8 @@ export class LeaderSender {
     // Once a batch does not fit, the message leaves: it is not filled up with what has only just begun.
     let isFull = false;
     for (const partition of this.#ready) {
-      for (;;) {
+      // Not all were looked at when the bytes were counted: one may have another leader by now.
+      while (partition.sender === this) {
         const batch = partition.queue.next(nowMs);
         if (batch === undefined) break;
         acks ??= batch.plan.acks;

@@ -1,0 +1,61 @@
+/** What is left over when the lead has moved or a stream has ended: records that gather, and answers that come late. */
+import { expect, it } from 'vitest';
+import { lostWith } from '../../../client/producer/lost-stream.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
+
+it('a record that gathered for the former leader does not leave with a message to it', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  cluster.grow(topic, 3);
+  cluster.elect(topic, 1, 1);
+  const producer = hw.producer({ acks: 'none', closeTimeoutMs: 100 });
+  const send = (partition: number, value: string) =>
+    producer.send({ topic: 'orders', partition, value });
+  // While an answer is owed, records gather.
+  for (const partition of topic.partitions.slice(2)) partition.isAckHeld = true;
+  producer.send({ topic: 'orders', partition: 2 }, { acks: 'all' }).catch(() => undefined);
+  await cluster.time.advance(50);
+  const sends = [send(0, 'stays'), send(1, 'moves')];
+  cluster.elect(topic, 1, 2);
+  await cluster.time.advance(1);
+  sends.push(send(0, 'x'.repeat(limits.rpcMessageBytesTarget)));
+  await cluster.run(Promise.all(sends));
+  await cluster.time.advance(10);
+  expect(topic.partitions[1]?.values()).toEqual(['moves']);
+});
+
+it.each([
+  ['an acknowledgement', []],
+  ['a refusal', ['INVALID_RECORD' as const]],
+])('%s of the former leader does not decide the attempt at the next one', async (_, refusals) => {
+  const { cluster, topic, hw } = await ordersCluster();
+  const producer = hw.producer({ acks: 'leader' });
+  await cluster.run(producer.send({ topic: 'orders', value: 'first' }));
+  topic.partitions[0]?.refusals.push(...refusals);
+  cluster.network.hold('b1', 'client');
+  cluster.network.hold('client', 'b2');
+  const sent = producer.send({ topic: 'orders', value: 'second' });
+  await cluster.time.advance(10);
+  cluster.elect(topic, 0, 2, 1 - refusals.length);
+  await cluster.time.advance(2_500);
+  cluster.goOn(1);
+  await cluster.time.advance(10);
+  cluster.goOn(2);
+  expect(await cluster.run(sent)).toMatchObject({ offset: 1n, storedBy: [2] });
+  expect(topic.partitions[0]?.values()).toEqual(['first', 'second']);
+});
+
+it.each([
+  ['CONNECTION_LOST', 'not-written', 'CONNECTION_LOST', 'not-written'],
+  ['CONNECTION_LOST', 'maybe-written', 'CONNECTION_LOST', 'maybe-written'],
+  ['OVERLOADED', 'not-written', 'CONNECTION_LOST', 'maybe-written'],
+  ['CLOSED', 'not-written', 'CONNECTION_LOST', 'maybe-written'],
+  ['UNAUTHENTICATED', 'not-written', 'UNAUTHENTICATED', 'not-written'],
+] as const)(
+  'a stream that ends with %s, %s, ends its writes with %s, %s',
+  (end, said, code, outcome) => {
+    const reason = new HighwaterError(end, 'the end', { outcome: said });
+    expect(lostWith(reason, 'b1:9092')).toMatchObject({ code, outcome });
+  },
+);
