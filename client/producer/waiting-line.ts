@@ -155,7 +155,8 @@ export class WaitingLine {
     // Whose turn has come may still have to wait for its place, and then has another turn.
     await this.#turnsOver();
     const names = [...this.#byPlace.keys()];
-    if (names.length === 0) return;
+    // A place may have become known since the turns were counted.
+    if (names.length === 0 && this.#resolved.length === 0) return;
     await Promise.all(
       names.map((name) => new Promise<void>((resolve) => this.#onPlace.push({ name, resolve }))),
     );
