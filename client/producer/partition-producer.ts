@@ -209,9 +209,7 @@ export class PartitionProducer {
       batch.plan.waiters.failed(error, batch.recordCount);
       this.#host.batchOver(batch);
     }
-    const isIdentityWanted =
-      this.#host.isIdempotent && this.queue.sequence.identity === undefined && !this.queue.isEmpty;
-    if (isIdentityWanted) this.#host.identityWanted(this);
+    if (this.queue.waitsForIdentity && !this.queue.isEmpty) this.#host.identityWanted(this);
     this.wake();
   }
 

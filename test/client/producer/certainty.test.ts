@@ -63,6 +63,17 @@ describe('certainty in stages', () => {
     expect(results).toMatchObject([{ partition: 0, endOffset: 5n, isReached: true }]);
   });
 
+  it('at a barrier covers the last record of the last of several leaders', async () => {
+    const { topic, producer } = await open();
+    for (const leader of [2, 2, 3, 3]) {
+      if (topic.partitions[0]?.leader !== leader) cluster.elect(topic, 0, leader);
+      await cluster.run(producer.send({ topic: 'orders', value: 'kept' }));
+    }
+    cluster.elect(topic, 0, 1, 1);
+    const error = await cluster.run(rejection(producer.barrier({ acks: 'all' })), 2_000);
+    expect(error.code).toBe('LEADERSHIP_LOST');
+  });
+
   it('at a barrier says of every partition that its records were lost', async () => {
     const { topic, producer } = await open(3);
     const send = (partition: number) =>

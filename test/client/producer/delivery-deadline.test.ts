@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import type { ProducerRetry } from '../../../client/index.ts';
+import type { Producer, ProducerRetry } from '../../../client/index.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
@@ -165,4 +165,22 @@ it('what waits for a first leader does not wait for a broker that hangs to tell 
   cluster.hang(1);
   cluster.elect(topic, 0, 2);
   expect(await cluster.run(sent, 3_000)).toMatchObject({ offset: 0n });
+});
+
+it.each([
+  ['is acknowledged', (): void => cluster.goOn(1)],
+  ['is ended by a close', (producer: Producer) => producer.close()],
+])('a late record that %s after all is counted once', async (_, end) => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 400 });
+  const writer = producer.writer();
+  await cluster.run(producer.send(record));
+  cluster.hang(1);
+  void writer.write(record);
+  await cluster.time.advance(1_000);
+  void end(producer);
+  await cluster.time.advance(10);
+  expect([writer.writtenCount, writer.failedCount, producer.bufferedBytes]).toEqual([0, 1, 0]);
+  expect(() => writer.write(record)).toThrow('not delivered in time');
 });

@@ -3,6 +3,7 @@ import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/next-record.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
@@ -80,4 +81,21 @@ it('a writer whose records lie between those of others is told of each of its ow
   });
   expect(await cluster.run(writer.flush())).toEqual({ written: 16, degraded: 0 });
   expect(await cluster.run(Promise.all(sends))).toEqual([2n, 7n, 12n, 17n]);
+});
+
+it('a record that fits no more fails alone, and its neighbour is as it was sent, also after a wait for room', async () => {
+  const producer = hw.producer({ bufferBytesMax: 10_000 });
+  const small = { key: 'k', value: 'v', headers: { h: Buffer.from('1') }, timestamp: 7 };
+  let sends: Promise<unknown>[] = [];
+  await lowerBehind(() => {
+    const large = (bytes: number) =>
+      rejection(producer.send({ topic: 'orders', value: Buffer.alloc(bytes) }));
+    sends = [large(10_000), large(2_000), producer.send({ topic: 'orders', ...small })];
+    small.headers.h.write('2');
+  });
+  const refusal = { code: 'RECORD_TOO_LARGE', outcome: 'not-written' };
+  expect(await cluster.run(Promise.all(sends))).toMatchObject([refusal, refusal, { offset: 0n }]);
+  const read = await cluster.run(nextRecord(hw.reader({ topic: 'orders' })));
+  expect([read.key?.toString(), read.text(), read.timestamp]).toEqual(['k', 'v', 7]);
+  expect(read.headers).toEqual([{ key: 'h', value: Buffer.from('1') }]);
 });

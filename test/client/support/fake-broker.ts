@@ -175,7 +175,10 @@ export class FakeBroker {
         throw new HighwaterError('UNSUPPORTED_VERSION', 'no producer ids here');
       if (!cluster.hasController)
         throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
-      return { producerId: producerId(cluster.nextProducer++), producerEpoch: producerEpoch(0) };
+      return {
+        producerId: producerId(cluster.nextProducer++),
+        producerEpoch: producerEpoch(cluster.firstProducerEpoch),
+      };
     });
     this.#server.unary(produceService.awaitStored, async (request) => {
       const { partition } = this.find(request);

@@ -69,6 +69,8 @@ export class FakeCluster {
   /** InitProducer is refused with this. */
   givesProducerIds = true;
   nextProducer = 1;
+  /** The epoch that ids are given with. */
+  firstProducerEpoch = 0;
   #machines = 0;
   #topicsMade = 0;
   readonly #clients: Client[] = [];
