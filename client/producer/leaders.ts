@@ -16,8 +16,8 @@ export interface LeadersOptions {
   readonly metadata: MetadataWatch;
   readonly createSender: (address: string) => LeaderSender;
   readonly sweepMs: number;
-  /** Looks at the deadlines of what is in no partition yet. */
-  readonly expire: (nowMs: number) => void;
+  /** Looks at the deadlines of what is in no partition yet; true if that has to be done again for its own sake. */
+  readonly expire: (nowMs: number) => boolean;
   /** Nothing waits for an answer. */
   readonly calm: () => void;
 }
@@ -168,8 +168,7 @@ export class Leaders {
 
   #sweep(): void {
     const nowMs = this.#options.clock.now();
-    this.#options.expire(nowMs);
-    let isWaiting = false;
+    let isWaiting = this.#options.expire(nowMs);
     for (const partition of this.#partitions) {
       partition.expire(nowMs);
       if (partition.queue.isEmpty) continue;

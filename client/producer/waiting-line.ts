@@ -100,19 +100,14 @@ export class WaitingLine {
     this.#marks = this.#marks.filter((mark) => mark.left > 0);
   }
 
-  /** Fails what has found no room in time; its turn passes it over. */
-  expire(nowMs: number): void {
-    for (const line of [this.#resolved, this.#line]) {
-      for (let at = 0; at < line.length; at++) {
-        const waiting = line.at(at) as Waiting;
-        const { sent, next } = waiting;
-        if (sent.deadlineMs === undefined || next === sent.records.length) continue;
-        // Who came later has more time left.
-        if (sent.deadlineMs > nowMs) break;
-        waiting.next = sent.records.length;
-        sent.failed(noRoomError(), sent.records.length - next);
-      }
-    }
+  /** Fails what has found no room, or no place, in time; its turn passes it over. True while a place is waited for. */
+  expire(nowMs: number): boolean {
+    for (const line of [this.#resolved, this.#line])
+      failLate(line, nowMs, 'there was no room for it');
+    // The question for a place takes a whole time, of which a record may have spent some waiting for room.
+    for (const [name, line] of this.#byPlace)
+      failLate(line, nowMs, `nobody said whether there is ${JSON.stringify(name)}`);
+    return this.#byPlace.size > 0;
   }
 
   /**
@@ -188,12 +183,16 @@ export class WaitingLine {
   }
 }
 
-function noRoomError(): HighwaterError {
-  return new HighwaterError(
-    'DEADLINE_EXCEEDED',
-    'not delivered in time: there was no room for it',
-    {
-      outcome: 'not-written',
-    },
-  );
+function failLate(line: Queue<Waiting> | readonly Waiting[], nowMs: number, why: string): void {
+  for (let at = 0; at < line.length; at++) {
+    const waiting = line.at(at) as Waiting;
+    const { sent, next } = waiting;
+    if (sent.deadlineMs === undefined || next === sent.records.length) continue;
+    // Who came later has more time left.
+    if (sent.deadlineMs > nowMs) return;
+    waiting.next = sent.records.length;
+    const message = `not delivered in time: ${why}`;
+    const error = new HighwaterError('DEADLINE_EXCEEDED', message, { outcome: 'not-written' });
+    sent.failed(error, sent.records.length - next);
+  }
 }

@@ -93,7 +93,10 @@ export function createWriting(
       memory,
       line,
       deliveryTimeoutMs: settings.deliveryTimeoutMs,
-      placeWanted: hooks.placeWanted,
+      placeWanted: (place) => {
+        hooks.placeWanted(place);
+        leaders.watch();
+      },
       begun: (batch) => {
         hooks.unresolved.add(batch);
         leaders.watch();

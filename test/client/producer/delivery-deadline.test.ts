@@ -184,3 +184,13 @@ it.each([
   expect([writer.writtenCount, writer.failedCount, producer.bufferedBytes]).toEqual([0, 1, 0]);
   expect(() => writer.write(record)).toThrow('not delivered in time');
 });
+
+it('a record that has waited for room gets no new time to wait for its topic', async () => {
+  const producer = await stuck(2_000);
+  cluster.hasController = false;
+  for (let count = 0; count < 3; count++) void rejection(producer.send(record));
+  await cluster.time.advance(1_000);
+  const error = await cluster.run(rejection(producer.send({ topic: 'unheard' })), 2_500);
+  expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'not-written' });
+  expect(error.message).toContain('unheard');
+});
