@@ -25,7 +25,7 @@ it('what waits for an id, a topic or room fails as not written, and nobody waits
     producer.send(record),
     producer.sendBatch([record, record]),
   ].map(rejection);
-  const waits = [writer.write(record), producer.ready(), producer.flush()];
+  const waits = [Promise.resolve(writer.write(record)), producer.ready(), producer.flush()];
   await cluster.run(producer.close({ timeoutMs: 100 }), 200);
   sends.push(rejection(producer.sendBatch([record])), rejection(writer.flush()));
   for (const error of await cluster.run(Promise.all(sends), 1))
