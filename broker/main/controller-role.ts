@@ -16,7 +16,7 @@ import { tellOwnElection } from '../../controller/own-election.ts';
 import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { Quorum } from '../../controller/raft/driver.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
-import { raftTiming } from '../../controller/raft/timing.ts';
+import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
 import { VoterChanges } from '../../controller/voter-changes.ts';
 import { voterFeatures } from '../../controller/voter-features.ts';
@@ -49,8 +49,6 @@ export interface ControllerRoleOptions {
   readonly electionMs: number;
   onFailure(error: unknown): void;
 }
-
-const MiB = 1024 * 1024;
 
 export class ControllerRole {
   readonly quorum: Quorum;
@@ -97,7 +95,7 @@ export class ControllerRole {
 
   static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
     const { machine, endpoint, nodeId, storageId, store, electionMs } = options;
-    const { clock, random, logger } = machine;
+    const { clock, random, logger, snapshots = snapshotSizes } = machine;
     const quorumStore = await openFounded(options, store);
     const state = new MetadataMachine(logger);
     const self = voterId(nodeId, storageId);
@@ -109,8 +107,8 @@ export class ControllerRole {
       clock,
       random,
       logger,
-      timing: raftTiming(electionMs),
-      snapshotEveryBytes: 16 * MiB,
+      timing: raftTiming(electionMs, snapshots),
+      snapshotEveryBytes: snapshots.everyBytes,
       ...(machine.rules === undefined ? {} : { rules: machine.rules.quorum }),
       onFatal: (error) => options.onFailure(error),
     });

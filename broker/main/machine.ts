@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { RoundRules } from '../../controller/cluster/core/election-round.ts';
 import type { Rules as QuorumRules } from '../../controller/raft/core/rules.ts';
+import type { SnapshotSizes } from '../../controller/raft/timing.ts';
 import {
   createTcpNetwork,
   type LinkCredentials,
@@ -73,6 +74,8 @@ export interface Machine {
   readonly rules?: NodeRules;
   /** Bounds of the logs that depend on the machine, or that a simulation makes so small that they are reached. */
   readonly logLimits?: Partial<LogLimits>;
+  /** Of the controllers' metadata, where a simulation makes them so small that they are reached. */
+  readonly snapshots?: SnapshotSizes;
   /** Writes out what was logged. */
   flushLog(): void;
 }

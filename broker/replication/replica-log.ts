@@ -79,10 +79,6 @@ export class ReplicaLog implements LogListener {
     return this.#log.storedEnd;
   }
 
-  get highWatermark(): Offset {
-    return this.#log.highWatermark;
-  }
-
   get verifiedEpoch(): LeaderEpoch {
     return this.#log.verifiedEpoch ?? leaderEpoch(0);
   }

@@ -2,7 +2,9 @@
  * What only some seeds do besides. Each is drawn from a source of its own, named after it, so that the
  * seeds without it stay what they were.
  */
+
 import type { LogLimits } from '../../../broker/log/log-config.ts';
+import type { SnapshotSizes } from '../../../controller/raft/timing.ts';
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { TopicPlan, WriterPlan } from './cluster-swarm.ts';
 
@@ -53,6 +55,7 @@ export interface ExtraPlans {
   readonly voters?: VotersPlan | undefined;
   readonly compacted?: CompactedPlan | undefined;
   readonly bounds?: BoundsPlan | undefined;
+  readonly snapshots?: SnapshotSizes | undefined;
   readonly reshaping?: ReshapingPlan | undefined;
   readonly moving?: MovingPlan | undefined;
 }
@@ -68,6 +71,7 @@ export function drawExtraPlans(random: SeededRandom, roles: Roles): ExtraPlans {
     voters: controllers < 2 ? undefined : drawVoters(random.fork('voters')),
     compacted: drawCompacted(random.fork('compacted'), brokers),
     bounds: drawBounds(random.fork('bounds')),
+    snapshots: drawSnapshots(random.fork('snapshots')),
     reshaping: drawReshaping(random.fork('reshaping')),
     moving: brokers < 2 ? undefined : drawMoving(random.fork('moving')),
   };
@@ -116,6 +120,16 @@ function drawCompacted(random: SeededRandom, brokers: number): CompactedPlan | u
     },
     keys: 1 + random.below(8),
     checkMs: 200 + random.below(600),
+  };
+}
+
+/** Controllers start from snapshots of the metadata, and send them to each other, as after months. */
+function drawSnapshots(random: SeededRandom): SnapshotSizes | undefined {
+  if (random.below(3) > 0) return undefined;
+  return {
+    everyBytes: 200 + random.below(3_000),
+    trailingBytes: random.below(2) * 500,
+    chunkBytes: 300 + random.below(3_000),
   };
 }
 

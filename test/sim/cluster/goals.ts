@@ -37,6 +37,7 @@ export const clusterGoals: readonly string[] = [
   'quorum-stepped-down no-majority-heard',
   'quorum-stepped-down higher-term',
   'quorum-log-cut',
+  'quorum-snapshot-installed',
   'quorum-campaign transfer',
   // Disks.
   'journal flushed',

@@ -11,6 +11,7 @@ export const reducibleParts = [
   'compacted',
   'voters',
   'bounds',
+  'snapshots',
   'reshaping',
   'moving',
   'readers',
@@ -52,6 +53,8 @@ function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm
       return { voters: undefined };
     case 'bounds':
       return { bounds: undefined };
+    case 'snapshots':
+      return { snapshots: undefined };
     case 'reshaping':
       return { reshaping: undefined };
     case 'moving':

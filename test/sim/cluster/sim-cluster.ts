@@ -3,6 +3,7 @@
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { ClientMachine } from '../../../client/connection/broker-channels.ts';
+import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -48,7 +49,7 @@ export class SimCluster {
         flushMs: swarm.flushMs,
         crashMode: swarm.crashMode,
         rules,
-        logLimits: swarm.bounds,
+        bounds: { logLimits: swarm.bounds ?? {}, snapshots: swarm.snapshots ?? snapshotSizes },
         clockRate: rate,
         wallSkewMs,
         settings: new Map([

@@ -3,7 +3,6 @@
  * of virtual time, memory disk and memory networks. The disk outlives the processes; a process can be
  * killed, stopped and continued, stopped in order, lose power, and find an empty disk.
  */
-import type { LogLimits } from '../../../broker/log/log-config.ts';
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
@@ -30,8 +29,8 @@ export interface SimNodeOptions {
   readonly crashMode: 'prefix' | 'random';
   /** Undefined: every rule holds. */
   readonly rules: NodeRules | undefined;
-  /** Undefined: the bounds of the product. */
-  readonly logLimits: Partial<LogLimits> | undefined;
+  /** Where absent, those of the product. */
+  readonly bounds?: Pick<Machine, 'logLimits' | 'snapshots'>;
   /** How fast the node's clock runs, and how far its wall clock is off. */
   readonly clockRate: number;
   readonly wallSkewMs: number;
@@ -274,10 +273,10 @@ export class SimNode {
 
   #machine(clock: VirtualClock, random: Machine['random']): Machine {
     const logger = nodeStory(this.#world, this.id, clock);
-    const { rules, logLimits } = this.#options;
+    const { rules, bounds } = this.#options;
     return {
       ...(rules === undefined ? {} : { rules }),
-      ...(logLimits === undefined ? {} : { logLimits }),
+      ...bounds,
       clock,
       random,
       fileSystem: this.disk.mount(clock),

@@ -20,7 +20,7 @@ async function written() {
       ['heartbeat-ms', '100'],
       ['election-ms', '300'],
     ]);
-    const disk = { flushMs: 1, crashMode: 'prefix', logLimits: undefined } as const;
+    const disk = { flushMs: 1, crashMode: 'prefix' } as const;
     const clock = { clockRate: 1, wallSkewMs: 0 };
     const node = new SimNode(world, rpc, { id, settings, ...disk, ...clock, rules: undefined });
     node.start();

@@ -17,7 +17,7 @@ it('registers with an empty disk all the same, though its own controller hears o
   world.network.setDefaultDelay({ latencyMs: 1, jitterMs: 0 });
   const rpc = new MemoryRpcNetwork({ latencyMs: () => 1 });
   const node = (id: number): SimNode => {
-    const disk = { flushMs: 1, crashMode: 'prefix', logLimits: undefined } as const;
+    const disk = { flushMs: 1, crashMode: 'prefix' } as const;
     const clock = { clockRate: 1, wallSkewMs: 0 };
     const made = new SimNode(world, rpc, { id, settings, ...disk, ...clock, rules: undefined });
     made.start();
