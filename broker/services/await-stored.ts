@@ -14,11 +14,11 @@ import { epochAt } from '../log/core/epoch-history.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import type { Leader, PartitionState } from '../replication/core/state.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { movedWithin } from './moved-within.ts';
+import { watchMoves } from './moved-within.ts';
 
 const waitMsMax = 120_000;
-/** Stored ends of followers move without the watermark: they are looked at this often. */
-const lookMs = 10;
+/** Stored ends move without the watermark: they are looked at, the less often the longer they are waited for. */
+const lookMs = { min: 10, max: 250, shareOfWait: 0.25 };
 
 /** Resolves when the level is reached or the time has ended; `signal` tells that nobody waits any more. */
 export function awaitStored(
@@ -65,6 +65,7 @@ async function watchStored(
   deadlineMs: number,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal | undefined },
 ): Promise<AwaitStoredResponse> {
+  const sinceMs = clock.now();
   for (;;) {
     signal?.throwIfAborted();
     const leader = leaderOf(replica, request);
@@ -73,7 +74,10 @@ async function watchStored(
     if (isReached(replica, storedBy, request)) return { reached: true, ...answer };
     const leftMs = deadlineMs - clock.now();
     if (leftMs <= 0) return { reached: false, ...answer };
-    await movedWithin(replica, clock, Math.min(leftMs, lookMs));
+    const pauseMs = Math.max(lookMs.min, (clock.now() - sinceMs) * lookMs.shareOfWait);
+    // Beyond the records the watermark says nothing of them, and each later write would wake all who wait.
+    const watched = replica.watermark < request.endOffset ? [replica] : [];
+    await watchMoves(watched, clock, Math.min(leftMs, pauseMs, lookMs.max), signal).over;
   }
 }
 
@@ -95,7 +99,7 @@ function isHeld(
   log: PartitionState['log'],
   { endOffset, leaderEpoch }: AwaitStoredRequest,
 ): boolean {
-  // What was deleted since had been committed.
+  // Deleted since, with its history: what lay there was committed, and whose it was nobody can tell any more.
   if (endOffset <= log.start) return true;
   return endOffset <= log.end && epochAt(log.history, offset(endOffset - 1)) === leaderEpoch;
 }

@@ -10,12 +10,14 @@ import {
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
+import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
 import type { RpcHeaders } from '../../../proto/ports/rpc.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { leaderOfOne, report } from '../replication/one-leader.ts';
+import { scriptedLeader } from '../replication/scripted-leader.ts';
 
 const asked: AwaitStoredRequest = {
   ...{
@@ -78,6 +80,70 @@ it('under the next leader what it holds is judged, and what it does not hold is 
   await produce();
   expect(driver.log.storedEnd).toBe(2);
   await expect(world.run(ask(2))).rejects.toMatchObject({ code: 'LEADERSHIP_LOST' });
+});
+
+it.each([
+  [{ acks: 'leader' }, true],
+  [{ acks: 'all' }, false],
+  [{ acks: 'unspecified' }, false],
+  [{ replicas: 2 }, true],
+  [{ replicas: 3 }, false],
+] as const)('%o where a member in sync lacks it and another has it: %s', async (level, reached) => {
+  const { world, driver } = await leaderOfOne();
+  report(driver, 2, 1);
+  report(driver, 3, 0);
+  const answer = await world.run(awaitStored(driver, { ...asked, ...level }, world.clock));
+  expect(answer).toEqual({ reached, storedBy: [1, 2], isrSize: 2 });
+});
+
+/** A call that has waited for half a minute. */
+async function waitingLong(level: Partial<AwaitStoredRequest>) {
+  const leader = await leaderOfOne(
+    {},
+    scriptedLeader(() => {}),
+  );
+  const { world, driver } = leader;
+  let looks = 0;
+  const clock: Clock = {
+    wall: () => world.clock.wall(),
+    soon: (callback) => world.clock.soon(callback),
+    now: () => world.clock.now(),
+    after: (ms: number, callback: () => void) => {
+      looks++;
+      return world.clock.after(ms, callback);
+    },
+  };
+  const answer = awaitStored(driver, { ...asked, timeoutMs: 60_000, ...level }, clock);
+  await world.settle(30_000);
+  return { ...leader, answer, looks: () => looks };
+}
+
+it('who waits long for the watermark is told as soon as it has come', async () => {
+  const { driver, answer } = await waitingLong({ acks: 'all' });
+  report(driver, 3, 1);
+  expect(await answer).toMatchObject({ reached: true });
+});
+
+it('who waits long for a replica costs a few looks a second, however busy the partition is', async () => {
+  const { world, driver, produce, commit, answer, looks } = await waitingLong({ replicas: 3 });
+  for (let batch = 0; batch < 100; batch++) await produce().then(commit);
+  expect(looks()).toBeLessThan(200);
+  report(driver, 2, 1);
+  await world.settle(300);
+  expect(await answer).toMatchObject({ reached: true, storedBy: [1, 2, 3] });
+});
+
+it('a leader that is deposed meanwhile sends who waits to the next one', async () => {
+  const { world, driver, answer } = await waitingLong({ acks: 'all' });
+  const next = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(2) };
+  driver.step({ kind: 'metadata', metadata: metadata({ leader: nodeId(3), ...next }) });
+  await expect(world.run(answer)).rejects.toMatchObject({ code: 'NOT_LEADER' });
+});
+
+it('a leader that has not heard of the epoch of the receipt tells of no loss', async () => {
+  const { world, driver } = await leaderOfOne();
+  const answer = awaitStored(driver, { ...asked, leaderEpoch: leaderEpoch(2) }, world.clock);
+  await expect(answer).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });
 
 it('a caller that nobody knows is told of no topic', async () => {
