@@ -141,11 +141,11 @@ class MetadataStream {
     const { source } = this.#options;
     holdNames(this.#load, request.topics);
     const wanted = filterOf(request.topics);
-    // Of topics that were not wanted before, the client holds nothing of any revision.
-    const isWider = this.#isAsked && !isWithin(wanted, this.#wanted);
+    // Of topics that were not wanted before, or are not told yet, the client holds nothing of any revision.
+    const holdsAll = this.#told !== undefined && isWithin(wanted, this.#wanted);
     this.#wanted = wanted;
     this.#takesParts = request.takesParts;
-    this.#told = isWider ? undefined : source.imageAt(request.revision);
+    this.#told = this.#isAsked && !holdsAll ? undefined : source.imageAt(request.revision);
     this.#held = request.revision;
     this.#toldFacts = '';
     this.#isAsked = true;

@@ -49,8 +49,8 @@ describe('a stream of metadata', () => {
     return { updates, stream };
   }
 
-  function another(name: string, number: number): void {
-    const made = { topicId: topicId(uuid(number)), name, isInternal: false, config: new Map() };
+  function another(name: string, number: number, config = new Map<string, string>()): void {
+    const made = { topicId: topicId(uuid(number)), name, isInternal: false, config };
     known.take(after(known.image, record('topicCreated', { ...made, partitions: [state([2])] })));
   }
 
@@ -153,6 +153,30 @@ describe('a stream of metadata', () => {
       [true, 2],
       [false, 0],
     ]);
+  });
+
+  it('begins anew for them also where the next question comes before the answer', async () => {
+    another('other', 203);
+    const { updates, stream } = await watching({ topics: ['orders'] });
+    const held = { revision: known.image.revision, takesParts: false };
+    stream.send({ ...held, topics: ['orders', 'other'] });
+    stream.send({ ...held, topics: ['other'] });
+    await bed.time.advance(10);
+    expect(updates.flatMap(({ topics }) => topics.map(({ name }) => name))).toContain('other');
+  });
+
+  it('tells who does not read less often, and everything once it does', async () => {
+    const { updates, stream } = await watching({});
+    const long = new Map([['note', 'x'.repeat(500_000)]]);
+    stream.pause();
+    for (let at = 0; at < 30; at++) {
+      another(`t${at}`, 200 + at, long);
+      await bed.time.advance(10);
+    }
+    stream.resume();
+    await bed.time.advance(100);
+    expect(updates.length).toBeLessThan(30);
+    expect(updates.flatMap(({ topics }) => topics)).toHaveLength(31);
   });
 
   it('says when its broker has lost touch, and when it is back', async () => {
