@@ -85,7 +85,8 @@ class EventStream {
       const { reader, follows } = this.#asked;
       const isCaughtUp = await this.#page(reader, follows);
       if (isCaughtUp !== undefined) heardMs = clock.now();
-      if (isCaughtUp === true && !follows) return this.#stream.end();
+      const isAskedAnew = this.#asked.reader !== reader;
+      if (isCaughtUp === true && !follows && !isAskedAnew) return this.#stream.end();
       // It reaches no controller any more: another broker tells the rest.
       if (source.isOver) return this.#stream.cancel(brokerStops());
       if (clock.now() - heardMs > patienceMs) {

@@ -3,7 +3,10 @@ import { beforeEach, expect, it } from 'vitest';
 import { openAuthorizer } from '../../../broker/access/authorizer.ts';
 import { registerEvents } from '../../../broker/services/event-stream.ts';
 import { Journal, type JournalQuery } from '../../../controller/cluster/core/journal.ts';
-import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
+import {
+  adminService,
+  type WatchEventsRequest,
+} from '../../../proto/generated/highwater/v1/admin.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { revision, type Term, term } from '../../../proto/model/offset.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
@@ -12,21 +15,24 @@ let bed: MemoryBed;
 let active: {
   journal: Journal;
   term: Term;
-  readonly activeController: NodeId;
+  activeController: NodeId | undefined;
   readonly isOver: false;
 };
 let changes: number;
 let told: string[];
+let closedWith: string[];
 
 beforeEach(() => {
   bed = new MemoryBed();
   active = { journal: new Journal(), term: term(1), activeController: nodeId(1), isOver: false };
   changes = 0;
   told = [];
+  closedWith = [];
   const call = (_to: unknown, _method: unknown, { fromSequence, limit }: JournalQuery) => {
     const { events: kept, ...page } = active.journal.read({ fromSequence, limit });
     const events = kept.map((event) => ({ ...event, evidence: new Map() }));
-    return Promise.resolve({ events, ...page, caughtUp: page.isCaughtUp });
+    const answer = { events, ...page, caughtUp: page.isCaughtUp };
+    return new Promise((resolve) => bed.serverClock.after(1, () => resolve(answer)));
   };
   registerEvents(bed.server, {
     ...{ authorizer: openAuthorizer, clock: bed.serverClock, links: { call } as never },
@@ -43,20 +49,22 @@ function record(...subjects: string[]): void {
   }
 }
 
-async function follow(fromSequence: number) {
+/** A stream that has asked each of these, by default to follow everything. */
+async function asking(...requests: Partial<WatchEventsRequest>[]) {
   const channel = await bed.start();
   const stream = channel.stream(adminService.watchEvents, {
     onMessage: ({ events }) => void told.push(...events.map(({ subject }) => subject)),
-    onClose() {},
+    onClose: (error) => void closedWith.push(error?.code ?? 'end'),
   });
-  stream.send({ fromSequence, kind: '', subject: '', follow: true });
+  for (const request of requests)
+    stream.send({ fromSequence: 0, kind: '', subject: '', follow: true, ...request });
   await bed.time.advance(1_000);
   return stream;
 }
 
 it('goes on when the only controller has started again, with an empty journal', async () => {
   record('a', 'b', 'c');
-  const stream = await follow(0);
+  const stream = await asking({});
   Object.assign(active, { journal: new Journal(), term: 2 });
   record('d');
   await bed.time.advance(1_000);
@@ -67,7 +75,7 @@ it('goes on when the only controller has started again, with an empty journal', 
 
 it('tells nothing from before its number when the same controller is elected again', async () => {
   record('a', 'b');
-  const stream = await follow(3);
+  const stream = await asking({ fromSequence: 3 });
   active.term = term(2);
   await bed.time.advance(1_000);
   record('c');
@@ -78,13 +86,49 @@ it('tells nothing from before its number when the same controller is elected aga
 });
 
 it.each(['kind', 'subject'])('refuses a %s that is longer than any (F32)', async (field) => {
-  const closedWith: unknown[] = [];
-  const stream = (await bed.start()).stream(adminService.watchEvents, {
-    onMessage() {},
-    onClose: (error) => void closedWith.push(error?.code),
-  });
-  stream.send({ fromSequence: 0, kind: '', subject: '', follow: true, [field]: 'x'.repeat(1_025) });
-  await bed.time.advance(1_000);
+  await asking({ [field]: 'x'.repeat(1_025) });
   expect(closedWith).toEqual(['INVALID_REQUEST']);
+  await bed.close();
+});
+
+it('ends behind the last page for who does not follow', async () => {
+  record(...Array.from({ length: 600 }, String));
+  await asking({ follow: false });
+  expect([told.length, closedWith]).toEqual([600, ['end']]);
+  await bed.close();
+});
+
+it('does what was asked last, though the question before it has had its whole answer', async () => {
+  await asking({ follow: false }, { follow: true });
+  record('a');
+  await bed.time.advance(1_000);
+  expect([told, closedWith]).toEqual([['a'], []]);
+  await bed.close();
+});
+
+it('outlasts an election, and ends where no controller answers for long', async () => {
+  await asking({});
+  await bed.time.advance(20_000);
+  active.activeController = undefined;
+  await bed.time.advance(5_000);
+  expect(closedWith).toEqual([]);
+  await bed.time.advance(10_000);
+  expect(closedWith).toEqual(['CONTROLLER_NOT_AVAILABLE']);
+  await bed.close();
+});
+
+it('keeps no pages for who does not read, and goes on with what the journal has by then', async () => {
+  const stream = await asking({});
+  stream.pause();
+  for (let at = 0; at < 20; at++) {
+    record('x'.repeat(1e6));
+    await bed.time.advance(1_000);
+  }
+  Object.assign(active, { journal: new Journal(), term: 2 });
+  record('last');
+  stream.resume();
+  await bed.time.advance(1_000);
+  expect(told.length).toBeLessThan(20);
+  expect([told.at(-1), closedWith]).toEqual(['last', []]);
   await bed.close();
 });
