@@ -156,12 +156,6 @@ export class GroupJournal {
       return;
     }
     this.#flights.push(dones);
-    if (builder.recordCount === 0) {
-      // Only barriers: they wait for what is under way.
-      this.#flights.pop();
-      for (const done of dones) this.append([], done);
-      return;
-    }
     // The tail cache counts the batch, and not the room that the builder had left.
     const batch = ownCopy(builder.seal());
     this.#pendingBytes += batch.length;
