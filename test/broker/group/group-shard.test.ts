@@ -253,3 +253,42 @@ it('topics that outgrow the group end it for nobody: what it takes of them is se
   expect(later.ended).toBeUndefined();
   expect(() => shard.join('i', joining('m3', ['a']), new Line())).toThrow(/at most 40000/);
 });
+
+it('a read waits for all that is on its way to the log, and fails with it', async () => {
+  const { time, log, shard } = await world();
+  const committing = shard.commit('g', commitOf('', 0, 7));
+  await time.advance(1);
+  const outcomes = Promise.allSettled([
+    committing,
+    shard.read('g', (state) => state?.offsets.size),
+  ]);
+  log.acknowledge('LEADERSHIP_LOST');
+  expect(await outcomes).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }]);
+});
+
+it('what was decided in the turn in which the shard is closed fails, and is not appended', async () => {
+  const { time, log, shard } = await world();
+  const committing = shard.commit('g', commitOf('', 0, 7));
+  shard.close();
+  await expect(committing).rejects.toMatchObject({ code: 'NOT_COORDINATOR' });
+  await time.advance(1);
+  expect(log.batches).toEqual([]);
+});
+
+it('a topic that comes while the log takes nothing is given out once it does', async () => {
+  let image = imageWithTopics({});
+  const { time, log, shard } = await world([], () => image);
+  const line = new Line();
+  shard.join('g', joining('m1', ['a']), line);
+  await time.advance(1);
+  image = imageWithTopics({ a: 2 });
+  log.isTaking = false;
+  shard.topicsChanged();
+  await time.advance(1);
+  expect(log.batches).toHaveLength(1);
+  log.isTaking = true;
+  shard.tick();
+  await time.advance(1);
+  log.acknowledge();
+  expect(line.told.at(-1)).toEqual([2, 2]);
+});

@@ -19,7 +19,7 @@ import { KnownMetadata } from './known-metadata.ts';
 describe('a proof of leadership', () => {
   let time: VirtualTime;
   let known: KnownMetadata;
-  let rounds: ((committed: Revision) => void)[];
+  let rounds: ((committed: Revision | Promise<never>) => void)[];
   let proof: LeadershipProof;
   let moved: () => void;
   const leader = { kind: 'leader', epoch: leaderEpoch(4), epochStart: offset(10) };
@@ -134,6 +134,24 @@ describe('a proof of leadership', () => {
     moved();
     await time.advance(1);
     expect(outcome).toBe('NOT_LEADER');
+  });
+
+  it('is given up where a new leader does not come to know', async () => {
+    replica.watermark = 9;
+    await asked();
+    await committed(known.image.revision);
+    await time.advance(6_000);
+    expect(outcome).toBe('NOT_CAUGHT_UP');
+  });
+
+  it('is given again after a round that has failed', async () => {
+    await asked();
+    rounds.shift()?.(Promise.reject(new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'none')));
+    await time.advance(1);
+    expect(outcome).toBe('CONTROLLER_NOT_AVAILABLE');
+    await asked();
+    await committed(known.image.revision);
+    expect(outcome).toBe('led');
   });
 
   it('is given up after a while', async () => {

@@ -1,14 +1,20 @@
 /** Row F34 of the bad-input table: writes that wait for a follower which does not answer. */
 import { expect, it } from 'vitest';
+import { failureOf } from '../../../broker/services/failure.ts';
+import { serveStream } from '../../../broker/services/produce-stream.ts';
+import { WaitingWrites } from '../../../broker/services/waiting-writes.ts';
 import {
   type PartitionWrite,
   type ProduceRequest,
   type ProduceResponse,
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { RpcChannel } from '../../../proto/ports/rpc.ts';
+import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { liveBufferBytes, liveHeapBytes } from '../../support/live-heap.ts';
 import { batch } from '../log/batches.ts';
+import { topic } from '../log/log-world.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { produceBed } from './produce-bed.ts';
 
@@ -142,4 +148,50 @@ it('refuses who has filled the node by streams that are gone; no write is lost o
   producer.send(sequenced(2));
   await settle();
   expect(driver.log.endOffset).toBe(full + 13);
+});
+
+it('stops reading a stream of which too many bytes wait, and goes on once they are decided', async () => {
+  const { driver, commit, settle, request, dial } = await stalledNode();
+  const bytes = batch({ baseOffset: 0, payload: 1e6 });
+  const heard: string[] = [];
+  const stream = streamOf(dial('c'), heard);
+  for (let at = 0; at < 22; at++) {
+    stream.send(request([{ batchBytes: bytes.length }], [bytes]));
+    await settle();
+  }
+  expect(driver.log.endOffset).toBeLessThan(20);
+  for (let round = 0; round < 3; round++) await settle().then(commit);
+  expect(heard).toEqual(times(22, 'written'));
+});
+
+it('stops reading who does not read its answers, and goes on once it does', async () => {
+  const bed = new MemoryBed();
+  const place = { topicId: topic, partition: partitionNumber(0) };
+  const value = failureOf('INVALID_REQUEST', { message: 'x'.repeat(1e6) });
+  let taken = 0;
+  bed.server.stream(produceService.produceStream, (stream, { remote }) =>
+    serveStream(stream, new WaitingWrites().ofCall(remote), ({ requestId }, done) => {
+      taken++;
+      done({ requestId, partitions: [{ ...place, outcome: { kind: 'failure', value } }] });
+    }),
+  );
+  const stream = streamOf(await bed.start());
+  stream.pause();
+  for (let requestId = 0; requestId < 20; requestId++)
+    stream.send({ requestId, acks: 'all', timeoutMs: 0, partitions: [], batches: [] });
+  await bed.time.advance(100);
+  expect(taken).toBeLessThan(10);
+  stream.resume();
+  await bed.time.advance(100);
+  expect(taken).toBe(20);
+});
+
+it('a write that waits for nothing is answered only where a part of it has failed', async () => {
+  const { settle, request, dial } = await stalledNode();
+  const heard: string[] = [];
+  const stream = streamOf(dial('c'), heard);
+  const good = { records: [{ headers: [] }] };
+  for (const writes of [[good], [good, {}]]) stream.send({ ...request(writes), acks: 'none' });
+  await settle();
+  expect(heard).toEqual(['written', 'INVALID_REQUEST']);
 });
