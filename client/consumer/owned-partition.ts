@@ -86,7 +86,7 @@ export class OwnedPartition {
       isHeard: false,
       startedMs: nowMs,
       failures: 0,
-      failingSinceMs: undefined,
+      unknownSinceMs: undefined,
       avoided: new Map(),
       drawn,
       isCaughtUp: false,

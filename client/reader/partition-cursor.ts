@@ -36,8 +36,8 @@ export interface PartitionCursor {
   startedMs: number;
   /** Failures in a row. */
   failures: number;
-  /** Since when, for those that are bearable only for a while. */
-  failingSinceMs: number | undefined;
+  /** Since when every answer is that the partition is not known: that is bearable only for a while. */
+  unknownSinceMs: number | undefined;
   /** What the metadata said of the partition when the last attempt failed, until the next one begins. */
   failedUnder?: string | undefined;
   /** Brokers that failed, and until when they are passed over. */
@@ -73,7 +73,7 @@ export function checkEpochs(cursor: PartitionCursor, headers: readonly BatchHead
 export function received(cursor: PartitionCursor, part: PartitionBatches, bytes: number): void {
   cursor.isHeard = true;
   cursor.failures = 0;
-  cursor.failingSinceMs = undefined;
+  cursor.unknownSinceMs = undefined;
   if (bytes > 0) {
     cursor.next = part.nextOffset;
     cursor.epoch = part.nextEpoch;

@@ -6,7 +6,7 @@
  * broker checks them against its history (rule B6.8).
  */
 import type { FetchResponse, PartitionBatches } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/ports/clock.ts';
 import { drawBackoff } from '../connection/backoff.ts';
@@ -196,7 +196,7 @@ export class PartitionReads {
       return;
     }
     cursor.failures++;
-    cursor.failingSinceMs ??= nowMs;
+    cursor.unknownSinceMs = isUnknownPlace(error) ? (cursor.unknownSinceMs ?? nowMs) : undefined;
     cursor.failedUnder = knownOf(cursor, parts.metadata.view);
     if (connection !== undefined) cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
     parts.metadata.suspect();

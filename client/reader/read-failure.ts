@@ -29,7 +29,7 @@ export function isBearable(cursor: PartitionCursor, error: HighwaterError, nowMs
   if (error.retriable || error.code === 'CORRUPT_BATCH' || error.code === 'CLOSED') return true;
   // The metadata names this broker; it may not have heard of the partition yet.
   if (!isUnknownPlace(error)) return false;
-  return nowMs - (cursor.failingSinceMs ?? nowMs) < unknownMsMax;
+  return nowMs - (cursor.unknownSinceMs ?? nowMs) < unknownMsMax;
 }
 
 /** The error with the partition that it is about. */

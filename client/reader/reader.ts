@@ -236,7 +236,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       isHeard: false,
       startedMs: machine.clock.now(),
       failures: 0,
-      failingSinceMs: undefined,
+      unknownSinceMs: undefined,
       avoided: new Map(),
       drawn: machine.random.below(1024),
       // No broker will say so of a partition that has nothing to read.

@@ -10,7 +10,7 @@ import {
   type ProduceResponse,
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId, producerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Offset, producerEpoch, revision } from '../../../proto/model/offset.ts';
@@ -32,6 +32,8 @@ export class FakeBroker {
   requests = 0;
   /** Calls of ListOffsets. */
   offsetCalls = 0;
+  /** What it says of every partition, while it has not heard of them or will not serve them. */
+  refusal: ErrorCode | undefined;
   readonly #cluster: FakeCluster;
   readonly #server: RpcServer;
   readonly #watching = new Set<RpcStream<MetadataUpdate>>();
@@ -79,6 +81,7 @@ export class FakeBroker {
     topic: FakeTopic;
     partition: FakePartition;
   } {
+    if (this.refusal !== undefined) throw new HighwaterError(this.refusal, 'not here');
     const topic = [...this.#cluster.topics.values()].find(
       (one) => one.topicId === name.topicId || one.name === name.topic,
     );

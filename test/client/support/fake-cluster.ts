@@ -88,6 +88,12 @@ export class FakeCluster {
     this.brokers.set(nodeId(id), new FakeBroker(this, nodeId(id), { clock, host }));
   }
 
+  broker(id: number): FakeBroker {
+    const found = this.brokers.get(nodeId(id));
+    if (found === undefined) throw new Error(`there is no broker ${id}`);
+    return found;
+  }
+
   createTopic(name: string, partitions = 1, config: Record<string, string> = {}): FakeTopic {
     const uuid = `00000000-0000-4000-8000-${String(++this.#topicsMade).padStart(12, '0')}`;
     const topic: FakeTopic = {

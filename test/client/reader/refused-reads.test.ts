@@ -1,0 +1,67 @@
+/** A broker that the metadata names does not serve the partition, or sends what is not whole. */
+import { expect, it } from 'vitest';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
+import { rejection } from '../support/rejection.ts';
+import { collect, numbers, write } from './written-records.ts';
+
+/** A reader that has read ten records from broker 1, and follows. */
+async function following() {
+  const { cluster, topic, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 10);
+  const reading = collect(hw, { topic: 'orders' });
+  await cluster.time.advance(50);
+  return { cluster, topic, hw, ...reading };
+}
+
+it('a broker that has not heard of the topic gets its time, however long it was away before', async () => {
+  const { cluster, hw, texts } = await following();
+  cluster.network.crash('b1', true);
+  await cluster.time.advance(20_000);
+  cluster.start(1);
+  cluster.broker(1).refusal = 'UNKNOWN_TOPIC';
+  await cluster.time.advance(3_000);
+  cluster.broker(1).refusal = undefined;
+  await write({ cluster, hw }, 10, 20);
+  await cluster.time.advance(2_000);
+  expect(texts).toEqual(numbers(0, 20));
+});
+
+it('a broker that never hears of the partition is given up', async () => {
+  const { cluster, failed } = await following();
+  cluster.broker(1).refusal = 'UNKNOWN_PARTITION';
+  cluster.broker(1).endFetches(new HighwaterError('CONNECTION_LOST', 'gone'));
+  expect(await cluster.run(rejection(failed), 15_000)).toMatchObject({
+    code: 'UNKNOWN_PARTITION',
+    facts: { topic: 'orders', partition: '0' },
+  });
+});
+
+it.each([
+  ['a wrong byte', (bytes: Buffer) => Buffer.concat([bytes.subarray(0, -1), Buffer.from('?')])],
+  ['its end missing', (bytes: Buffer) => bytes.subarray(0, -1)],
+])('a batch that comes with %s is not handed out, and is asked for again', async (_, spoil) => {
+  const { cluster, topic, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 30);
+  const batches = topic.partitions[0]?.batches ?? [];
+  const [, whole] = batches;
+  if (whole === undefined) throw new Error('there are three batches');
+  batches[1] = { ...whole, bytes: spoil(whole.bytes) };
+  const { texts } = collect(hw, { topic: 'orders' });
+  await cluster.time.advance(500);
+  expect(texts).toEqual(numbers(0, 10));
+  batches[1] = whole;
+  await cluster.time.advance(2_000);
+  expect(texts).toEqual(numbers(0, 30));
+});
+
+it('a reader that cannot learn where to go on behind what is not kept says why', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  const from = { offset: 5n };
+  cluster.elect(topic, 0, undefined);
+  const { failed } = collect(hw, { topic: 'orders', from, readFrom: 2, onOutOfRange: 'latest' });
+  expect(await cluster.run(rejection(failed), 40_000)).toMatchObject({
+    code: 'LEADER_NOT_AVAILABLE',
+    facts: { topic: 'orders', partition: '0' },
+  });
+});
