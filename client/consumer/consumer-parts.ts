@@ -94,10 +94,10 @@ export class ConsumerParts {
   /** What was handed out and not handled is handed out again, from the first of it on. */
   rewind(): void {
     for (const owned of this.holder.owned()) {
-      const { handled } = owned.tracker;
-      const at = handled?.offset ?? owned.from;
-      if (owned.isClosed || at === owned.next.offset) continue;
-      const start = { offset: at, epoch: handled?.leaderEpoch };
+      const { handled, inFlight, kept } = owned.tracker;
+      // One that was given up, and is read anew for nothing, would meet the same failure and never get past it.
+      if (owned.isClosed || (inFlight === 0 && kept === 0)) continue;
+      const start = { offset: handled?.offset ?? owned.from, epoch: handled?.leaderEpoch };
       this.holder.readAnew(owned, () => owned.goBackTo(start));
     }
   }

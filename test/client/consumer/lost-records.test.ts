@@ -1,6 +1,7 @@
 /** Records that a member has handled are cut off, and others are written in their place. */
 import { afterEach, expect, it } from 'vitest';
-import { withRecords, write } from '../reader/written-records.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { numbers, withRecords, write } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/next-record.ts';
 import { rejection } from '../support/rejection.ts';
@@ -95,4 +96,30 @@ it('a later member goes back to where its group began to read an epoch that is l
   const error = await cluster.run(rejection(last[Symbol.asyncIterator]().next()));
   expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
   expect((await cluster.run(nextRecord(last[Symbol.asyncIterator]()))).text()).toBe('10');
+});
+
+it('runs go on where the histories part, also where the member had passed over records before', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 10);
+  const topic = cluster.topics.get('orders');
+  const [partition] = topic?.partitions ?? [];
+  if (topic === undefined || partition === undefined) throw new Error('there is a topic');
+  const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+  const consumer = hw.consumer({ ...options, onOutOfRange: 'latest' });
+  const texts: string[] = [];
+  const run = () => consumer.run((record) => void texts.push(record.text()));
+  const first = rejection(run());
+  await cluster.time.advance(100);
+  consumer.pause();
+  await write({ cluster, hw }, 10, 40);
+  partition.start = offset(20);
+  consumer.resume();
+  await cluster.time.advance(100);
+  cluster.elect(topic, 0, 2, 1);
+  expect((await cluster.run(first)).facts).toMatchObject({ divergedAt: '30' });
+  const second = run();
+  await write({ cluster, hw }, 100, 110);
+  await cluster.time.advance(100);
+  await cluster.run(Promise.all([second, consumer.close()]));
+  expect(texts).toEqual([...numbers(0, 10), ...numbers(100, 110)]);
 });
