@@ -69,7 +69,7 @@ export interface TopicPartition {
 export type ConsumerEvent =
   /** These partitions are read from now on. */
   | { readonly kind: 'assigned'; readonly partitions: readonly TopicPartition[] }
-  /** These were let go in order: what was handled of them is committed. */
+  /** These were let go in order: what was handled of them is committed, unless `commit-failed` came before. */
   | { readonly kind: 'released'; readonly partitions: readonly TopicPartition[] }
   /** The session ended: others may have them already. */
   | { readonly kind: 'lost'; readonly partitions: readonly TopicPartition[] }

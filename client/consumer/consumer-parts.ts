@@ -1,5 +1,6 @@
 /** The parts of one consumer, joined: membership, what is held, reads, commits, and a timer for both. */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/ports/clock.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -166,6 +167,7 @@ export class ConsumerParts {
       commitsFinished: () => this.commitsFinished(),
       onLeft: () => this.rearrange(),
       onHeld: () => this.membership.tellHeld(),
+      onCommitFailed: (error) => this.#tellFailed(error),
       onFailure: (error) => this.source.finish(error),
     });
   }
@@ -199,8 +201,7 @@ export class ConsumerParts {
     /** The user said meanwhile where to go on, or it is not read here any more. */
     const isOver = (): boolean =>
       owned.isClosed || owned.cursor !== undefined || owned.course !== course;
-    const partition = topic.partitions[owned.partition]?.partition;
-    if (partition === undefined) return;
+    const partition = partitionNumber(owned.partition);
     try {
       const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal };
       const start = await resolveStart(target, from);

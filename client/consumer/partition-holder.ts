@@ -36,6 +36,7 @@ export interface PartitionHolderOptions {
   readonly onLeft: () => void;
   /** What is held has changed. */
   readonly onHeld: () => void;
+  readonly onCommitFailed: (error: HighwaterError) => void;
   readonly onFailure: (error: HighwaterError) => void;
 }
 
@@ -222,9 +223,12 @@ export class PartitionHolder {
   /** A refusal says that the partition is somebody else's already: then it is theirs to commit. */
   async #commitLast(owned: OwnedPartition): Promise<void> {
     const { handled } = owned.tracker;
-    const { committer } = this.#options;
-    if (handled !== undefined && this.#options.commitsFinished())
-      await committer.commit(owned, handled).catch(() => undefined);
+    const { committer, commitsFinished, onCommitFailed } = this.#options;
+    if (handled !== undefined && commitsFinished())
+      await committer.commit(owned, handled).catch((caught: unknown) => {
+        const error = HighwaterError.from(caught);
+        if (!passing.has(error.code)) onCommitFailed(error);
+      });
     await committer.settled(owned.key);
   }
 
@@ -276,5 +280,6 @@ const passing: ReadonlySet<string> = new Set([
   'CLOSED',
   'STALE_GENERATION',
   'UNKNOWN_MEMBER',
+  'UNKNOWN_PARTITION',
   'UNKNOWN_TOPIC',
 ]);

@@ -1,7 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
+import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/next-record.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -37,9 +38,8 @@ it('a partition whose leader has not heard of the topic for long is told, and re
   const run = () => consumer.run((record) => void texts.push(record.text()));
   const failing = rejection(run());
   await cluster.time.advance(1_000);
-  const broker = cluster.brokers.get(nodeId(1));
-  const find = broker?.find.bind(broker);
-  if (broker === undefined || find === undefined) throw new Error('there is broker 1');
+  const broker = cluster.broker(1);
+  const find = broker.find.bind(broker);
   let asked = 0;
   broker.find = () => {
     asked++;
@@ -55,3 +55,16 @@ it('a partition whose leader has not heard of the topic for long is told, and re
   await cluster.time.advance(2_000);
   expect(texts).toEqual(['v']);
 });
+
+it.each(['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'] as const)(
+  'a partition whose leader says %s for long when it is given is taken once that is over',
+  async (code) => {
+    cluster = new FakeCluster(1);
+    const hw = await withRecords(cluster, 1);
+    cluster.broker(1).refusal = code;
+    const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+    await cluster.time.advance(40_000);
+    cluster.broker(1).refusal = undefined;
+    expect((await cluster.run(nextRecord(consumer), 5_000)).text()).toBe('0');
+  },
+);

@@ -1,0 +1,90 @@
+/** What a member's user is told of what fails, and what goes on after it. */
+import { expect, it } from 'vitest';
+import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
+import { write } from '../reader/written-records.ts';
+import { nextRecord } from '../support/next-record.ts';
+import { ordersCluster } from '../support/orders-cluster.ts';
+import { rejection } from '../support/rejection.ts';
+
+const billing = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+
+/** A member of a topic with two records that has handled both, and waits for a third. */
+async function afterTwo(options: Partial<ConsumerOptions> = {}) {
+  const { cluster, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 2);
+  const told: string[] = [];
+  const consumer = hw.consumer({
+    ...billing,
+    autoCommit: true,
+    onEvent: (event) =>
+      told.push(event.kind === 'commit-failed' ? `${event.kind} ${event.error.code}` : event.kind),
+    ...options,
+  });
+  const records = consumer[Symbol.asyncIterator]();
+  for (let taken = 0; taken < 2; taken++) await cluster.run(nextRecord(records));
+  const third = records.next();
+  third.catch(() => undefined);
+  return { cluster, consumer, told, third };
+}
+
+it('an automatic commit that is refused is told, and made again', async () => {
+  const { cluster, told } = await afterTwo();
+  cluster.takesCommits = false;
+  cluster.commitRefusal = 'PERMISSION_DENIED';
+  await cluster.time.advance(1_500);
+  expect(told).toEqual(['assigned', 'commit-failed PERMISSION_DENIED']);
+  cluster.takesCommits = true;
+  await cluster.time.advance(1_000);
+  expect(cluster.commits).toEqual([2]);
+});
+
+it.each([
+  ['is told to have failed', 'NOT_ENOUGH_REPLICAS', ['commit-failed NOT_ENOUGH_REPLICAS']],
+  ['is left to the member that has it by then', 'STALE_GENERATION', []],
+] as const)('the last commit of a partition that is let go %s', async (_, code, failures) => {
+  const { cluster, told } = await afterTwo({ autoCommitIntervalMs: 600_000 });
+  cluster.takesCommits = false;
+  cluster.commitRefusal = code;
+  cluster.leave(0);
+  await cluster.time.advance(35_000);
+  expect(told).toEqual(['assigned', ...failures, 'released']);
+});
+
+it('a consumer whose signal is aborted says why to its loop, commits what is finished and leaves', async () => {
+  const stop = new AbortController();
+  const { cluster, consumer, third } = await afterTwo({ signal: stop.signal });
+  stop.abort('enough');
+  expect(await cluster.run(rejection(third))).toMatchObject({ code: 'CANCELLED', cause: 'enough' });
+  await cluster.time.advance(100);
+  expect(cluster.commits).toEqual([2]);
+  expect(consumer.assignment).toEqual([]);
+});
+
+it('a consumer that is given up from the start joins no group', async () => {
+  const { cluster, hw } = await ordersCluster();
+  const consumer = hw.consumer({ ...billing, signal: AbortSignal.abort() });
+  expect((await cluster.run(rejection(nextRecord(consumer)))).code).toBe('CANCELLED');
+  await cluster.time.advance(100);
+  expect(cluster.knownGenerations).toEqual([]);
+});
+
+it('a member that may not ask where its partitions begin says so, and does not wait for ever', async () => {
+  const { cluster, hw } = await ordersCluster();
+  cluster.broker(1).refusal = 'PERMISSION_DENIED';
+  const error = await cluster.run(rejection(nextRecord(hw.consumer(billing))), 1_000);
+  expect(error.code).toBe('PERMISSION_DENIED');
+});
+
+it('a member that cannot learn where to begin again says why, and the next loop tries again', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 1);
+  const consumer = hw.consumer({ ...billing, onOutOfRange: 'earliest' });
+  await cluster.time.advance(100);
+  consumer.seek({ topic: 'orders', partition: 0, offset: 50n });
+  await cluster.time.advance(100);
+  cluster.elect(topic, 0, undefined);
+  await cluster.time.advance(100);
+  expect((await cluster.run(rejection(nextRecord(consumer)))).code).toBe('LEADER_NOT_AVAILABLE');
+  cluster.elect(topic, 0, 2);
+  expect((await cluster.run(nextRecord(consumer), 5_000)).text()).toBe('0');
+});
