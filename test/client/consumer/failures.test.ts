@@ -1,6 +1,7 @@
 /** What a member's user is told of what fails, and what goes on after it. */
 import { expect, it } from 'vitest';
 import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { write } from '../reader/written-records.ts';
 import { nextRecord } from '../support/next-record.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
@@ -87,4 +88,54 @@ it('a member that cannot learn where to begin again says why, and the next loop 
   expect((await cluster.run(rejection(nextRecord(consumer)))).code).toBe('LEADER_NOT_AVAILABLE');
   cluster.elect(topic, 0, 2);
   expect((await cluster.run(nextRecord(consumer), 5_000)).text()).toBe('0');
+});
+
+it('a member that its group has forgotten holds nothing, and joins again', async () => {
+  const { cluster, told } = await afterTwo();
+  cluster.dismiss(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
+  await cluster.time.advance(100);
+  expect(told).toEqual(['assigned', 'lost', 'assigned']);
+});
+
+it.each([
+  [
+    'whose instance name another process has taken',
+    new HighwaterError('UNKNOWN_MEMBER', 'replaced', { facts: { replaced: 'true' } }),
+  ],
+  ['that its group refuses', new HighwaterError('PERMISSION_DENIED', 'not this group')],
+])('a member %s says so, and does not come again', async (_, error) => {
+  const { cluster, third } = await afterTwo();
+  cluster.dismiss(error);
+  expect((await cluster.run(rejection(third), 100)).code).toBe(error.code);
+  await cluster.time.advance(5_000);
+  expect(cluster.knownGenerations).toEqual([0]);
+});
+
+it.each([
+  ['COORDINATOR_LOADING', 'not-written'],
+  ['ACK_TIMEOUT', 'maybe-written'],
+] as const)('a commit that meets %s and is then refused is %s', async (first, outcome) => {
+  const { cluster, consumer } = await afterTwo({ autoCommit: false });
+  cluster.takesCommits = false;
+  cluster.commitRefusal = first;
+  const failed = rejection(consumer.commit());
+  await cluster.time.advance(100);
+  cluster.commitRefusal = 'STALE_GENERATION';
+  expect(await cluster.run(failed, 1_000)).toMatchObject({ code: 'STALE_GENERATION', outcome });
+});
+
+it('a record is tried so many times more as was said, and then goes to the dead-letter topic', async () => {
+  const { cluster, hw } = await ordersCluster();
+  const consumer = hw.consumer(billing);
+  await write({ cluster, hw }, 0, 1);
+  await cluster.time.advance(100);
+  // Not before: the stand-in gives a member every topic that there is.
+  const failed = cluster.createTopic('failed');
+  let attempts = 0;
+  const failing = (): Promise<void> => Promise.reject(new Error(`attempt ${++attempts}`));
+  void consumer.run(failing, { deadLetter: { topic: 'failed', retries: 2 } });
+  await cluster.time.advance(2_000);
+  expect(attempts).toBe(3);
+  expect(failed.partitions[0]?.values()).toEqual(['0']);
+  expect(cluster.commits).toEqual([1]);
 });

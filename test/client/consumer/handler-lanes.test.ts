@@ -3,6 +3,7 @@ import { laneOfKey } from '../../../client/consumer/core/key-lane.ts';
 import { HandlerLanes, type HandlerLanesOptions } from '../../../client/consumer/handler-lanes.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { Delivery } from '../../../client/consumer/record-source.ts';
+import { keepTogether } from '../../../client/consumer/waiting-record.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { memoryOf } from '../../../proto/model/own-copy.ts';
@@ -217,4 +218,18 @@ it('what waits of a paused partition makes room for others, and is handled in or
   await turn();
   expect(handled).toEqual(Array.from({ length: 19 }, (_, at) => `0:${at + 1}`));
   await lanes.stop();
+});
+
+it('records that are given memory of their own keep each key, value and header, also those that are none', () => {
+  const made = () =>
+    [
+      { key: null, value: Buffer.from('v'), headers: [{ key: 'a', value: null }] },
+      { key: Buffer.from('k'), value: null, headers: [{ key: 'b', value: Buffer.from('h') }] },
+      { key: Buffer.alloc(0), value: Buffer.from('w'), headers: [] },
+    ] as unknown as ReadRecord[];
+  const records = made();
+  const header = records[1]?.headers[0]?.value;
+  keepTogether(records);
+  expect(records).toEqual(made());
+  expect(records[1]?.headers[0]?.value?.buffer).not.toBe(header?.buffer);
 });

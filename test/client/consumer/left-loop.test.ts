@@ -1,6 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/next-record.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -153,4 +155,22 @@ it.each([
   };
   await expect(cluster.run(takeOne())).rejects.toThrow('of the listener');
   expect(await cluster.run(takeOne())).toBe('1');
+});
+
+it('a record that is on its way to a loop when that is left goes to the next loop', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 2);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  await cluster.time.advance(100);
+  // However far the question has come by then.
+  for (let steps = 0; steps < 20; steps++) {
+    const loop = consumer[Symbol.asyncIterator]();
+    const asked = loop.next();
+    for (let step = 0; step < steps; step++) await Promise.resolve();
+    await cluster.run(Promise.all([asked, loop.return?.()]));
+    await cluster.time.advance(5);
+  }
+  await cluster.run(consumer.commit());
+  expect(cluster.commits).toEqual([]);
+  expect((await cluster.run(nextRecord(consumer))).text()).toBe('0');
 });

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, expect, it } from 'vitest';
 import { pause } from '../../../client/connection/waiting.ts';
+import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/next-record.ts';
 
@@ -114,4 +115,46 @@ it('handlers stay in the async context of their run, whoever resumes a partition
   await cluster.time.advance(1_000);
   expect(contexts).toEqual(['run', 'run', 'run']);
   await cluster.run(Promise.all([consumer.close(), running]));
+});
+
+it.each([
+  ['one partition does not hold for those that are given later', false],
+  ['everything holds for them, also when one is resumed', true],
+])('a pause of %s', async (_, isOfAll) => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 20, 2);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  await cluster.time.advance(100);
+  cluster.leave(1);
+  await cluster.time.advance(100);
+  const first = [{ topic: 'orders', partition: 0 }];
+  consumer.pause(isOfAll ? undefined : first);
+  if (isOfAll) consumer.resume(first);
+  cluster.leave(2);
+  const read = new Set<number>();
+  void consumer.run(({ partition }) => void read.add(partition));
+  await cluster.time.advance(100);
+  expect([...read]).toEqual([isOfAll ? 0 : 1]);
+});
+
+it('a partition that is paused while a new beginning is looked for stays paused, and goes on there', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 1);
+  const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+  const consumer = hw.consumer({ ...options, onOutOfRange: 'earliest' });
+  await cluster.time.advance(100);
+  consumer.seek({ topic: 'orders', partition: 0, offset: 50n });
+  cluster.takesCommits = false;
+  const texts: string[] = [];
+  void (async () => {
+    for await (const record of consumer) texts.push(record.text());
+  })();
+  await cluster.time.advance(100);
+  consumer.pause();
+  cluster.takesCommits = true;
+  await cluster.time.advance(1_000);
+  expect(texts).toEqual([]);
+  consumer.resume();
+  await cluster.time.advance(100);
+  expect(texts).toEqual(['0']);
 });

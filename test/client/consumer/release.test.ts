@@ -1,5 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { nextRecord } from '../support/next-record.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -66,4 +69,37 @@ it('partitions that are let go together wait by one timer, however many they are
   cluster.leave(0);
   await cluster.time.advance(1_000);
   expect(cluster.time.pendingCount - before).toBeLessThan(10);
+});
+
+it('a release that a lost session has overtaken commits nothing, and leaves the next holding alone', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 2);
+  const options = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
+  const consumer = hw.consumer({ ...options, autoCommit: true, autoCommitIntervalMs: 600_000 });
+  const records = consumer[Symbol.asyncIterator]();
+  await cluster.run(nextRecord(records));
+  cluster.leave(0);
+  await cluster.time.advance(100);
+  cluster.dismiss(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
+  await cluster.time.advance(100);
+  expect((await cluster.run(nextRecord(records), 1_000)).text()).toBe('0');
+  await cluster.time.advance(100);
+  expect(cluster.commits).toEqual([]);
+  expect(consumer.assignment).toHaveLength(1);
+});
+
+it('a partition that is taken away while its beginning is looked for is neither read nor committed', async () => {
+  cluster = new FakeCluster();
+  const topic = cluster.createTopic('orders');
+  cluster.elect(topic, 0, undefined);
+  const hw = await cluster.connect();
+  const events: string[] = [];
+  hw.consumer({ group: 'billing', topics: ['orders'], onEvent: ({ kind }) => events.push(kind) });
+  await cluster.time.advance(100);
+  cluster.leave(0);
+  await cluster.time.advance(100);
+  expect(cluster.toldHeld).toEqual([1, 0]);
+  cluster.elect(topic, 0, 1);
+  await cluster.time.advance(2_000);
+  expect({ events, commits: cluster.commits }).toEqual({ events: [], commits: [] });
 });

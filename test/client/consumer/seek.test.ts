@@ -1,5 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;
@@ -69,4 +70,18 @@ it('a commit of less than what is under way takes nothing back', async () => {
   cluster.takesCommits = true;
   await cluster.run(Promise.all(commits));
   expect(cluster.commits).toEqual([6]);
+});
+
+it('of seeks in one turn the last one of each partition counts', async () => {
+  cluster = new FakeCluster(1);
+  const hw = await withRecords(cluster, 20, 2);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'] });
+  const texts: string[] = [];
+  void consumer.run((record) => void texts.push(record.text()));
+  await cluster.time.advance(100);
+  consumer.seek({ topic: 'orders', partition: 0, offset: 9n });
+  consumer.seek({ topic: 'orders', partition: 1, offset: 2n });
+  consumer.seek({ topic: 'orders', partition: 1, offset: 9n });
+  await cluster.time.advance(100);
+  expect(texts).toEqual(['9', '19']);
 });

@@ -91,6 +91,21 @@ describe('a client', () => {
     expect(listed).toMatchObject({ name: 'orders', partitions: 4, offline: 0 });
   });
 
+  it('believes nothing that another cluster tells it at the same addresses', async () => {
+    cluster = new FakeCluster();
+    const hw = await cluster.connect();
+    const own = cluster.clusterId;
+    cluster.clusterId = '22222222-2222-4222-8222-222222222222';
+    cluster.createTopic('orders');
+    await cluster.time.advance(100);
+    const producer = hw.producer({ deliveryTimeoutMs: 1_000 });
+    await cluster.run(rejection(producer.send({ topic: 'orders', value: 'astray' })));
+    cluster.clusterId = own;
+    await cluster.time.advance(2_000);
+    await cluster.run(producer.send({ topic: 'orders', value: 'at home' }));
+    expect(cluster.topics.get('orders')?.partitions[0]?.values()).toEqual(['at home']);
+  });
+
   it('always closes, however often, and refuses what comes later', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();

@@ -1,9 +1,10 @@
 /** A broker that the metadata names does not serve the partition, or sends what is not whole. */
 import { expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { offset } from '../../../proto/model/offset.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { rejection } from '../support/rejection.ts';
-import { collect, numbers, write } from './written-records.ts';
+import { all, collect, numbers, write } from './written-records.ts';
 
 /** A reader that has read ten records from broker 1, and follows. */
 async function following() {
@@ -64,4 +65,22 @@ it('a reader that cannot learn where to go on behind what is not kept says why',
     code: 'LEADER_NOT_AVAILABLE',
     facts: { topic: 'orders', partition: '0' },
   });
+});
+
+it('what neither a replica nearby nor the leader keeps is told, and not asked for without end', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 20);
+  for (const partition of topic.partitions) partition.start = offset(10);
+  const nearby = { topic: 'orders', readFrom: 'nearest', rack: 'rack-3' } as const;
+  const { failed } = collect(hw, { ...nearby, from: { offset: 5n } });
+  expect((await cluster.run(rejection(failed), 5_000)).code).toBe('OFFSET_OUT_OF_RANGE');
+});
+
+it('a place of an epoch that the client has not heard of yet is read from', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 10);
+  cluster.elect(topic, 0, 2);
+  const from = { offset: 8n, leaderEpoch: 2 };
+  const records = await cluster.run(all(hw, { topic: 'orders', from, to: { offset: 10n } }));
+  expect(records.map((record) => record.text())).toEqual(['8', '9']);
 });

@@ -3,7 +3,7 @@ import { openClient } from '../../../client/client.ts';
 import type { ClientMachine } from '../../../client/connection/broker-channels.ts';
 import type { OffsetCommit } from '../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataUpdate } from '../../../proto/generated/highwater/v1/metadata.ts';
-import type { ErrorCode } from '../../../proto/model/errors.ts';
+import type { ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, partitionEpoch, revision } from '../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
@@ -48,6 +48,8 @@ export class FakeCluster {
   readonly toldHeld: number[] = [];
   /** Leaves the member that joined last this many partitions of each topic, given in these generations or the first. */
   leave: (partitions: number, ...given: readonly number[]) => void = () => undefined;
+  /** Ends the stream of the member that joined last with this. */
+  dismiss: (error: HighwaterError) => void = () => undefined;
   /** The names of the groups that each broker tells of. */
   readonly listed = new Map<number, readonly string[]>();
   /** The broker that coordinates every group. */
@@ -57,6 +59,7 @@ export class FakeCluster {
   /** With this. */
   commitRefusal: ErrorCode = 'COORDINATOR_LOADING';
   readonly clientClock: VirtualClock;
+  clusterId = '11111111-1111-4111-8111-111111111111';
   revision = 1;
   /** While this is false no change is made, and nobody knows whether the metadata is the latest. */
   hasController = true;
@@ -196,7 +199,7 @@ export class FakeCluster {
   metadata(isSnapshot: boolean): MetadataUpdate {
     return {
       revision: revision(this.revision),
-      clusterId: '11111111-1111-4111-8111-111111111111',
+      clusterId: this.clusterId,
       isSnapshot,
       isContinued: false,
       brokers: Array.from(this.brokers.keys(), (id) => ({

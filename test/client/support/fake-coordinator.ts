@@ -51,6 +51,7 @@ export function coordinateGroups(server: RpcServer, cluster: FakeCluster, id: nu
         stream.send({ message: { kind: 'assignment', value: { generation, partitions } } });
       };
       cluster.leave = (count, ...given) => assign(2, count, given);
+      cluster.dismiss = (error) => stream.cancel(error);
       assign(1, Number.POSITIVE_INFINITY);
     },
     onClose: () => stream.end(),
