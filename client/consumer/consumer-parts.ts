@@ -113,6 +113,11 @@ export class ConsumerParts {
     );
   }
 
+  /** The same of every one where no caller waits for it: a failure is told as an event. */
+  commitUnasked(): Promise<void> {
+    return this.commitFinished().catch((caught: unknown) => this.#tellFailed(caught));
+  }
+
   /** The same of every one for the user, who is also told of what can be committed no more. */
   async commitAll(): Promise<void> {
     await this.commitFinished();
@@ -121,6 +126,7 @@ export class ConsumerParts {
 
   close(): void {
     this.#timer?.cancel();
+    this.#lostWork.keep(this.holder.owned());
     this.holder.close();
     this.#stop.abort();
     this.reads.close();
@@ -253,13 +259,7 @@ export class ConsumerParts {
   async #commit(nowMs: number): Promise<void> {
     this.#committedMs = nowMs;
     this.#isCommitting = true;
-    try {
-      await this.commitFinished();
-    } catch (caught) {
-      this.#tellFailed(caught);
-    } finally {
-      this.#isCommitting = false;
-    }
+    await this.commitUnasked().finally(() => (this.#isCommitting = false));
   }
 
   #tellFailed(caught: unknown): void {

@@ -216,7 +216,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   async #settle(): Promise<void> {
     await this.#run?.stop();
-    if (this.#parts.commitsFinished()) await this.#parts.commitFinished().catch(() => undefined);
+    if (this.#parts.commitsFinished()) await this.#parts.commitUnasked();
     const { holder, committer } = this.#parts;
     await Promise.all(Array.from(holder.owned(), (owned) => committer.settled(owned.key)));
   }

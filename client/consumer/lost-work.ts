@@ -1,4 +1,4 @@
-/** What was finished and not committed when a session was lost: whoever commits everything next is told of it. */
+/** What was finished and not committed when a session was lost or closed: whoever commits everything next is told of it. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 

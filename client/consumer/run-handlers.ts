@@ -92,7 +92,7 @@ export function runHandlers(
       // would keep a failure from ever being told.
       const atLatest = failed === undefined ? [] : [pause(clock, releaseTimeoutMs, parts.signal)];
       await untilAborted(Promise.race([lanes.stop(), ...atLatest]), parts.signal);
-      await parts.commitFinished().catch(() => undefined);
+      await parts.commitUnasked();
       await attempts.close();
       parts.runs(undefined);
     }

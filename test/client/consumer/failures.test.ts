@@ -51,6 +51,24 @@ it.each([
   expect(told).toEqual(['assigned', ...failures, 'released']);
 });
 
+it('the commit of a consumer that closes is told to have failed', async () => {
+  const { cluster, consumer, told } = await afterTwo({ autoCommitIntervalMs: 600_000 });
+  cluster.takesCommits = false;
+  cluster.commitRefusal = 'PERMISSION_DENIED';
+  await cluster.run(consumer.close());
+  expect(told).toContain('commit-failed PERMISSION_DENIED');
+});
+
+it.each([
+  ['is refused where something was left to commit', false, 'STALE_GENERATION'],
+  ['resolves where the close has committed everything', true, undefined],
+])('a commit after the close %s', async (_, autoCommit, code) => {
+  const { cluster, consumer } = await afterTwo({ autoCommit });
+  await cluster.run(consumer.close());
+  const failure = consumer.commit().catch((error: HighwaterError) => error.code);
+  expect(await cluster.run(failure)).toBe(code);
+});
+
 it('a consumer whose signal is aborted says why to its loop, commits what is finished and leaves', async () => {
   const stop = new AbortController();
   const { cluster, consumer, third } = await afterTwo({ signal: stop.signal });
