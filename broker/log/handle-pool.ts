@@ -36,11 +36,6 @@ export class HandlePool {
     this.#idleMax = idleMax;
   }
 
-  /** How many files are open. */
-  get size(): number {
-    return this.#open.size;
-  }
-
   /** Opens the file for reading and writing, or shares the handle that is open already. */
   async lease(path: string, mode: 'write' | 'create'): Promise<HandleLease> {
     const known = this.#open.get(path);

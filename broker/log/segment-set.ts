@@ -89,12 +89,6 @@ export class SegmentSet {
     return this.#sealed[low - 1];
   }
 
-  /** The segment behind another one. */
-  after(segment: Segment): Segment | undefined {
-    if (segment.kind === 'active') return undefined;
-    return this.floor(segment.endOffset);
-  }
-
   /** Seals the active segment and begins the next one; returns the sealed one. */
   roll(): ActiveSegment {
     const full = this.#active;

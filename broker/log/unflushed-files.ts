@@ -24,6 +24,7 @@ export class UnflushedFiles {
   #newest: ActiveSegment | undefined;
   #hasNewFile = false;
   #isNewFolder = false;
+  /** Offset up to which everything is flushed in place. */
   #flushedTo = 0;
   #cachedTo = 0;
   #unflushedBytes = 0;
@@ -64,11 +65,6 @@ export class UnflushedFiles {
   sealed(segment: ActiveSegment): void {
     if (this.#segments.has(segment)) this.#sealed.add(segment);
     else segment.release();
-  }
-
-  /** Offset up to which everything is flushed in place. */
-  get flushedTo(): number {
-    return this.#flushedTo;
   }
 
   /** What lies below counts as stored without any flush. */

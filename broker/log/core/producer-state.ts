@@ -92,11 +92,6 @@ export class ProducerState {
     }
   }
 
-  /** How many producers are remembered. */
-  get size(): number {
-    return this.#producers.size;
-  }
-
   /** Decides about a batch before it is appended. Its own base offset does not matter yet. */
   check(batch: ProducerBatch): SequenceVerdict {
     if (batch.producerId < 0) return append;

@@ -34,10 +34,6 @@ interface Sent {
 export class History {
   readonly #sent: Sent[] = [];
 
-  get count(): number {
-    return this.#sent.length;
-  }
-
   /** A value is about to be sent; its number is the first eight characters of the value. */
   next(filler: string): string {
     const value = `${String(this.#sent.length).padStart(8, '0')} ${filler}`;
