@@ -4,6 +4,7 @@
  * pace; a replica decides for itself, since all three only touch what lies below its watermark. And it is
  * told when the disk is full; a replica that this has stopped is opened again once there is room.
  */
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
@@ -241,8 +242,13 @@ export class LogMaintenance {
     this.counts.compactedBytes += bytesBefore;
     this.counts.recordsDropped += recordsDropped;
     const facts = { topicId, partition, outcome: kind, passes, bytesBefore, bytesAfter };
-    const message = 'A log was compacted.';
-    logger.info('log-compacted', message, { ...facts, recordsDropped, ...damage });
+    if (kind !== 'damaged' && kind !== 'no-room')
+      return logger.info('log-compacted', 'A log was compacted.', { ...facts, recordsDropped });
+    const message = 'A log cannot be compacted: it has bad bytes, or the disk has no room for it.';
+    logger.warn('compaction-held-up', message, { ...facts, recordsDropped, ...damage });
+    if (damage === undefined) return;
+    // As a reader tells it: every pass would end there until the search comes by, which may be never.
+    driver.log.badFiles.note(new HighwaterError('DAMAGED_LOG', damage.reason, { facts: damage }));
   }
 
   async #scrubBadFile(driver: PartitionDriver): Promise<void> {

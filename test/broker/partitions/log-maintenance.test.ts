@@ -158,6 +158,24 @@ it('so is a segment that a reader misses in a log that is open', async () => {
   expect(damages).toMatchObject([{ at, reason: 'it ends early' }]);
 });
 
+it('so are bad bytes that hold up a compaction, which is not told as done', async () => {
+  const world = new LogWorld();
+  world.limits = { compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
+  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1_000 };
+  world.config = { ...world.config, segmentBytes: 500, retentionMs: -1, compaction };
+  const { maintenance, lines, damages } = await maintained(world, (at) =>
+    keyedBatch({ baseOffset: at }, [{ key: 'k', value: 'v'.repeat(300) }]),
+  );
+  const path = `/data/logs/${keyOf(0).topicId}-0/${(await world.files())[2]}`;
+  flipBit(world.disk, path, 8 * 200);
+  maintenance.start();
+  await world.settle(12_000);
+  maintenance.stop();
+  expect(damages).toMatchObject([{ at: 2, path }]);
+  const told = lines.filter(({ fields }) => fields?.['partition'] === 0).map(({ event }) => event);
+  expect(new Set(told)).toEqual(new Set(['compaction-held-up']));
+});
+
 it('the mark of a deleted key stays as long as a replica is away that may have the key', async () => {
   const world = new LogWorld();
   world.limits = { compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
