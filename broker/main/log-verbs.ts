@@ -97,15 +97,14 @@ export const logDumpVerb: Verb = {
       await dumpLog(directory, request, (line) => {
         input.signal.throwIfAborted();
         if ('bad' in line) code = exitCodes.notAsClaimed;
-        const row = Object.fromEntries(
-          Object.entries(line).map(([key, value]) => [key, value ?? undefined]),
+        // What a record lacks is left out: any word for it could be its value.
+        const fields = Object.entries(line).flatMap(([key, value]) =>
+          value === null ? [] : [[key, value] as const],
         );
-        if (input.output.isJson) input.output.value(row);
+        if (input.output.isJson) input.output.value(Object.fromEntries(fields));
         else
           input.output.say(
-            Object.entries(row)
-              .map(([key, value]) => `${key}=${printable(String(value))}`)
-              .join(' '),
+            fields.map(([key, value]) => `${key}=${printable(String(value))}`).join(' '),
           );
       });
       return code;
@@ -137,7 +136,7 @@ async function keyIn({ fs, path, store }: StoppedDirectory, name: string): Promi
   const key = parseLogName(name);
   if (key === undefined)
     throw new UsageError(
-      `${JSON.stringify(name)} names no log: expected <topic id>-<partition>; without a name the logs are listed`,
+      `${JSON.stringify(name)} names no log: expected <topic id>-<partition>; log dump without a name lists them`,
     );
   if (store.record(key) === undefined && (await fs.stat(`${path}/logs/${name}`)) === undefined)
     throw new UsageError(`${path} has no log ${name}; log dump without a name lists them`);

@@ -2,51 +2,83 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { logDumpVerb } from '../../../broker/main/log-verbs.ts';
+import { logDumpVerb, logVerifyVerb } from '../../../broker/main/log-verbs.ts';
 import { runVerb } from '../../../client/cli/run-verb.ts';
+import type { Verb } from '../../../client/cli/verb.ts';
+import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
 import { connect } from '../../../client/connect.ts';
 import { startLoneNode } from './lone-node.ts';
 
-/** The directory of a stopped node that has one record, and the name of its log. */
-async function stoppedWithRecord() {
+/** The directory of a stopped node that has a record and a mark of deletion, and the name of its log. */
+async function stoppedWithRecords() {
   const data = await mkdtemp(join(tmpdir(), 'highwater-dump-'));
   onTestFinished(() => rm(data, { recursive: true }));
   const node = await startLoneNode(data);
   await expect.poll(() => node.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
   const client = await connect({ brokers: [node.addresses.grpc] });
   const { topicId } = await client.admin.createTopic({ name: 'orders', partitions: 1 });
-  await client.producer().send({ topic: 'orders', key: '\u009b2J', value: 'é\u001b[2J\noffset=1' });
+  const producer = client.producer();
+  await producer.send({ topic: 'orders', key: '\u009b2J', value: 'é\u001b[2J\noffset=1' });
+  await producer.send({ topic: 'orders', key: 'gone', value: null, headers: { by: 'me' } });
   await client.close();
   await node.stop();
   return { data, log: `${topicId}-0` };
 }
 
-async function dump(...words: readonly string[]) {
+async function run(verb: Verb, ...words: readonly string[]) {
   let said = '';
   const sink = {
     write: (text: Uint8Array | string) => (said += text.toString()) !== '',
     once() {},
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment: {} };
-  const code = await runVerb({ name: 'log dump', summary: '', ...logDumpVerb }, words, host);
+  const code = await runVerb({ name: 'log', summary: '', ...verb }, words, host);
   return { code, said };
 }
 
 it('a dump for people has a line for each record, and nothing that a terminal would obey', async () => {
-  const { data, log } = await stoppedWithRecord();
-  const { code, said } = await dump(log, '--records', '--data', data);
-  expect(said).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1 `);
+  const { data, log } = await stoppedWithRecords();
+  const { code, said } = await run(logDumpVerb, log, '--records', '--data', data);
+  expect(said).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1`);
+  expect(said).toMatch(/\noffset=1 timestamp=\d+ key=gone headers=\[\["by","me"\]\]\n$/);
   expect(code).toBe(0);
+  expect(await run(logDumpVerb, '--data', data)).toEqual({ code: 0, said: `LOG\n${log}\n` });
+  for (const words of [['orders-0'], [`${log}1`], [log, '--from', 'x']])
+    expect((await run(logDumpVerb, ...words, '--data', data)).code).toBe(2);
 });
 
-it('a dump that meets bad bytes does not end as one that is whole', async () => {
-  const { data, log } = await stoppedWithRecord();
+it('a dump or a check that meets bad bytes does not end as one that is whole', async () => {
+  const { data, log } = await stoppedWithRecords();
+  const verify = (...logs: string[]) => run(logVerifyVerb, ...logs, '--data', data, '--json');
+  const sound = await verify(log);
+  expect(JSON.parse(sound.said)).toMatchObject({ logs: 1, batches: 2, faults: 0 });
+  expect(sound.code).toBe(0);
   const folder = join(data, 'logs', log);
   const segment = join(folder, (await readdir(folder)).find((name) => name.endsWith('.log')) ?? '');
   const bytes = await readFile(segment);
   bytes.write('x', bytes.indexOf('offset=1'));
   await writeFile(segment, bytes);
-  const { code, said } = await dump(log, '--data', data);
+  const { code, said } = await run(logDumpVerb, log, '--data', data);
   expect(said).toContain(' bad=');
   expect(code).toBe(4);
+  const spoiled = await verify();
+  expect(JSON.parse(spoiled.said.split('\n')[0] ?? '')).toMatchObject({
+    log,
+    file: segment,
+    position: 0,
+  });
+  expect(spoiled.code).toBe(4);
+});
+
+it('a damaged index store keeps neither a check nor the node from its work', async () => {
+  const { data } = await stoppedWithRecords();
+  const spoil = () => writeFile(join(data, 'index', 'data.mdb'), Buffer.alloc(9_000, 0xa5));
+  await spoil();
+  expect((await run(logVerifyVerb, '--data', data)).code).toBe(0);
+  await spoil();
+  const node = await startLoneNode(data);
+  const words = ['orders', '--from', '0', '--max', '1', '--brokers', node.addresses.grpc];
+  const { said } = await run(consumeVerb, ...words);
+  await node.stop();
+  expect(said).toContain('offset=1');
 });
