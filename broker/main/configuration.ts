@@ -65,7 +65,8 @@ function overlay(target: Map<string, string>, source: ReadonlyMap<string, string
 function fromFile(path: string): ReadonlyMap<string, string> {
   let parsed: unknown;
   try {
-    parsed = JSON.parse(readFileSync(path, 'utf8'));
+    // Some editors begin with a byte order mark, which nobody would see in the refusal.
+    parsed = JSON.parse(readFileSync(path, 'utf8').replace(/^\uFEFF/, ''));
   } catch (caught) {
     const why = caught instanceof Error ? caught.message : String(caught);
     throw new UsageError(`cannot read the configuration ${path}: ${why}`);

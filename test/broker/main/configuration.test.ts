@@ -1,6 +1,9 @@
-import { expect, it } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { readConfiguration } from '../../../broker/main/configuration.ts';
-import type { VerbInput } from '../../../client/cli/verb.ts';
+import { UsageError, type VerbInput } from '../../../client/cli/verb.ts';
+import { scratch } from '../../proto/ports/node/scratch.ts';
 
 it('a variable that is no setting is refused', () => {
   expect(() => readIn({ HIGHWATER_NODE: '3' })).toThrow(/setting node:/);
@@ -45,9 +48,54 @@ it('a broker that listens on every address says where it is found', () => {
   expect(readIn({ ...everywhere, HIGHWATER_ROLES: 'controller' }).get('roles')).toBe('controller');
 });
 
-function readIn(environment: VerbInput['environment']): ReturnType<typeof readConfiguration> {
+it('a file is weaker than a variable, and that than a flag', async () => {
+  const config = await fileWith('{ "node-id": 2, "rack": "file", "data": "file" }');
+  const environment = {
+    HIGHWATER_CONFIG: 'other.json',
+    HIGHWATER_RACK: 'variable',
+    HIGHWATER_DATA: 'variable',
+  };
+  const settings = readIn(environment, { config, data: 'flag' });
+  expect(['node-id', 'rack', 'data'].map((name) => settings.get(name))).toEqual([
+    '2',
+    'variable',
+    'flag',
+  ]);
+});
+
+it('a file may begin with the byte order mark that some editors write', async () => {
+  const config = await fileWith('\uFEFF{ "node-id": 2 }');
+  expect(readIn({ HIGHWATER_CONFIG: config }).get('node-id')).toBe('2');
+});
+
+it.each([
+  ['{ "node-id": 2, }', /cannot read the configuration .*highwater\.json/],
+  ['[]', /must be one JSON object/],
+  ['{ "quorum": ["1@a:9093"] }', /setting quorum in .*: expected a text/],
+  ['{ "nodeId": 2, "session-ms": 0.5 }', /setting nodeId: .*\n.*setting session-ms: /],
+])('a file of %s stops the start', async (text, why) => {
+  const config = await fileWith(text);
+  expect(() => readIn({}, { config })).toThrow(why);
+});
+
+it('a file that is named and is not there stops the start', () => {
+  expect(() => readIn({}, { config: 'nowhere.json' })).toThrow(UsageError);
+});
+
+async function fileWith(text: string): Promise<string> {
+  const { root, dispose } = await scratch();
+  onTestFinished(dispose);
+  const path = join(root, 'highwater.json');
+  writeFileSync(path, text);
+  return path;
+}
+
+function readIn(
+  environment: VerbInput['environment'],
+  flags: Readonly<Record<string, string>> = {},
+): ReturnType<typeof readConfiguration> {
   return readConfiguration({
     environment,
-    option: () => undefined,
+    option: (name) => flags[name],
   } as Pick<VerbInput, 'environment' | 'option'> as VerbInput);
 }
