@@ -62,18 +62,27 @@ export async function devLayout(directory: string, options: DevLayoutOptions): P
 }
 
 function keptLayout(path: string, directory: string, count: number | undefined): DevLayout {
-  let kept: Kept;
+  let kept: unknown;
   try {
-    kept = JSON.parse(readFileSync(path, 'utf8')) as Kept;
+    kept = JSON.parse(readFileSync(path, 'utf8'));
   } catch (cause) {
     throw new HighwaterError('INVALID_CONFIG', `${path} cannot be read`, { cause });
   }
+  if (!isKept(kept))
+    throw new HighwaterError('INVALID_CONFIG', `${path} does not describe a development cluster`);
   if (count !== undefined && count !== kept.nodes) {
     throw new UsageError(
       `${directory} holds a cluster of ${kept.nodes} nodes, not ${count}; choose another --data`,
     );
   }
   return layoutOf(directory, kept);
+}
+
+/** The name of the file is one that other programs use too. */
+function isKept(value: unknown): value is Kept {
+  const { nodes, ports } = (value ?? {}) as Partial<Kept>;
+  if (nodes === undefined || !Array.isArray(ports)) return false;
+  return ports.length === nodes * 3 + 1 || ports.length === nodes * 4 + 1;
 }
 
 function layoutOf(directory: string, { nodes: count, ports }: Kept): DevLayout {

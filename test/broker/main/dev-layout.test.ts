@@ -1,6 +1,12 @@
 import { spawnSync } from 'node:child_process';
-import { expect, it } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { devLayout } from '../../../broker/main/dev-layout.ts';
+import { devVerb } from '../../../broker/main/dev-verb.ts';
+import { runVerb } from '../../../client/cli/run-verb.ts';
+import { nodeFileSystem } from '../../../proto/ports/node/node-file-system.ts';
 import { scratch } from '../../proto/ports/node/scratch.ts';
 
 const built = new URL('../../../dist/broker/main/dev-layout.js', import.meta.url).href;
@@ -13,4 +19,50 @@ it('a layout that could not be written is chosen anew by the next start', async 
   const words = [...withoutRoom, '--input-type=module', '--eval', firstStart];
   expect(spawnSync('sh', words, { cwd, encoding: 'utf8' }).stderr).toContain('EFBIG');
   expect((await devLayout(cwd, { count: 1 })).nodes).toHaveLength(1);
+});
+
+/** A directory that has held one node of `dev --processes`, and what `highwater dev` says to it. */
+async function usedBefore() {
+  const { root, dispose } = await scratch();
+  onTestFinished(dispose);
+  const layout = await devLayout(root, { count: 1, hasProxies: true });
+  const dev = async (...words: readonly string[]) => {
+    let said = '';
+    const sink = {
+      write: (text: Uint8Array | string) => (said += text.toString()) !== '',
+      once() {},
+    };
+    const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
+    const verb = { name: 'dev', summary: '', ...devVerb };
+    return `${await runVerb(verb, [...words, '--data', root], host)} ${said}`;
+  };
+  return { root, layout, dev };
+}
+
+it('a directory is not started as another cluster than it holds', async () => {
+  const { dev } = await usedBefore();
+  expect(await dev('--processes', '--nodes', '2')).toMatch(/^2 .* of 1 nodes, not 2/);
+  expect(await dev()).toMatch(/^1 .* start it with highwater dev --processes/);
+});
+
+it.each(['', '{}', 'null', '{"nodes":3,"ports":[1]}'])(
+  'a cluster.json of "%s" is refused by its name',
+  async (text) => {
+    const { root, dev } = await usedBefore();
+    writeFileSync(join(root, 'cluster.json'), text);
+    expect(await dev()).toMatch(/^1 .*cluster\.json .*\[INVALID_CONFIG\]\n$/);
+  },
+);
+
+it('a cluster whose port is taken, or that runs already, says so', async () => {
+  const { root, layout, dev } = await usedBefore();
+  const port = Number(layout.nodes[0]?.peerFound.split(':')[1]);
+  const other = createServer();
+  onTestFinished(() => void other.close());
+  await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
+  expect(await dev('--processes')).toMatch(new RegExp(`^1 .* port ${port}, .* is taken`));
+  const lock = await nodeFileSystem({}).lock(join(root, 'cluster.lock'));
+  expect(lock).toBeDefined();
+  expect(await dev('--processes')).toMatch(/^1 .* is running already/);
+  await lock?.release();
 });
