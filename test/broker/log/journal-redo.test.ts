@@ -5,6 +5,7 @@ import { HandlePool } from '../../../broker/log/handle-pool.ts';
 import { encodeBlock } from '../../../broker/log/journal-format.ts';
 import { redoJournal } from '../../../broker/log/journal-redo.ts';
 import type { PartitionLog } from '../../../broker/log/partition-log.ts';
+import { RedoneWrites } from '../../../broker/log/redone-writes.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { findNode } from '../../../proto/ports/memory/directory-tree.ts';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
@@ -15,6 +16,7 @@ import {
   onOperation,
   onPath,
 } from '../../../proto/ports/memory/disk-faults.ts';
+import { MemoryDisk } from '../../../proto/ports/memory/memory-disk.ts';
 import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -146,6 +148,21 @@ test('bytes of a segment that went bad while the node was down come back from th
   // It ends with what had not been written behind the journal before.
   const content = Buffer.from(world.disk.file(path).content());
   expect(content.subarray(0, former.length).equals(former)).toBe(true);
+});
+
+test('a large journal is written to its places as it is read, not held in memory to its end', async () => {
+  const disk = new MemoryDisk();
+  const fs = disk.mount();
+  const writes = new RedoneWrites(fs, new HandlePool(fs, 4));
+  const written = () => Buffer.from(disk.file(`/log/${'0'.repeat(20)}.log`).content()).toString();
+  for (const [position, text] of ['a', 'b', 'c'].entries()) {
+    const place = { key: keyOf(0), segmentBase: offset(0), position };
+    writes.add('/log', { ...place, bytes: 1, buffers: [Buffer.from(text)] });
+    await writes.blockEnded(10_000_000);
+  }
+  expect(written()).toBe('ab');
+  await writes.write();
+  expect(written()).toBe('abc');
 });
 
 test.each(['journal', 'journal/0000.journal'])(

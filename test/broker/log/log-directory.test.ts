@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { textOf } from '../../../broker/log/checked-file.ts';
 import { DataDirectory } from '../../../broker/log/data-directory.ts';
 import type { LogConfig } from '../../../broker/log/log-config.ts';
 import { type LogKey, logName } from '../../../broker/log/log-key.ts';
@@ -37,6 +38,23 @@ describe('a data directory', () => {
     disk.crash(new SeededRandom(1), 'drop');
     const again = await DataDirectory.open(disk.mount(), '/srv/highwater/data');
     expect(again.identity).toEqual(identity);
+  });
+
+  const whole = textOf({ format: 1, ...identity });
+  test.each([
+    ['of a later format', textOf({ format: 2, owner: 3 }), 'UNSUPPORTED_VERSION'],
+    ['with a changed digit', whole.replace('"nodeId": 3', '"nodeId": 2'), 'DAMAGED_LOG'],
+    ['that is empty', '', 'DAMAGED_LOG'],
+    ['that names no node', textOf({ format: 1, ...identity, nodeId: 0 }), 'DAMAGED_LOG'],
+  ])('is refused with an identity %s, and not kept locked', async (_, text, code) => {
+    const disk = new MemoryDisk();
+    const first = await DataDirectory.open(disk.mount(), '/data');
+    await first.format(identity);
+    await first.release();
+    disk.replaceContent('/data/identity', Buffer.from(text));
+    await expect(DataDirectory.open(disk.mount(), '/data')).rejects.toMatchObject({ code });
+    disk.replaceContent('/data/identity', Buffer.from(whole));
+    expect((await DataDirectory.open(disk.mount(), '/data')).identity).toEqual(identity);
   });
 
   test('is held by one process at a time', async () => {

@@ -103,6 +103,22 @@ describe('the tools for a stopped directory', () => {
     expect(faults).toMatchObject([{ log: `${keyOf(0).topicId}-0`, file: undefined }]);
   });
 
+  test('verify tells a record that is unreadable', async () => {
+    const world = await stopped();
+    await world.spoilRecord();
+    const { faults } = await look(world, (directory) => verifyLogs(directory));
+    expect(faults).toMatchObject([{ reason: 'its record is unreadable' }]);
+  });
+
+  test('verify takes half a batch behind what was stored for a torn tail, not for a fault', async () => {
+    const world = await stopped();
+    const last = `${path}/${(await world.run(world.disk.mount(world.time.clock).list(path))).at(-1)}`;
+    const half = batch({ baseOffset: 60, payload: 200, epoch: 3 }).subarray(0, 100);
+    world.disk.replaceContent(last, Buffer.concat([world.disk.file(last).content(), half]));
+    const report = await look(world, (directory) => verifyLogs(directory));
+    expect(report).toMatchObject({ batches: 60, torn: [`${keyOf(0).topicId}-0`], faults: [] });
+  });
+
   test('a directory in use is refused', async () => {
     const world = new LogWorld();
     await world.start();

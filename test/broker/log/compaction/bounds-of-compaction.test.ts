@@ -1,6 +1,7 @@
 /**
  * Goal: what was compacted stays so when the log is cut, deleted from its beginning or begun anew: no
- * deleted key comes back, and the next pass looks at what is there. Method: as for compaction itself.
+ * deleted key comes back, and the next pass looks at what is there. Nor does a full disk or damage
+ * make a pass lose anything. Method: as for compaction itself.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { CompactionReport } from '../../../../broker/log/compaction/log-compactor.ts';
@@ -9,7 +10,14 @@ import { defaultLogConfig } from '../../../../broker/log/log-config.ts';
 import type { PartitionLog } from '../../../../broker/log/partition-log.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { allOf, hang, onOperation, onPath } from '../../../../proto/ports/memory/disk-faults.ts';
+import { cutFile, flipBit } from '../../../../proto/ports/memory/disk-damage.ts';
+import {
+  allOf,
+  failWith,
+  hang,
+  onOperation,
+  onPath,
+} from '../../../../proto/ports/memory/disk-faults.ts';
 import { gzipCodec } from '../../../../proto/wire/compression/gzip.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
@@ -185,5 +193,46 @@ describe('a deleted key', () => {
       await compact();
     }
     expect(await recordsOf('gone')).toEqual([]);
+  });
+});
+
+describe('a pass that cannot go on', () => {
+  beforeEach(() => begin(0, 0));
+  const first = `/data/logs/${keyOf(0).topicId}-0/${'0'.repeat(20)}.log`;
+  const leftovers = async () => (await world.files()).filter((name) => !name.endsWith('.log'));
+
+  test.each(['open', 'write', 'sync'] as const)(
+    'for want of room at the %s of its file leaves the log as it was, for the next one',
+    async (operation) => {
+      await putMany(20, 2);
+      const before = await readWhole(world, log);
+      world.disk.faults.add(allOf(onOperation(operation), onPath(/cleaned/)), failWith('ENOSPC'));
+      expect(await compact()).toMatchObject({ kind: 'no-room', passes: 0 });
+      expect(await leftovers()).toEqual([]);
+      expect(await readWhole(world, log)).toEqual(before);
+      world.disk.faults.clear();
+      expect((await compact())?.kind).toBe('done');
+      expect(world.fatal).toBeUndefined();
+    },
+  );
+
+  test.each([
+    ['a flipped bit', () => flipBit(world.disk, first, 8 * 40)],
+    ['a file that has lost its batches', () => cutFile(world.disk, first, 0)],
+    [
+      'what the disk cannot read',
+      () =>
+        world.disk.faults.add(allOf(onOperation('read'), onPath(/0{20}\.log$/)), failWith('EIO')),
+    ],
+  ])('for %s in what was clean names the file, and does not write it anew', async (_, spoil) => {
+    await putMany(20, 20);
+    await compact();
+    await putMany(20, 20);
+    spoil();
+    const spoiled = Buffer.from(world.disk.file(first).content());
+    expect(await compact()).toMatchObject({ kind: 'damaged', damage: { path: first } });
+    expect(Buffer.from(world.disk.file(first).content())).toEqual(spoiled);
+    expect(await leftovers()).toEqual([]);
+    expect(world.fatal).toBeUndefined();
   });
 });

@@ -81,6 +81,18 @@ describe('producer state', () => {
     expect(again.check(sent(0, 0, 2))).toEqual(state.check(sent(0, 0, 2)));
   });
 
+  test('of too many producers the one that has been silent for longest is forgotten', () => {
+    const state = new ProducerState(settings);
+    for (const id of [1, 2, 3]) state.apply(sent(0, id * 5, id), 0);
+    state.apply(sent(5, 20, 1), 0);
+    // A replica that begins with a snapshot forgets the same one.
+    for (const known of [state, new ProducerState(settings, state.snapshot(25))]) {
+      known.apply(sent(0, 25, 4), 0);
+      expect(known.check(sent(5, 30, 2))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
+      for (const id of [1, 3, 4]) expect(known.check(sent(0, 30, id)).kind).toBe('duplicate');
+    }
+  });
+
   test('a producer of old records is remembered as long as any other', () => {
     const state = new ProducerState(settings);
     state.apply(sent(0, 5, 2, 1_000_000), 0);

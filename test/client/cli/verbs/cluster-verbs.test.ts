@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
-import { clusterDescribeVerb } from '../../../../client/cli/verbs/cluster-verbs.ts';
+import {
+  clusterDescribeVerb,
+  clusterFeaturesVerb,
+} from '../../../../client/cli/verbs/cluster-verbs.ts';
 import { clusterRemoveVerb } from '../../../../client/cli/verbs/remove-verb.ts';
 import { clusterVotersVerb } from '../../../../client/cli/verbs/voters-verb.ts';
 import { connect } from '../../../../client/connect.ts';
@@ -64,4 +67,15 @@ test('a hand-over after which the voter is not seen to lead has failed', async (
   await cluster.close();
   expect(err).toContain('node 2 was asked to be the active controller, and is not seen');
   expect(code).toBe(1);
+});
+
+test('features are finalised at the level that all speak, and at no higher one', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  const features = (...words: string[]) => runOn(cluster.brokers, clusterFeaturesVerb, ...words);
+  const { out } = await features();
+  expect(await features('finalise')).toMatchObject({ code: 0, out });
+  const refused = await features('finalise', '1000');
+  expect(refused.err).toContain('UNSUPPORTED_VERSION');
+  expect(refused.code).toBe(1);
+  expect((await features()).out).toBe(out);
 });
