@@ -62,3 +62,24 @@ it('a change may have any number of records and events', async () => {
   await new DecisionQueue(ground).decide(() => decided('done', records, events));
   expect(machine.image.brokers.get(nodeId(1))?.storageStamp).toBe(7);
 });
+
+it('a decision that fails, or that no node would apply, takes none with it that waited beside it', async () => {
+  const { machine, ground } = loneController();
+  const queue = new DecisionQueue(ground);
+  const stamp = (node: number, storageStamp: number) => () => {
+    const stamped = { nodeId: nodeId(node), brokerEpoch: brokerEpoch(1), storageStamp };
+    return decided('done', [record('brokerStamped', stamped)]);
+  };
+  const failing = () => {
+    throw new Error('a defect');
+  };
+  const decisions = [stamp(1, 1), stamp(1, 2), failing, stamp(9, 3), stamp(1, 4)];
+  const outcomes = decisions.map((decision) =>
+    queue.decide(decision).then(
+      ({ response }) => response,
+      ({ code }: HighwaterError) => code,
+    ),
+  );
+  expect(await Promise.all(outcomes)).toEqual(['done', 'done', 'INTERNAL', 'INTERNAL', 'done']);
+  expect(machine.image.brokers.get(nodeId(1))?.storageStamp).toBe(4);
+});
