@@ -24,6 +24,7 @@ export class StateMachineDriver {
   #appliedIndex = logIndex(0);
   /** Applied since the last snapshot. */
   #bytes = 0;
+  #endsWithCommand = false;
 
   constructor(machine: QuorumStateMachine, snapshotEveryBytes: number) {
     this.#machine = machine;
@@ -46,12 +47,16 @@ export class StateMachineDriver {
     invariant(entries[0]?.index === this.#appliedIndex + 1, 'entries are applied in order, once');
     this.#machine.apply(entries);
     this.#appliedIndex = last.index;
+    this.#endsWithCommand = last.body.kind === 'command';
     for (const entry of entries) this.#bytes += entryBytes(entry);
   }
 
-  /** A snapshot at the applied index, if enough was applied since the last. */
+  /**
+   * A snapshot at the applied index, if enough was applied since the last. Only at a command: who restores it
+   * takes its index for that of the last change, and would tell of one that those with the log never reach.
+   */
   maybeSnapshot(): TakenSnapshot | undefined {
-    if (this.#bytes < this.#snapshotEveryBytes) return undefined;
+    if (this.#bytes < this.#snapshotEveryBytes || !this.#endsWithCommand) return undefined;
     this.#bytes = 0;
     const data = this.#machine.snapshot();
     return { index: this.#appliedIndex, data, checksum: crc32c(data) };
