@@ -77,8 +77,11 @@ export class ControllerRole {
     this.#follower = parts.follower;
     this.#clock = parts.clock;
     quorum.watch(({ leader, term, commitIndex }) => {
-      // What a leader commits in its own term comes after all that was committed before it.
-      this.#hasJoined ||= leader !== undefined && quorum.state.log.termAt(commitIndex) === term;
+      const { log, toldCommit } = quorum.state;
+      // What a leader commits in its own term comes after all that was committed before it. A term may last
+      // for months: the snapshot of a start may be of it, and yet far behind.
+      const hasAll = log.termAt(commitIndex) === term && commitIndex >= toldCommit;
+      this.#hasJoined ||= leader !== undefined && hasAll;
     });
   }
 

@@ -17,7 +17,7 @@ import type { VoterId } from './voter.ts';
 
 export function onAppendRequest(turn: Turn, message: Envelope, request: AppendRequest): void {
   if (turn.state.role.kind === 'leader' || !isWellFormed(message.term, request)) return;
-  hearLeader(turn, message.from);
+  hearLeader(turn, message.from, request.commitIndex);
   const { state } = turn;
   if (contradicts(state, request)) return;
   const start = agreedStart(state, request);

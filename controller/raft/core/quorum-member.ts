@@ -73,6 +73,7 @@ export function createMember(start: MemberStart): RaftState {
     flushedIndex: log.lastIndex,
     leader: undefined,
     leaderHeardAt: Number.NEGATIVE_INFINITY,
+    toldCommit: covered,
     // A member that has just started has heard no leader. It listens for a few heartbeats; if there is a
     // leader, the others refuse its pre-vote, so being early disturbs nobody (rule B4.5).
     electionDueAt: now + Math.floor(timing.electionMs * (0.25 + 0.5 * start.random)),

@@ -2,7 +2,7 @@
  * Going back to follower: the one way out of every other role, and the one place where a term rises
  * because somebody else had a higher one.
  */
-import type { Term } from '../../../proto/model/offset.ts';
+import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
 import type { LeaderRole } from './state.ts';
 import { leaderOf, nextElectionAt, patch, persistHardState, type Turn, tell } from './turn.ts';
 import type { VoterId } from './voter.ts';
@@ -37,11 +37,12 @@ export function becomeFollower(
 }
 
 /** The leader of the present term was heard: nobody else is needed. */
-export function hearLeader(turn: Turn, from: VoterId): void {
+export function hearLeader(turn: Turn, from: VoterId, committed: LogIndex): void {
   const isKnown = turn.state.leader === from;
   patch(turn, {
     leader: from,
     leaderHeardAt: turn.now,
+    toldCommit: logIndex(Math.max(turn.state.toldCommit, committed)),
     electionDueAt: nextElectionAt(turn),
     role: { kind: 'follower' },
   });

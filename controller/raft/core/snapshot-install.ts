@@ -18,7 +18,7 @@ import { patch, sendEarly, type Turn, tell } from './turn.ts';
 export function onSnapshotChunk(turn: Turn, message: Envelope, chunk: SnapshotChunk): void {
   const { head, round } = chunk;
   if (turn.state.role.kind === 'leader' || head.term > message.term) return;
-  hearLeader(turn, message.from);
+  hearLeader(turn, message.from, head.index);
   const { commitIndex, timing } = turn.state;
   if (head.index <= commitIndex) {
     patch(turn, { incoming: undefined });

@@ -70,6 +70,8 @@ export interface RaftState {
   readonly leader: VoterId | undefined;
   /** When the leader of this term was last heard; minus infinity if never. */
   readonly leaderHeardAt: number;
+  /** The most that a leader has told to be committed: this member may lack some of it. Decides nothing. */
+  readonly toldCommit: LogIndex;
   readonly electionDueAt: number;
   /** Counts the own pre-votes. */
   readonly campaign: number;

@@ -10,7 +10,7 @@ import { SimCluster } from './sim-cluster.ts';
 export function calmCluster(
   roles: ClusterSwarm['roles'],
   rules?: NodeRules,
-  patience?: Partial<Pick<ClusterSwarm, 'sessionMs' | 'heartbeatMs' | 'electionMs'>>,
+  chosen?: Partial<Pick<ClusterSwarm, 'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots'>>,
 ): {
   readonly world: World;
   readonly cluster: SimCluster;
@@ -20,8 +20,9 @@ export function calmCluster(
     ...drawClusterSwarm(new SeededRandom(1)),
     roles,
     ...{ hasSkew: false, flushMs: 1, latencyMs: 1, jitterMs: 0, crashMode: 'prefix' },
-    ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300, ...patience },
+    ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300 },
     ...{ bounds: undefined, compacted: undefined, snapshots: undefined },
+    ...chosen,
   };
   return { world, cluster: new SimCluster(world, swarm, rules) };
 }
