@@ -18,12 +18,19 @@ export interface QuorumStateMachine {
   snapshot(): Uint8Array;
 }
 
+/**
+ * A snapshot is due after so many entries, however small: the rows that it replaces are removed in one go, by all
+ * members at about the same moment, and a quiet cluster would gather hundreds of thousands.
+ */
+export const snapshotEntriesMax = 20_000;
+
 export class StateMachineDriver {
   readonly #machine: QuorumStateMachine;
   readonly #snapshotEveryBytes: number;
   #appliedIndex = logIndex(0);
   /** Applied since the last snapshot. */
   #bytes = 0;
+  #snapshotIndex = logIndex(0);
   #endsWithCommand = false;
 
   constructor(machine: QuorumStateMachine, snapshotEveryBytes: number) {
@@ -38,6 +45,7 @@ export class StateMachineDriver {
   restore({ data, index }: Snapshot): void {
     this.#machine.restore(data, index);
     this.#appliedIndex = index;
+    this.#snapshotIndex = index;
     this.#bytes = 0;
   }
 
@@ -56,7 +64,10 @@ export class StateMachineDriver {
    * takes its index for that of the last change, and would tell of one that those with the log never reach.
    */
   maybeSnapshot(): TakenSnapshot | undefined {
-    if (this.#bytes < this.#snapshotEveryBytes || !this.#endsWithCommand) return undefined;
+    const entries = this.#appliedIndex - this.#snapshotIndex;
+    const isDue = this.#bytes >= this.#snapshotEveryBytes || entries >= snapshotEntriesMax;
+    if (!isDue || !this.#endsWithCommand) return undefined;
+    this.#snapshotIndex = this.#appliedIndex;
     this.#bytes = 0;
     const data = this.#machine.snapshot();
     return { index: this.#appliedIndex, data, checksum: crc32c(data) };
