@@ -127,7 +127,8 @@ export class Outbox {
     this.#own = [];
     if (this.#creditors.size > 0) parts.push(this.#takeCredit());
     let bytes = 0;
-    while (bytes < batchBytesTarget) {
+    // A user that is told of room may open a stream, whose frames must not overtake its open frame.
+    while (bytes < batchBytesTarget && this.#own.length === 0) {
       const frame = this.#takeFrame();
       if (frame === undefined) break;
       bytes += frame.head.length + frame.payloadBytes;

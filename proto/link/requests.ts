@@ -4,7 +4,7 @@
  *
  * Invariants: (1) every call ends: with the answer, the error that the other side threw, its deadline,
  * or CONNECTION_LOST when the stream closes; (2) at most `linkRequestsMax` calls wait on each side,
- * more are OVERLOADED; (3) a call that never left fails with the outcome `not-written`.
+ * more are OVERLOADED; (3) a call fails with the outcome `not-written` only if it never left and never will.
  */
 import { type ErrorOutcome, HighwaterError } from '../model/errors.ts';
 import { InvariantViolation, invariant } from '../model/invariant.ts';
@@ -118,6 +118,8 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   /** Calls of the other side that are being answered. */
   #answering = 0;
   #isBlocked = false;
+  /** What was sent before still leaves then, even if the link comes up only later. */
+  #isClosedHere = false;
   #closed: LinkCloseReason | undefined;
   stream: LinkStream | undefined;
   service: LinkService;
@@ -156,6 +158,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   }
 
   close(): void {
+    this.#isClosedHere = true;
     this.stream?.close();
   }
 
@@ -174,7 +177,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     this.#waiting.clear();
     for (const call of waiting) {
       call.timer.cancel();
-      call.reject(lost(reason, this.peer !== undefined));
+      call.reject(lost(reason, this.peer !== undefined || this.#isClosedHere));
     }
     this.service.onClose?.(reason);
   }
@@ -281,8 +284,8 @@ function faultOf({ header }: LinkMessageOut, outcome: ErrorOutcome): HighwaterEr
   return new HighwaterError('MESSAGE_TOO_LARGE', text, { outcome });
 }
 
-function lost(reason: LinkCloseReason, wasOpen: boolean): HighwaterError {
+function lost(reason: LinkCloseReason, mayArrive: boolean): HighwaterError {
   const message = `the stream is closed: ${reason}`;
-  const outcome = wasOpen ? {} : ({ outcome: 'not-written' } as const);
+  const outcome = mayArrive ? {} : ({ outcome: 'not-written' } as const);
   return new HighwaterError('CONNECTION_LOST', message, { facts: { reason }, ...outcome });
 }
