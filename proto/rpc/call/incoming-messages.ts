@@ -85,8 +85,9 @@ export class IncomingMessages<Message> {
     const held = this.#held;
     if (held === undefined || this.#isPaused || this.#isStopped) return;
     this.#held = undefined;
-    this.#deliver(held);
+    // Only an end that waited behind it: one that comes while it is delivered is reported there.
     const onEnd = this.#onEnd;
+    this.#deliver(held);
     if (onEnd !== undefined && !this.#isStopped) onEnd();
   }
 

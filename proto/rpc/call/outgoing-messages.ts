@@ -8,7 +8,7 @@
  * the bound was passed; nothing is called back from within `send`.
  */
 
-import { HighwaterError } from '../../model/errors.ts';
+import { type ErrorOutcome, HighwaterError } from '../../model/errors.ts';
 import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
@@ -141,11 +141,12 @@ export class OutgoingMessages {
 }
 
 /** The length of an encoded message; throws if no server would take it. */
-export function measured(parts: RpcBytes): number {
+export function measured(parts: RpcBytes, outcome: ErrorOutcome = 'not-written'): number {
   const bytes = lengthOf(parts);
   if (bytes > limits.rpcMessageBytesMax) {
     throw new HighwaterError('MESSAGE_TOO_LARGE', `a message of ${bytes} bytes was not sent`, {
       facts: { bytes, bytesMax: limits.rpcMessageBytesMax },
+      outcome,
     });
   }
   return bytes;

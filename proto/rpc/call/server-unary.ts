@@ -81,7 +81,8 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
       const response = await this.#start();
       if (this.#isClosed) return;
       const parts = this.#method.response.encode(response);
-      measured(parts);
+      // The handler has done its work, whatever becomes of the answer.
+      measured(parts, 'maybe-written');
       this.#transport.write([parts], () => {});
       this.#transport.close(okStatus);
       this.#close(undefined);

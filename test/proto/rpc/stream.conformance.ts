@@ -117,6 +117,38 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
       expect(probe.texts()).toEqual(['good']);
     });
 
+    it('end for both sides at an answer that cannot be decoded', async () => {
+      const { client, probe, server } = await openChat((bed = makeBed()));
+      for (const message of [text('good'), Buffer.of(0xff), text('never')])
+        server.stream.send(message);
+      expect(await bed.settled(client.closed)).toMatchObject({ code: 'INVALID_REQUEST' });
+      expect(await bed.settled(probe.closed)).toMatchObject({ code: 'CANCELLED' });
+      expect(client.texts()).toEqual(['good']);
+    });
+
+    it.each(['caller', 'server'])(
+      'end when the %s sends a message above the limit',
+      async (who) => {
+        const { client, stream, probe, server } = await openChat((bed = makeBed()));
+        (who === 'caller' ? stream : server.stream).send(
+          Buffer.alloc(limits.rpcMessageBytesMax + 1),
+        );
+        expect(await bed.settled(client.closed)).toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
+        expect(await bed.settled(probe.closed)).toBeDefined();
+      },
+    );
+
+    it('end for both sides when a handler of the caller throws', async () => {
+      const { client, probe, server } = await openChat((bed = makeBed()));
+      client.react = () => {
+        throw new TypeError('a defect');
+      };
+      for (const word of ['first', 'never']) server.stream.send(text(word));
+      expect(await bed.settled(client.closed)).toMatchObject({ code: 'INTERNAL' });
+      expect(await bed.settled(probe.closed)).toMatchObject({ code: 'CANCELLED' });
+      expect(client.texts()).toEqual(['first']);
+    });
+
     it('end with INTERNAL and no details when a handler of the server throws', async () => {
       const { client, stream, probe } = await openChat((bed = makeBed()));
       probe.react = () => {
@@ -168,6 +200,24 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
       const total = sent * message.length;
       await bed.settled(probe.until(() => probe.receivedBytes === total));
       await bed.settled(client.until(() => client.drainCount === 1));
+    });
+
+    it('tell a server that had paused of the end once, after the message that was held', async () => {
+      const { client, stream, probe, server } = await openChat((bed = makeBed()));
+      const ends: string[][] = [];
+      const onEnd = (): void => {
+        ends.push(probe.texts());
+        server.stream.end();
+      };
+      Object.assign(probe, { onEnd });
+      server.stream.pause();
+      stream.send(text('held'));
+      stream.end();
+      for (let round = 0; round < 5; round++)
+        await bed.settled(new Promise<void>((resolve) => bed.later(resolve)));
+      server.stream.resume();
+      expect(await bed.settled(client.closed)).toBeUndefined();
+      expect(ends).toEqual([['held']]);
     });
 
     it('deliver nothing while paused, and the rest in order after it', async () => {

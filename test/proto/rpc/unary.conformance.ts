@@ -80,6 +80,21 @@ export function describeUnary(name: string, makeBed: () => RpcBed): void {
       expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
     });
 
+    it.each([
+      ['cannot be decoded', 'INTERNAL', () => Buffer.of(0xff)],
+      [
+        'is above the limit',
+        'MESSAGE_TOO_LARGE',
+        () => Buffer.alloc(limits.rpcMessageBytesMax + 1),
+      ],
+    ])('may have been applied when its answer %s', async (_what, code, answer) => {
+      bed = makeBed();
+      bed.server.unary(echo, async () => answer());
+      const channel = await bed.start();
+      const error = await failure(bed, channel.unary(echo, text('do it'), { deadlineMs }));
+      expect(error).toMatchObject({ code, outcome: 'maybe-written' });
+    });
+
     it('refuses a method that the server lacks', async () => {
       bed = makeBed();
       bed.server.unary(echo, async (request) => request);
