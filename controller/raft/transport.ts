@@ -7,7 +7,6 @@
  * Messages may be lost: the core repeats what matters. What is not sent because a peer takes nothing
  * is dropped, and the core is told that the stream began anew.
  */
-import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type {
   LinkCloseReason,
@@ -122,7 +121,6 @@ class LinkTransport implements QuorumTransport {
   }
 
   #open(outgoing: Outgoing): void {
-    if (this.#isClosed) return;
     const { voter } = outgoing;
     this.#outgoing.set(voter.id, outgoing);
     outgoing.openedMs = undefined;
@@ -137,7 +135,6 @@ class LinkTransport implements QuorumTransport {
         if (outgoing.waiting > waitingMessagesMax) this.#handlers?.onPeerLost(voter.id);
       },
       onDrain: () => {
-        if (!outgoing.isBlocked) return;
         outgoing.isBlocked = false;
         this.#handlers?.onPeerLost(voter.id);
       },
@@ -196,7 +193,6 @@ function answersLeader({ body: { kind } }: Envelope): boolean {
 }
 
 function decoded(header: Buffer, payload: Buffer): Envelope | undefined {
-  if (header.length > limits.linkHeaderBytesMax) return undefined;
   try {
     return decodeMessage(header, payload);
   } catch {

@@ -4,7 +4,7 @@
  *
  * Invariant: at most one chunk is read and not written; until it is, the source is not read.
  */
-import type { Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
 
 /** A slice is what passes in about this time, so that a slow direction is slow and not in gulps. */
 const sliceMs = 20;
@@ -34,8 +34,8 @@ export interface Meter {
 }
 
 export class Flow {
-  readonly #source: Socket;
-  readonly #sink: Socket;
+  readonly #source: Readable;
+  readonly #sink: Writable;
   readonly #meter: Meter;
   /** Read and not written. */
   #pending: Buffer = Buffer.alloc(0);
@@ -47,7 +47,7 @@ export class Flow {
   #isFull = false;
   #isClosed = false;
 
-  constructor(source: Socket, sink: Socket, meter: Meter) {
+  constructor(source: Readable, sink: Writable, meter: Meter) {
     this.#source = source;
     this.#sink = sink;
     this.#meter = meter;

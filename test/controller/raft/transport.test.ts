@@ -1,6 +1,10 @@
-/** A voter whose node runs without the role of a controller. */
+/** Voters that do not take what the quorum sends them. */
 import { expect, it } from 'vitest';
+import type { Envelope } from '../../../controller/raft/core/messages.ts';
 import { createLinkTransport } from '../../../controller/raft/transport.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { logIndex, term } from '../../../proto/model/offset.ts';
+import { acceptAll } from '../../proto/link/link-world.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { voterAt } from './linked-member.ts';
 
@@ -23,6 +27,38 @@ it('a voter whose node ends the streams of the quorum is tried again after a pau
   await world.time.advance(10_000);
   expect(streams).toBeGreaterThan(50);
   expect(streams).toBeLessThanOrEqual(100);
+  transport.close();
+  await world.close();
+});
+
+it('what a voter without credit misses is dropped, and the core is told once it takes messages again', async () => {
+  const world = createMemoryWorld();
+  const [node, slow] = [await world.node(1), await world.node(2)];
+  const accepted = acceptAll(slow, 'raft', { consume: false });
+  const [from, to] = [voterAt(node).id, voterAt(slow).id];
+  const lost: string[] = [];
+  const transport = createLinkTransport({
+    endpoint: node.endpoint,
+    clock: world.time.clock,
+    self: from,
+  });
+  transport.start({ onMessage() {}, onPeerLost: (peer) => lost.push(peer), onPeerGone() {} });
+  transport.reach([voterAt(slow)]);
+  await world.settle();
+  const data = Buffer.alloc(limits.linkStreamCreditBytes / 4);
+  const head = { index: logIndex(1), term: term(1), voters: [], bytes: data.length, checksum: 0 };
+  const body = { kind: 'snapshot-chunk', head, offset: 0, data, round: 1 } as const;
+  const chunk: Envelope = { from, to, term: term(1), body };
+
+  for (let count = 0; count < 30; count++) transport.send(chunk);
+  await world.settle();
+  expect([accepted[0]?.seen.frames.length, lost]).toEqual([4, []]);
+
+  accepted[0]?.stream.consumed(accepted[0].seen.payloadBytes);
+  await world.settle();
+  expect([accepted[0]?.seen.frames.length, lost]).toEqual([4, [to]]);
+  transport.send(chunk);
+  await world.until(() => accepted[0]?.seen.frames.length === 5);
   transport.close();
   await world.close();
 });

@@ -1,7 +1,9 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import { PassThrough } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePorts } from '../../../../broker/main/free-ports.ts';
-import { Pace } from '../../../../proto/link/node/flow.ts';
+import { Flow, Pace } from '../../../../proto/link/node/flow.ts';
 import { clientsSide, PeerNetwork } from '../../../../proto/link/node/peer-network.ts';
 
 const node = 1;
@@ -74,6 +76,19 @@ describe('a proxy in front of a node', () => {
     expect(received.toString()).toBe('before held');
     witness.destroy();
     await new Promise((resolve) => other.close(resolve));
+  });
+});
+
+describe('a flow', () => {
+  it('reads nothing while its sink is full, and passes on the rest when there is room', async () => {
+    const [source, sink] = [new PassThrough(), new PassThrough({ highWaterMark: 1 })];
+    const meter = { bytes: 0 };
+    new Flow(source, sink, meter).pass(Buffer.from('first'));
+    source.on('end', () => sink.end());
+    source.end(' second');
+    await new Promise(setImmediate);
+    expect([meter.bytes, source.isPaused()]).toEqual([5, true]);
+    expect((await buffer(sink)).toString()).toBe('first second');
   });
 });
 
