@@ -1,10 +1,12 @@
 /** `highwater log dump` and `highwater log verify`: the files of a stopped node, read and checked. */
 import { resolve } from 'node:path';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
+import { dataFile } from '../../proto/ports/node/lmdb-environment.ts';
 import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
 import { type LogKey, logName, parseLogName } from '../log/log-key.ts';
+import { existingStores } from '../log/tools/existing-stores.ts';
 import { dumpLog } from '../log/tools/log-dump.ts';
 import { type VerifyReport, verifyLogs } from '../log/tools/log-verify.ts';
 import {
@@ -93,6 +95,8 @@ export const logDumpVerb: Verb = {
         to: to === undefined ? Number.MAX_SAFE_INTEGER : offsetOf('to', to),
         what: input.has('records') ? ('records' as const) : ('batches' as const),
       };
+      if (request.from > request.to)
+        throw new UsageError(`--from ${request.from} is behind --to ${request.to}`);
       let code: number = exitCodes.done;
       await dumpLog(directory, request, (line) => {
         input.signal.throwIfAborted();
@@ -123,11 +127,10 @@ function open(
   input: VerbInput,
   work: (directory: StoppedDirectory) => Promise<number>,
 ): Promise<number> {
-  const ports = {
-    fs: nodeFileSystem({}),
-    stores: lmdbKeyValueOpener({ clock: nodeClock }),
-    clock: nodeClock,
-  };
+  const fs = nodeFileSystem({});
+  const isThere = async (path: string) => (await fs.stat(`${path}/${dataFile}`)) !== undefined;
+  const stores = existingStores(lmdbKeyValueOpener({ clock: nodeClock }), isThere);
+  const ports = { fs, stores, clock: nodeClock };
   return withStoppedDirectory(ports, resolve(input.option('data') ?? './data'), work);
 }
 

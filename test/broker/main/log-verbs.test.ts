@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -43,7 +43,12 @@ it('a dump for people has a line for each record, and nothing that a terminal wo
   expect(said).toMatch(/\noffset=1 timestamp=\d+ key=gone headers=\[\["by","me"\]\]\n$/);
   expect(code).toBe(0);
   expect(await run(logDumpVerb, '--data', data)).toEqual({ code: 0, said: `LOG\n${log}\n` });
-  for (const words of [['orders-0'], [`${log}1`], [log, '--from', 'x']])
+  for (const words of [
+    ['orders-0'],
+    [`${log}1`],
+    [log, '--from', 'x'],
+    [log, '--from', '1', '--to', '0'],
+  ])
     expect((await run(logDumpVerb, ...words, '--data', data)).code).toBe(2);
 });
 
@@ -72,7 +77,10 @@ it('a dump or a check that meets bad bytes does not end as one that is whole', a
 
 it('a damaged index store keeps neither a check nor the node from its work', async () => {
   const { data } = await stoppedWithRecords();
-  const spoil = () => writeFile(join(data, 'index', 'data.mdb'), Buffer.alloc(9_000, 0xa5));
+  const spoil = async () => {
+    await mkdir(join(data, 'index'), { recursive: true });
+    await writeFile(join(data, 'index', 'data.mdb'), Buffer.alloc(9_000, 0xa5));
+  };
   await spoil();
   expect((await run(logVerifyVerb, '--data', data)).code).toBe(0);
   await spoil();
@@ -81,4 +89,15 @@ it('a damaged index store keeps neither a check nor the node from its work', asy
   const { said } = await run(consumeVerb, ...words);
   await node.stop();
   expect(said).toContain('offset=1');
+});
+
+it('logs whose stores are lost can be looked at, and no store is made in their place', async () => {
+  const { data, log } = await stoppedWithRecords();
+  for (const store of ['meta', 'index']) await rm(join(data, store), { recursive: true });
+  const before = await readdir(data);
+  const checked = await run(logVerifyVerb, '--data', data);
+  expect(checked.said).toContain('no record knows it');
+  expect(checked.code).toBe(4);
+  expect((await run(logDumpVerb, log, '--records', '--data', data)).said).toContain('key=gone');
+  expect(await readdir(data)).toEqual(before);
 });
