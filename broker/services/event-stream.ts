@@ -47,11 +47,18 @@ function checkFilter({ kind, subject }: WatchEventsRequest): void {
   throw new HighwaterError('INVALID_REQUEST', text);
 }
 
+interface Asked {
+  readonly reader: JournalReader;
+  readonly follows: boolean;
+  /** The client was told that it has all: also who follows knows by that that the stream works. */
+  hasCaughtUp: boolean;
+}
+
 class EventStream {
   readonly #stream: RpcStream<WatchEventsResponse>;
   readonly #options: EventStreamOptions;
   /** What was asked for last. */
-  #asked: { readonly reader: JournalReader; readonly follows: boolean } | undefined;
+  #asked: Asked | undefined;
   #isRunning = false;
   #isClosed = false;
   #drained: (() => void) | undefined;
@@ -65,7 +72,7 @@ class EventStream {
     onMessage: (request) => {
       checkFilter(request);
       const reader = new JournalReader(this.#source(), request, request.fromSequence);
-      this.#asked = { reader, follows: request.follow };
+      this.#asked = { reader, follows: request.follow, hasCaughtUp: false };
       if (!this.#isRunning) void this.#run();
     },
     // Without this a client that sends its one request and half-closes would get no answer.
@@ -83,7 +90,7 @@ class EventStream {
     let heardMs = clock.now();
     while (!this.#isClosed && this.#asked !== undefined) {
       const { reader, follows } = this.#asked;
-      const isCaughtUp = await this.#page(reader, follows);
+      const isCaughtUp = await this.#page(this.#asked);
       if (isCaughtUp !== undefined) heardMs = clock.now();
       const isAskedAnew = this.#asked.reader !== reader;
       if (isCaughtUp === true && !follows && !isAskedAnew) return this.#stream.end();
@@ -99,13 +106,14 @@ class EventStream {
   }
 
   /** Sends one page; undefined if no controller answered. */
-  async #page(reader: JournalReader, follows: boolean): Promise<boolean | undefined> {
+  async #page(asked: Asked): Promise<boolean | undefined> {
     try {
-      const page = await reader.next();
+      const page = await asked.reader.next();
       if (page === undefined) return undefined;
       const { events, isCaughtUp } = page;
-      if (events.length > 0 || (isCaughtUp && !follows))
+      if (events.length > 0 || (isCaughtUp && !asked.hasCaughtUp))
         await this.#send({ events, caughtUp: isCaughtUp });
+      asked.hasCaughtUp ||= isCaughtUp;
       return isCaughtUp;
     } catch {
       return undefined;

@@ -111,9 +111,10 @@ async function* eventsOfAll(
   let failingSinceMs: number | undefined;
   for (let failures = 1; ; failures++) {
     const beganMs = clock.now();
+    const queue = new EventQueue();
     try {
       const from = last === undefined ? options : { ...options, fromSequence: 0 };
-      for await (const event of eventsOfOne(parts, from)) {
+      for await (const event of eventsOfOne(parts, from, queue)) {
         if (last !== undefined && !isBehind(event, last)) continue;
         yield event;
         last = event;
@@ -124,8 +125,8 @@ async function* eventsOfAll(
     } catch (caught) {
       const error = HighwaterError.from(caught);
       const nowMs = clock.now();
-      // A stream that was open for long had nothing to tell: it did not fail all that time.
-      if (nowMs - beganMs > patienceMs) failingSinceMs = undefined;
+      // A stream that told all there was, or was open for long, had no news: it did not fail all that time.
+      if (queue.isCaughtUp || nowMs - beganMs > patienceMs) failingSinceMs = undefined;
       failingSinceMs ??= nowMs;
       const isOver = signal?.aborted === true || nowMs - failingSinceMs > patienceMs;
       // The broker has looked for an active controller long enough for who only wants what was kept.
@@ -147,12 +148,13 @@ function isBehind(event: ClusterEvent, last: ClusterEvent): boolean {
 async function* eventsOfOne(
   { channels, metadata }: ClientParts,
   options: EventsOptions,
+  queue: EventQueue,
 ): AsyncGenerator<ClusterEvent> {
   const { signal, follow = false } = options;
   throwIfAborted(signal);
+  channels.checkOpen();
   const { address } = metadata;
   if (address === undefined) throw new HighwaterError('CONNECTION_LOST', 'no broker answers');
-  const queue = new EventQueue();
   const stream: RpcStream<WatchEventsRequest> = channels.to(address, 'control').stream(
     adminService.watchEvents,
     {

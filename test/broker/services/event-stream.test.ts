@@ -20,6 +20,7 @@ let active: {
 };
 let changes: number;
 let told: string[];
+let caughtUp: boolean[];
 let closedWith: string[];
 
 beforeEach(() => {
@@ -27,6 +28,7 @@ beforeEach(() => {
   active = { journal: new Journal(), term: term(1), activeController: nodeId(1), isOver: false };
   changes = 0;
   told = [];
+  caughtUp = [];
   closedWith = [];
   const call = (_to: unknown, _method: unknown, { fromSequence, limit }: JournalQuery) => {
     const { events: kept, ...page } = active.journal.read({ fromSequence, limit });
@@ -53,7 +55,10 @@ function record(...subjects: string[]): void {
 async function asking(...requests: Partial<WatchEventsRequest>[]) {
   const channel = await bed.start();
   const stream = channel.stream(adminService.watchEvents, {
-    onMessage: ({ events }) => void told.push(...events.map(({ subject }) => subject)),
+    onMessage: (page) => {
+      told.push(...page.events.map(({ subject }) => subject));
+      caughtUp.push(page.caughtUp);
+    },
     onClose: (error) => void closedWith.push(error?.code ?? 'end'),
   });
   for (const request of requests)
@@ -95,6 +100,12 @@ it('ends behind the last page for who does not follow', async () => {
   record(...Array.from({ length: 600 }, String));
   await asking({ follow: false });
   expect([told.length, closedWith]).toEqual([600, ['end']]);
+  await bed.close();
+});
+
+it('tells who follows once that there is nothing to tell', async () => {
+  await asking({});
+  expect([told, caughtUp]).toEqual([[], [true]]);
   await bed.close();
 });
 

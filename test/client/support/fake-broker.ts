@@ -20,6 +20,7 @@ import type { MemoryRpcHost } from '../../../proto/rpc/memory/memory-rpc-network
 import { checkProducedBatch } from '../../../proto/wire/produce-check.ts';
 import type { FakeCluster, FakeTopic } from './fake-cluster.ts';
 import { coordinateGroups } from './fake-coordinator.ts';
+import { tellEvents } from './fake-events.ts';
 import { failureOf } from './fake-failure.ts';
 import { FakeFetchStream } from './fake-fetch-stream.ts';
 import type { FakePartition } from './fake-partition.ts';
@@ -53,6 +54,7 @@ export class FakeBroker {
     this.#registerProduce();
     this.#registerFetch();
     coordinateGroups(this.#server, cluster, id);
+    tellEvents(this.#server, cluster);
     void this.#server.listen(`b${id}`, 9092);
   }
 
@@ -121,16 +123,6 @@ export class FakeBroker {
       found.partition.start = beforeOffset;
       return { logStartOffset: beforeOffset };
     });
-    this.#server.stream(adminService.watchEvents, (stream) => ({
-      onMessage: () => {
-        const error = new HighwaterError(
-          'CONTROLLER_NOT_AVAILABLE',
-          'no active controller answered',
-        );
-        if (!cluster.hasController) stream.cancel(error);
-      },
-      onClose: () => stream.end(),
-    }));
     this.#server.unary(adminService.reassignPartition, async (request) => {
       if (request.replicas.some((id) => cluster.fenced.has(id)))
         throw new HighwaterError('INVALID_REASSIGNMENT', 'a broker is fenced');
@@ -156,6 +148,13 @@ export class FakeBroker {
     this.#server.unary(adminService.describeCluster, async () => ({
       ...adminService.describeCluster.response.decode(Buffer.alloc(0)),
       controller: nodeId(1),
+      brokers: cluster.metadata(true).brokers.map((broker) => ({
+        ...broker,
+        address: '',
+        state: broker.fenced ? 'fenced' : 'active',
+        leaders: 0,
+        replicas: 0,
+      })),
       voters: Array.from(cluster.brokers.keys(), (id) => ({
         nodeId: id,
         address: '',

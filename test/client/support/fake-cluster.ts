@@ -1,6 +1,7 @@
 import type { Client, ClientOptions } from '../../../client/client.ts';
 import { openClient } from '../../../client/client.ts';
 import type { ClientMachine } from '../../../client/connection/broker-channels.ts';
+import type { JournalEvent } from '../../../proto/generated/highwater/v1/admin.ts';
 import type { OffsetCommit } from '../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataUpdate } from '../../../proto/generated/highwater/v1/metadata.ts';
 import type { ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
@@ -52,6 +53,8 @@ export class FakeCluster {
   dismiss: (error: HighwaterError) => void = () => undefined;
   /** The names of the groups that each broker tells of. */
   readonly listed = new Map<number, readonly string[]>();
+  /** What the active controller has recorded. */
+  events: readonly JournalEvent[] = [];
   /** The broker that coordinates every group. */
   coordinator = 1;
   /** Commits are refused for the time being while this is false. */
