@@ -102,11 +102,13 @@ export class GroupAdmin {
     return [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1));
   }
 
-  async describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
-    const response = await this.#call(group, limits, (line, ms) =>
-      line.call(groupService.describeGroup, { group }, ms),
-    );
-    return groupInfo(response, await completeLags(this.#parts, response.lags));
+  describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
+    const { clock } = this.#parts.machine;
+    return this.#call(group, limits, async (line, ms, signal) => {
+      const bounds = { clock, deadlineMs: clock.now() + ms, signal };
+      const response = await line.call(groupService.describeGroup, { group }, ms);
+      return groupInfo(response, await completeLags(this.#parts, response.lags, bounds));
+    });
   }
 
   /** Deletes a group without members, with its offsets. */

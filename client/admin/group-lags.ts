@@ -7,19 +7,26 @@ import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import type { GroupLag } from '../../proto/generated/highwater/v1/group.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ClientParts } from '../client-parts.ts';
+import { ended, type WaitBounds } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
 
-/** The same lags, with the records of all partitions that have a leader. */
-export function completeLags(
+/** The same lags, with the records of all partitions whose leader answers in time. */
+export async function completeLags(
   parts: ClientParts,
   lags: readonly GroupLag[],
+  bounds: WaitBounds,
 ): Promise<readonly GroupLag[]> {
-  return Promise.all(
-    lags.map(async (lag) =>
-      lag.highWatermark === undefined ? askLeader(parts, lag).catch(() => lag) : lag,
-    ),
-  );
+  const known = [...lags];
+  const asked = lags.map(async (lag, at) => {
+    if (lag.highWatermark === undefined) known[at] = await askLeader(parts, lag);
+  });
+  const answered = Promise.allSettled(asked);
+  await ended(bounds, (end) => {
+    void answered.then(end);
+    return () => undefined;
+  });
+  return known;
 }
 
 async function askLeader({ metadata, offsets }: ClientParts, lag: GroupLag): Promise<GroupLag> {

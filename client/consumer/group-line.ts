@@ -37,9 +37,9 @@ export class GroupLine {
   }
 
   /** The channel to the coordinator; one search at a time. */
-  coordinator(): Promise<RpcChannel> {
+  coordinator(timeoutMs = findMs): Promise<RpcChannel> {
     if (this.#channel !== undefined) return Promise.resolve(this.#channel);
-    this.#finding ??= this.#find().finally(() => {
+    this.#finding ??= this.#find(Math.min(findMs, timeoutMs)).finally(() => {
       this.#finding = undefined;
     });
     return this.#finding;
@@ -61,15 +61,16 @@ export class GroupLine {
   ): Promise<Response> {
     const { clock, random } = this.#parts.machine;
     const deadlineMs = clock.now() + timeoutMs;
+    const leftMs = (): number => Math.max(1, deadlineMs - clock.now());
     let isUnsure = false;
     try {
       for (let failures = 1; ; failures++) {
         this.#parts.channels.checkOpen();
         let channel: RpcChannel | undefined;
         try {
-          channel = await this.coordinator();
+          channel = await this.coordinator(leftMs());
           return await channel.unary(method, request, {
-            deadlineMs: Math.max(1, Math.min(attemptMs, deadlineMs - clock.now())),
+            deadlineMs: Math.min(attemptMs, leftMs()),
             headers: this.#parts.channels.headers,
             signal: this.#signal,
           });
@@ -93,12 +94,12 @@ export class GroupLine {
     this.#channel = undefined;
   }
 
-  async #find(): Promise<RpcChannel> {
+  async #find(timeoutMs: number): Promise<RpcChannel> {
     const { calls, channels } = this.#parts;
     const found = await calls.call(
       groupService.findCoordinator,
       { group: this.#group },
-      { timeoutMs: findMs, signal: this.#signal },
+      { timeoutMs, signal: this.#signal },
     );
     this.#channel = channels.open(addressOf(found), 'control');
     return this.#channel;

@@ -22,6 +22,18 @@ export function coordinateGroups(server: RpcServer, cluster: FakeCluster, id: nu
       request,
     );
   });
+  // It holds no replica, so it knows no watermark.
+  server.unary(groupService.describeGroup, async ({ group }) => ({
+    ...groupService.describeGroup.response.decode(Buffer.alloc(0)),
+    group,
+    lags: Array.from(cluster.committed.values(), ({ topicId, partition, position }) => ({
+      topicId,
+      topic: '',
+      partition,
+      member: '',
+      committedOffset: position?.offset,
+    })),
+  }));
   server.unary(groupService.deleteGroup, async ({ group }) => {
     if (cluster.committed.size === 0)
       throw new HighwaterError('UNKNOWN_GROUP', `no group ${group}`);
