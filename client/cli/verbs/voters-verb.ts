@@ -1,7 +1,6 @@
 /** `highwater cluster voters`: who decides, and changing that one at a time. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
-import type { VoterInfo } from '../../admin/cluster-admin.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { clusterOptions, wholeText, withClient } from '../cluster-option.ts';
@@ -98,20 +97,20 @@ async function moveTo(input: VerbInput, client: Client, node: number): Promise<v
 }
 
 /** Nobody removes a voter by a slip of the finger and is told that it went well. */
-async function expectVoter(input: VerbInput, client: Client, id: number): Promise<void> {
-  const voters = await votersOf(input, client);
+async function expectVoter({ signal }: VerbInput, client: Client, id: number): Promise<void> {
+  const { voters } = await client.admin.describeCluster({ signal });
   if (voters.some(({ node }) => node === id)) return;
   const nodes = voters.map(({ node }) => node).join(', ');
   throw new UsageError(`node ${id} is no voter; the voters are ${nodes}`);
 }
 
-async function anotherVoter(input: VerbInput, client: Client): Promise<number> {
-  const voters = await votersOf(input, client);
-  const other = voters.find(({ isActive, isLearner }) => !isActive && !isLearner);
+/** One that is known to be down, or not to count, only if there is no better one: the controller says why not. */
+async function anotherVoter({ signal }: VerbInput, client: Client): Promise<number> {
+  const { voters, brokers } = await client.admin.describeCluster({ signal });
+  const others = voters.filter(({ isActive, isLearner }) => !isActive && !isLearner);
+  const down = brokers.filter(({ state }) => !state.startsWith('active')).map(({ node }) => node);
+  const fit = others.find(({ node, hasLostStorage }) => !hasLostStorage && !down.includes(node));
+  const other = fit ?? others[0];
   if (other === undefined) throw new UsageError('there is no other voter to hand over to');
   return other.node;
-}
-
-async function votersOf({ signal }: VerbInput, client: Client): Promise<readonly VoterInfo[]> {
-  return (await client.admin.describeCluster({ signal })).voters;
 }

@@ -61,6 +61,14 @@ test('who hands the controller over is shown the new one', async () => {
   expect(await active('transfer', String(next))).toEqual([next]);
 });
 
+test('a hand-over to whichever voter passes over one that is down', async () => {
+  const cluster = new FakeCluster();
+  cluster.fence(2);
+  const { err } = await runTyped(cluster, clusterVotersVerb, 'transfer');
+  await cluster.close();
+  expect(err).toContain('node 3 was asked');
+});
+
 test('a hand-over after which the voter is not seen to lead has failed', async () => {
   const cluster = new FakeCluster();
   const { code, err } = await runTyped(cluster, clusterVotersVerb, 'transfer 2');
