@@ -19,12 +19,26 @@ beforeEach(async () => {
 afterEach(() => cluster.close());
 
 /** Lets time pass until the change is made, and takes its answer away. */
-async function loseAnswerOnce(isMade: () => boolean): Promise<void> {
+async function loseAnswer(isMade: () => boolean): Promise<void> {
   while (!isMade()) await cluster.time.advance(1);
   for (const id of [1, 2, 3]) cluster.network.disconnect('client', `b${id}`);
   await cluster.time.advance(1);
+}
+
+/** The same, and then the caller gives up. */
+async function loseAnswerOnce(isMade: () => boolean): Promise<void> {
+  await loseAnswer(isMade);
   stop.abort('enough');
 }
+
+it('who does not give up asks again under the same request id, and for the next change under another', async () => {
+  const created = hw.admin.createTopic({ name: 'bills' });
+  await loseAnswer(() => cluster.topics.has('bills'));
+  await cluster.run(created);
+  await cluster.run(hw.admin.createTopic({ name: 'letters' }));
+  const [first] = cluster.requestIds;
+  expect(cluster.requestIds.map((id) => id === first)).toEqual([true, true, false]);
+});
 
 it('a topic that was created behind a lost connection', async () => {
   const error = rejection(hw.admin.createTopic({ name: 'bills' }, { signal: stop.signal }));

@@ -8,7 +8,7 @@ import { rejection } from '../support/rejection.ts';
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
 
-async function follow(): Promise<AsyncIterator<ClusterEvent>> {
+async function follow(): Promise<AsyncIterator<ClusterEvent, undefined>> {
   cluster = new FakeCluster();
   const hw = await cluster.connect();
   return hw.admin.events({ follow: true })[Symbol.asyncIterator]();
@@ -73,7 +73,7 @@ it.each([
   ['numbers anew', ['1@8', '2@8'], ['1@8', '2@8']],
 ])('each event is given once, where the next controller %s', async (_, kept, wanted) => {
   const events = await follow();
-  const next = async () => (await cluster.run(events.next())).value.subject;
+  const next = async () => (await cluster.run(events.next())).value?.subject;
   cluster.events = ['1@5', '2@6'].map(recorded);
   expect([await next(), await next()]).toEqual(['1@5', '2@6']);
   cluster.events = kept.map(recorded);

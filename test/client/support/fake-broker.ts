@@ -111,6 +111,7 @@ export class FakeBroker {
       },
     }));
     this.#server.unary(adminService.createTopic, async (request) => {
+      cluster.requestIds.push(request.requestId);
       const topic = cluster.createTopic(request.name, request.partitions);
       return { topicId: topic.topicId, revision: revision(cluster.revision) };
     });

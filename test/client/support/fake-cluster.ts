@@ -53,6 +53,8 @@ export class FakeCluster {
   dismiss: (error: HighwaterError) => void = () => undefined;
   /** The names of the groups that each broker tells of. */
   readonly listed = new Map<number, readonly string[]>();
+  /** Of each request to create a topic, in order. */
+  readonly requestIds: string[] = [];
   /** What the active controller has recorded. */
   events: readonly JournalEvent[] = [];
   /** The broker that coordinates every group. */
