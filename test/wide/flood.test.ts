@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-const child = fileURLToPath(new URL('./flood-process.ts', import.meta.url));
+const child = fileURLToPath(new URL('../proto/rpc/grpc/flood-process.ts', import.meta.url));
 const MiB = 1024 * 1024;
 
 interface Held {
