@@ -259,7 +259,8 @@ export class ConsumerParts {
   async #commit(nowMs: number): Promise<void> {
     this.#committedMs = nowMs;
     this.#isCommitting = true;
-    await this.commitUnasked().finally(() => (this.#isCommitting = false));
+    await this.commitUnasked();
+    this.#isCommitting = false;
   }
 
   #tellFailed(caught: unknown): void {

@@ -11,13 +11,13 @@ import { answerControl, controlMethods } from '../../../proto/link/control-metho
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { brokerEpoch, leaderEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { committed, nodes } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
-import { report } from './one-leader.ts';
+import { openFollowers, report } from './one-leader.ts';
 
 /** How an answer differs from one that accepts; `throws`: the call fails. */
 type Reply = Partial<ProposalAnswer> | 'throws';
@@ -58,11 +58,7 @@ async function leaderThatHears(replies: Reply[]) {
   const { driver, world: disk } = await loneReplica(1, noPeers, {}, conversation);
   driver.step(committed(1, { isr: nodes(1, 2) }));
   await disk.settle();
-  for (const id of [2, 3])
-    driver.step({
-      ...{ kind: 'follower-opened', follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 },
-      ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEnd: offset(0) },
-    });
+  openFollowers(driver);
   report(driver, 2, 0);
   return { driver, heard, known, aSecond: () => world.time.advance(1_000) };
 }

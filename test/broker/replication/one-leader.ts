@@ -22,11 +22,7 @@ export async function leaderOfOne(
   const facts = metadata({ isr: nodes(1, 3) }, settings);
   const replicas = facts.replicas.map((one) => ({ ...one, isEligible: one.nodeId !== 2 }));
   driver.step({ kind: 'metadata', metadata: { ...facts, replicas } });
-  for (const id of [2, 3])
-    driver.step({
-      ...{ kind: 'follower-opened', follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 },
-      ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEnd: offset(0) },
-    });
+  openFollowers(driver);
   /** One more batch, of records with so many bytes, in a message with so many more. */
   const produce = async (count = 1, payload = 10, beside = 0): Promise<void> => {
     const made = batch({ baseOffset: 0, count, payload });
@@ -49,6 +45,15 @@ export async function leaderOfOne(
   };
   await produce();
   return { world, driver, proposals, produce, commit };
+}
+
+/** Nodes 2 and 3 open their first streams, with empty logs. */
+export function openFollowers(driver: PartitionDriver): void {
+  for (const id of [2, 3])
+    driver.step({
+      ...{ kind: 'follower-opened', follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 },
+      ...{ leaderEpoch: leaderEpoch(1), lastEpoch: undefined, logEnd: offset(0) },
+    });
 }
 
 /** A follower says on its first stream that it has stored all below an offset. */
