@@ -116,10 +116,11 @@ export class LeaderSender {
     }
   }
 
-  /** Called from time to time while anything waits for an answer. */
+  /** Called from time to time while anything is sent or waits. */
   checkSilence(nowMs: number): void {
-    if (this.#requests.size === 0) return;
     const { silenceMs, suspect } = this.#options;
+    if (this.#open?.takeDoubt(nowMs) === true) suspect();
+    if (this.#requests.size === 0) return;
     // The metadata may come from the same broker: it has to be live before the next leader is chosen.
     if (this.#silence.lastedMs(nowMs) >= silenceMs / 4) suspect();
     if (this.#open !== undefined) void this.#examine(nowMs, this.#open.channel);

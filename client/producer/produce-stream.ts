@@ -11,11 +11,15 @@ import type {
   RpcStreamHandlers,
 } from '../../proto/ports/rpc.ts';
 
+/** Costs one small question of the metadata each time. */
+const doubtEveryMs = 1_000;
+
 export class ProduceStream {
   readonly channel: RpcChannel;
   readonly #stream: RpcStream<ProduceRequest>;
   /** It has carried something at level `none`: no answer says that this has arrived. */
   #isUnconfirmed = false;
+  #doubtedMs = Number.NEGATIVE_INFINITY;
   #onFinished: (() => void) | undefined;
 
   /** `onClose` is not told of an end that `finish` has asked for: the channel is in no doubt. */
@@ -40,6 +44,13 @@ export class ProduceStream {
   send(request: ProduceRequest): boolean {
     if (request.acks === 'none') this.#isUnconfirmed = true;
     return this.#stream.send(request);
+  }
+
+  /** True from time to time once it carries what nobody answers: no silence would show that its broker hangs. */
+  takeDoubt(nowMs: number): boolean {
+    if (!this.#isUnconfirmed || nowMs - this.#doubtedMs < doubtEveryMs) return false;
+    this.#doubtedMs = nowMs;
+    return true;
   }
 
   /** Nothing more is sent. Resolves once the broker has read all, or the stream is lost. */

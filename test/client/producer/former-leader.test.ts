@@ -25,6 +25,21 @@ it('a record that gathered for the former leader does not leave with a message t
   expect(topic.partitions[1]?.values()).toEqual(['moves']);
 });
 
+it('records at none find the next leader soon, although the one that hangs was to tell of it', async () => {
+  const { cluster, topic } = await ordersCluster();
+  const hw = await cluster.connect({ brokers: ['b1:9092'] });
+  const producer = hw.producer({ acks: 'none', closeTimeoutMs: 100 });
+  await cluster.run(producer.send({ topic: 'orders' }));
+  await cluster.time.advance(10);
+  cluster.hang(1);
+  cluster.elect(topic, 0, 2);
+  for (let tenth = 0; tenth <= 30; tenth++) {
+    await cluster.run(producer.send({ topic: 'orders', value: String(tenth) }));
+    await cluster.time.advance(100);
+  }
+  expect(topic.partitions[0]?.values()).toContain('30');
+});
+
 it.each([
   ['an acknowledgement', []],
   ['a refusal', ['INVALID_RECORD' as const]],
