@@ -10,7 +10,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { readNodeSettings } from '../../proto/model/node-settings.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev-layout.ts';
 import { type Disturbance, disturbedMachine } from './disturbance/disturbed-machine.ts';
-import { type RunningNode, startNode } from './node.ts';
+import { startNode } from './node.ts';
+import type { RunningNode } from './running-node.ts';
 
 export interface ClusterOptions {
   /** How many nodes, each with both roles; 3 if not said. */
@@ -95,7 +96,7 @@ export class Cluster implements AsyncDisposable {
   /** Resolves once every node serves that runs, but for those that are paused or isolated. */
   async ready(): Promise<void> {
     const isWaiting = ({ node }: OneNode, _at: number, all: readonly OneNode[]): boolean =>
-      (node.broker?.readiness().length ?? 0) > 0 ||
+      !node.readiness.isReady ||
       // Who was cut off does not know yet that it was fenced meanwhile: the others do.
       all.some((other) => other.node.broker?.image.brokers.get(node.nodeId)?.state === 'fenced');
     const isServing = (): boolean =>

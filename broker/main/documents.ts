@@ -8,7 +8,7 @@ import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { acceptedBy, type SettingRow } from '../../proto/model/setting.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { metricsSource } from './metrics-source.ts';
+import { sourceOfNewNode } from './metrics-source.ts';
 import { nodeMetrics } from './node-metrics.ts';
 
 /** Path below the repository → text. */
@@ -73,7 +73,7 @@ function configurationDocument(topicSettings: readonly SettingRow[]): string {
 }
 
 function metricsDocument(): string {
-  const nothing = metricsSource(nodeId(1), undefined, undefined, { clock: nodeClock });
+  const nothing = sourceOfNewNode(nodeId(1), nodeClock);
   const rows = nodeMetrics(nothing)
     .describe()
     .map(({ name, kind, meaning }) => `| \`${name}\` | ${kind} | ${meaning} |`);

@@ -5,9 +5,9 @@ import type { Clock } from '../../proto/ports/clock.ts';
 import { Traffic } from '../metrics/traffic.ts';
 import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import type { BrokerRole } from './broker-role.ts';
-import type { ControllerRole } from './controller-role.ts';
 import type { Machine } from './machine.ts';
+import { NodeReadiness } from './node-readiness.ts';
+import type { NodeParts } from './running-node.ts';
 
 export interface NodeMetricsSource {
   readonly nodeId: NodeId;
@@ -30,11 +30,15 @@ export interface NodeMetricsSource {
   traffic(): Traffic;
 }
 
+/** Of a node that has only just begun: enough to say which metrics there are. */
+export function sourceOfNewNode(nodeId: NodeId, clock: Clock): NodeMetricsSource {
+  const readiness = new NodeReadiness({ identity: undefined });
+  return metricsSource({ nodeId, readiness, broker: undefined, controller: undefined }, { clock });
+}
+
 /** What the roles of a node tell. */
 export function metricsSource(
-  nodeId: NodeId,
-  broker: BrokerRole | undefined,
-  controller: ControllerRole | undefined,
+  { nodeId, readiness, broker, controller }: NodeParts,
   { clock, certificates }: Pick<Machine, 'clock' | 'certificates'>,
 ): NodeMetricsSource {
   const traffic = broker?.traffic ?? new Traffic();
@@ -52,7 +56,7 @@ export function metricsSource(
     replicas: () => broker?.replicas() ?? [],
     maintenance: () => broker?.table?.maintenance.counts,
     space: () => broker?.table?.maintenance.space,
-    isReady: () => (broker ?? controller)?.readiness().length === 0,
+    isReady: () => readiness.isReady,
     isController: () => controller?.quorum.status.isActive ?? false,
     isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
     certificateExpiresMs: () => certificates?.expiresMs,

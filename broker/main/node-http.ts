@@ -16,33 +16,28 @@ import { EventFollower } from '../dashboard/event-follower.ts';
 import { LiveFeed } from '../dashboard/live-feed.ts';
 import { ownTelemetry } from '../dashboard/own-telemetry.ts';
 import { PeerTelemetry } from '../dashboard/peer-telemetry.ts';
-import { type Readiness, serveHealth } from '../http/health.ts';
+import { serveHealth } from '../http/health.ts';
 import { end, type HttpServer } from '../http/http-server.ts';
 import { certificateSubjectOf } from '../http/https.ts';
 import { serveMetrics } from '../http/metrics-route.ts';
-import type { DataDirectory } from '../log/data-directory.ts';
 import { ControllerLinks } from '../membership/controller-links.ts';
 import { Traffic } from '../metrics/traffic.ts';
 import { hostAndPort } from './addresses.ts';
-import type { BrokerRole } from './broker-role.ts';
 import { speaksHttps } from './certificates.ts';
-import type { ControllerRole } from './controller-role.ts';
 import { Dashboard } from './dashboard/dashboard.ts';
 import { checkReader, checkScraperHost, dashboardAccess } from './dashboard/dashboard-access.ts';
 import type { Machine } from './machine.ts';
 import { metricsSource } from './metrics-source.ts';
-import { NamedPeers } from './named-peers.ts';
 import { loopDelayMs, nodeMetrics } from './node-metrics.ts';
+import type { NodeReadiness } from './node-readiness.ts';
+import type { NodeParts } from './running-node.ts';
 
-export interface NodeHttpOptions {
-  readonly nodeId: NodeId;
+export interface NodeHttpOptions extends NodeParts {
   readonly settings: NodeSettings;
   readonly machine: Machine;
   readonly endpoint: LinkEndpoint;
   readonly quorum: readonly PeerAddress[];
   readonly authorizer: Authorizer;
-  readonly broker: BrokerRole | undefined;
-  readonly controller: ControllerRole | undefined;
 }
 
 /** What only the roles can answer. */
@@ -53,59 +48,40 @@ export class NodeHttp {
   /** `host:port` as bound. */
   readonly address: string;
   readonly #server: HttpServer;
-  #readiness: Readiness;
   #closeDashboard: () => Promise<void> = () => Promise.resolve();
 
-  private constructor(server: HttpServer, address: string, directory: DataDirectory) {
+  private constructor(server: HttpServer, address: string, readiness: NodeReadiness) {
     this.#server = server;
     this.address = address;
-    this.#readiness = () => [
-      directory.identity === undefined ? 'no cluster is found yet' : 'the logs are being opened',
-    ];
-    serveHealth(server, () => this.#readiness());
+    serveHealth(server, () => readiness.reasons);
     for (const path of answersOfRoles)
       server.route(path, (_request, response) =>
-        end(response, 503, `the node is starting: ${this.#readiness().join(', ')}\n`),
+        end(response, 503, `the node is starting: ${readiness.reasons.join(', ')}\n`),
       );
   }
 
-  /** Resolves once it listens. The directory says what the node waits for until it has its roles. */
+  /** Resolves once it listens. */
   static async listen(
     settings: NodeSettings,
     machine: Machine,
-    directory: DataDirectory,
+    readiness: NodeReadiness,
   ): Promise<NodeHttp> {
     const at = hostAndPort(settings.get('http-listen') ?? '');
     const server = machine.createHttpServer();
     const port = await server.listen(at.host, at.port);
-    return new NodeHttp(server, hostPort({ host: at.host, port }), directory);
+    return new NodeHttp(server, hostPort({ host: at.host, port }), readiness);
   }
 
-  /** What `/readyz` says; whoever else tells of readiness says the same. */
-  get isReady(): boolean {
-    return this.#readiness().length === 0;
-  }
-
-  /** The node has its roles: they say what it waits for from here on. */
+  /** The node has its roles: there are metrics and a dashboard from here on. */
   serve(options: NodeHttpOptions): void {
-    const { nodeId, settings, broker, controller, machine, authorizer } = options;
-    const named = new NamedPeers({ ...options, logger: machine.logger });
-    this.#readiness = () => {
-      const { fault } = named;
-      return fault === undefined ? ((broker ?? controller)?.readiness() ?? []) : [fault];
-    };
-    const isReady = (): boolean => this.isReady;
-    serveMetrics(
-      this.#server,
-      nodeMetrics({ ...metricsSource(nodeId, broker, controller, machine), isReady }),
-      (request) => {
-        checkScraperHost(request.headers.host, settings);
-        checkReader(authorizer, request.headers, certificateSubjectOf(request));
-      },
-    );
+    const { settings, machine, authorizer } = options;
+    serveMetrics(this.#server, nodeMetrics(metricsSource(options, machine)), (request) => {
+      checkScraperHost(request.headers.host, settings);
+      checkReader(authorizer, request.headers, certificateSubjectOf(request));
+    });
     const isOn = dashboardAccess(settings).kind === 'on';
     const told = speaksHttps(settings) ? `https://${this.address}` : this.address;
-    const { dashboard, links } = createDashboard(options, isOn ? told : '', isReady);
+    const { dashboard, links } = createDashboard(options, isOn ? told : '');
     dashboard.serve(this.#server);
     this.#closeDashboard = () => {
       links.close();
@@ -122,7 +98,6 @@ export class NodeHttp {
 function createDashboard(
   options: NodeHttpOptions,
   address: string,
-  isReady: () => boolean,
 ): { readonly dashboard: Dashboard; readonly links: ControllerLinks } {
   const { nodeId, settings, machine, endpoint, quorum, authorizer, broker, controller } = options;
   const { clock, random, logger, certificates } = machine;
@@ -147,7 +122,7 @@ function createDashboard(
     own: () =>
       ownTelemetry({
         http: () => address,
-        isReady,
+        isReady: () => options.readiness.isReady,
         residentBytes: () => process.memoryUsage.rss(),
         loopDelayUs: () => Math.round(loopDelayMs() * 1_000),
         replicas: () => broker?.replicas() ?? [],

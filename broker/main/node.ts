@@ -28,21 +28,11 @@ import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
 import { joinOrForm, storageIdOf } from './formation.ts';
 import type { Machine } from './machine.ts';
+import { NamedPeers } from './named-peers.ts';
 import { NodeHttp } from './node-http.ts';
+import { NodeReadiness } from './node-readiness.ts';
+import type { RunningNode } from './running-node.ts';
 import { openStores } from './stores.ts';
-
-export interface RunningNode {
-  readonly nodeId: NodeId;
-  readonly addresses: { readonly grpc: string; readonly peer: string; readonly http: string };
-  readonly broker: BrokerRole | undefined;
-  readonly controller: ControllerRole | undefined;
-  /** Resolves with what failed, if something does. */
-  readonly failed: Promise<unknown>;
-  /** In order: leaderships move first, everything is flushed, the stop is marked as clean. */
-  stop(): Promise<void>;
-  /** At once, as a crash would; what was written stays. */
-  abandon(): Promise<void>;
-}
 
 /** Starts a node; resolves once it listens, perhaps before it is ready. */
 export async function startNode(
@@ -95,7 +85,8 @@ class NodeStart {
     );
     this.#directory = directory;
     directory.expect(undefined, self);
-    this.#http = await NodeHttp.listen(this.#settings, this.#machine, directory);
+    const readiness = new NodeReadiness(directory);
+    this.#http = await NodeHttp.listen(this.#settings, this.#machine, readiness);
     const peerAt = hostAndPort(this.#text('peer-listen'));
     const quorum = parseQuorum(this.#text('quorum'), { nodeId: self, ...peerAt });
     await this.#joinCluster(self, directory, quorum, peerAt);
@@ -112,29 +103,30 @@ class NodeStart {
           directory,
           controllers: quorum,
           authorizer,
+          readiness,
         })
       : undefined;
     const peerBound = await endpoint.listen(peerAt.host, peerAt.port);
     const peers = advertised(this.#text('advertised-peer-listen'), peerAt, peerBound);
+    const { logger } = this.#machine;
+    const named = new NamedPeers({ nodeId: self, endpoint, quorum, logger });
+    readiness.follow(this.#broker ?? this.#controller, named);
+    const parts = { nodeId: self, readiness, broker: this.#broker, controller: this.#controller };
     this.#http.serve({
-      nodeId: self,
+      ...parts,
       settings: this.#settings,
       machine: this.#machine,
       endpoint,
       quorum,
       authorizer,
-      broker: this.#broker,
-      controller: this.#controller,
     });
     if (clients !== undefined) this.#broker?.start({ clients, peers });
     const roles = this.#text('roles');
     const http = this.#http.address;
-    this.#machine.logger.info('node-started', 'The node listens.', { roles, clients, peers, http });
+    logger.info('node-started', 'The node listens.', { roles, clients, peers, http });
     return {
-      nodeId: self,
+      ...parts,
       addresses: { grpc: addressText(clients), peer: addressText(peers), http },
-      broker: this.#broker,
-      controller: this.#controller,
       failed: this.#failed,
       stop: () => this.#stop(),
       abandon: () => this.abandon(),
@@ -260,6 +252,7 @@ class NodeStart {
     readonly directory: DataDirectory;
     readonly controllers: readonly PeerAddress[];
     readonly authorizer: Authorizer;
+    readonly readiness: NodeReadiness;
   }): Promise<Address> {
     if (this.#logs === undefined || this.#endpoint === undefined)
       throw new HighwaterError('INTERNAL', 'a broker needs its logs');
@@ -278,7 +271,7 @@ class NodeStart {
       onFailure: this.#fail,
     });
     const at = hostAndPort(this.#text('listen'));
-    const isReady = () => this.#http?.isReady === true;
+    const isReady = () => given.readiness.isReady;
     this.#rpc = this.#machine.createRpcServer(isReady, (by) => given.authorizer.principalOf(by));
     this.#broker.serve(this.#rpc);
     const port = await this.#rpc.listen(at.host, at.port);

@@ -1,6 +1,6 @@
 /** What is deployed names metrics and settings that exist. */
 import { describe, expect, it } from 'vitest';
-import { metricsSource } from '../../broker/main/metrics-source.ts';
+import { sourceOfNewNode } from '../../broker/main/metrics-source.ts';
 import { nodeMetrics } from '../../broker/main/node-metrics.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
@@ -41,7 +41,7 @@ describe('the Grafana files', () => {
 });
 
 it('no alert takes it for a fault that there are no followers yet, or no certificates', async () => {
-  const ofNewNode = metricsSource(nodeId(1), undefined, undefined, { clock: nodeClock });
+  const ofNewNode = sourceOfNewNode(nodeId(1), nodeClock);
   const served = await nodeMetrics(ofNewNode).text();
   const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
   const unfounded = rules.filter((rule) => {

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
-import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { startNode } from '../../../broker/main/node.ts';
+import type { RunningNode } from '../../../broker/main/running-node.ts';
 import { loneNodeSettings } from './lone-node.ts';
 
 const pem = (name: string) =>

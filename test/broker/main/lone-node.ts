@@ -1,5 +1,6 @@
 import { createNodeMachine } from '../../../broker/main/machine.ts';
-import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { startNode } from '../../../broker/main/node.ts';
+import type { RunningNode } from '../../../broker/main/running-node.ts';
 import { type NodeSettings, readNodeSettings } from '../../../proto/model/node-settings.ts';
 
 /** A cluster of one node, on any free ports of a loopback address, as `highwater server` starts it. */

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { RunningNode } from '../../../broker/main/node.ts';
+import type { RunningNode } from '../../../broker/main/running-node.ts';
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';

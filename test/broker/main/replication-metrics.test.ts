@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { metricsSource } from '../../../broker/main/metrics-source.ts';
+import { sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
 import { addReplicationMetrics } from '../../../broker/main/replication-metrics.ts';
 import { MetricsRegistry } from '../../../broker/metrics/registry.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -9,7 +9,7 @@ it('each scrape goes through the replicas once for all three lags, and once for 
   let passes = 0;
   const registry = new MetricsRegistry();
   addReplicationMetrics(registry, {
-    ...metricsSource(nodeId(1), undefined, undefined, { clock: nodeClock }),
+    ...sourceOfNewNode(nodeId(1), nodeClock),
     replicas() {
       passes++;
       return [];

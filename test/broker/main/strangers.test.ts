@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { RunningNode } from '../../../broker/main/node.ts';
+import type { RunningNode } from '../../../broker/main/running-node.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { healthCheck, healthWatch } from '../../../proto/rpc/grpc/health.ts';

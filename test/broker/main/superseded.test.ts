@@ -3,7 +3,7 @@ import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { RunningNode } from '../../../broker/main/node.ts';
+import type { RunningNode } from '../../../broker/main/running-node.ts';
 import { startLoneNode } from './lone-node.ts';
 
 it('the earlier one fails and says why, and the later one serves', async () => {

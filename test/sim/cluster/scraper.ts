@@ -1,5 +1,5 @@
 /** Reads the metrics of simulated nodes, which have no HTTP side. */
-import { metricsSource } from '../../../broker/main/metrics-source.ts';
+import { metricsSource, sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
 import { nodeMetrics } from '../../../broker/main/node-metrics.ts';
 import type { MetricsRegistry } from '../../../broker/metrics/registry.ts';
 import type { World } from '../world.ts';
@@ -13,7 +13,9 @@ export function scraperOf({
   return async ({ id, running }, name) => {
     const registry =
       registries.get(running) ??
-      nodeMetrics(metricsSource(id, running?.broker, running?.controller, time));
+      nodeMetrics(
+        running === undefined ? sourceOfNewNode(id, time.clock) : metricsSource(running, time),
+      );
     registries.set(running, registry);
     const lines = (await time.complete(registry.text(), 5_000)).split('\n');
     const line = lines.find((one) => one.startsWith(`highwater_${name} `));

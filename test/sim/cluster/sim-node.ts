@@ -4,7 +4,8 @@
  * killed, stopped and continued, stopped in order, lose power, and find an empty disk.
  */
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
-import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { startNode } from '../../../broker/main/node.ts';
+import type { RunningNode } from '../../../broker/main/running-node.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
