@@ -6,6 +6,7 @@ import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';
 import type { LeaderSender } from './leader-sender.ts';
+import { Obstacles } from './obstacles.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 
 /** A deposed leader that lives answers within this; then what is on its way there is given up. */
@@ -26,6 +27,9 @@ export class Leaders {
   readonly #options: LeadersOptions;
   readonly #senders = new Map<string, LeaderSender>();
   readonly #partitions = new Set<PartitionProducer>();
+  /** Those that may hold a batch: a pass costs by what waits, however many partitions were written before. */
+  readonly #watched = new Set<PartitionProducer>();
+  readonly #obstacles = new Obstacles();
   readonly #timers = new Set<Timer>();
   #sweepTimer: Timer | undefined;
   /** As it was at the first question of this turn. */
@@ -81,8 +85,9 @@ export class Leaders {
     for (const sender of this.#senders.values()) sender.pump();
   }
 
-  /** Something waits: deadlines and silence are looked at until nothing does. */
-  watch(): void {
+  /** Something waits, in that partition or in none yet: deadlines and silence are looked at until nothing does. */
+  watch(partition?: PartitionProducer): void {
+    if (partition !== undefined) this.#watched.add(partition);
     if (this.#sweepTimer !== undefined) return;
     this.#sweepTimer = this.#options.clock.after(this.#options.sweepMs, () => {
       this.#sweepTimer = undefined;
@@ -105,6 +110,7 @@ export class Leaders {
     }
     for (const sender of this.#senders.values()) sender.close();
     this.#partitions.clear();
+    this.#watched.clear();
     this.#senders.clear();
   }
 
@@ -169,11 +175,14 @@ export class Leaders {
   #sweep(): void {
     const nowMs = this.#options.clock.now();
     let isWaiting = this.#options.expire(nowMs);
-    for (const partition of this.#partitions) {
-      partition.expire(nowMs);
-      if (partition.queue.isEmpty) continue;
+    for (const partition of this.#watched) {
+      if (!partition.queue.isEmpty) partition.expire(nowMs);
+      if (partition.queue.isEmpty) {
+        this.#watched.delete(partition);
+        continue;
+      }
       isWaiting = true;
-      partition.tellObstacle();
+      partition.tellObstacle(this.#obstacles);
       // No silence of a leader would show that the broker hangs which is to tell of one.
       if (partition.sender === undefined) this.#options.metadata.suspect();
     }

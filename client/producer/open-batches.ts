@@ -14,7 +14,7 @@ export interface OpenBatchesOptions {
   readonly batchBytesTarget: number;
   readonly memory: BatchMemory;
   readonly deliveryTimeoutMs: number;
-  readonly begun: (batch: WaitedBatch) => void;
+  readonly begun: (batch: WaitedBatch, partition: PartitionProducer) => void;
 }
 
 /** Records of one call, and from which on they are to be placed. */
@@ -112,7 +112,7 @@ export class OpenBatches {
       partition.drop(open.batch);
       throw caught;
     }
-    this.#options.begun(open.batch);
+    this.#options.begun(open.batch, partition);
     partition.begun(open);
     return { open, index: 0 };
   }

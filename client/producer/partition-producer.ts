@@ -6,7 +6,7 @@
  * makes the queue close a batch is followed by `#forgetClosed`, before anybody is told of it.
  */
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import type { Random } from '../../proto/ports/random.ts';
@@ -18,6 +18,7 @@ import type { BatchWaiters } from './batch-waiters.ts';
 import { type BatchFailed, PartitionQueue } from './core/partition-queue.ts';
 import type { QueuedBatch } from './core/queued-batch.ts';
 import type { LeaderSender } from './leader-sender.ts';
+import type { Obstacles } from './obstacles.ts';
 import { OpenBatch } from './open-batch.ts';
 import { type BatchReceipt, positionAfter } from './receipt.ts';
 
@@ -182,8 +183,8 @@ export class PartitionProducer {
   }
 
   /** Nothing can be sent, and so nobody refuses: what waits is told all the same why it does. */
-  tellObstacle(): void {
-    const error = this.#obstacle();
+  tellObstacle(obstacles: Obstacles): void {
+    const error = this.#obstacle(obstacles);
     if (error === undefined) return;
     for (const batch of this.queue.batches()) batch.failure ??= error;
     this.#host.retried(this, error);
@@ -213,12 +214,9 @@ export class PartitionProducer {
     this.wake();
   }
 
-  #obstacle(): HighwaterError | undefined {
-    if (this.sender === undefined)
-      return new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader');
-    if (!this.queue.waitsForIdentity) return undefined;
-    const reason = 'there is no producer id yet, which the active controller gives';
-    return new HighwaterError('CONTROLLER_NOT_AVAILABLE', reason);
+  #obstacle({ noLeader, noIdentity }: Obstacles): HighwaterError | undefined {
+    if (this.sender === undefined) return noLeader;
+    return this.queue.waitsForIdentity ? noIdentity : undefined;
   }
 
   #noteEnd(end: SessionPosition): void {

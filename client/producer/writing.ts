@@ -71,6 +71,7 @@ export function createWriting(
     },
     retried: ({ topic, partition }, error) => {
       leaders.expectSuccessor(error);
+      if (options.onRetry === undefined) return;
       // In a turn of its own: it may use the producer.
       machine.clock.soon(() => void tellRetry({ topic: topic.name, partition, error }));
     },
@@ -97,9 +98,9 @@ export function createWriting(
         hooks.placeWanted(place);
         leaders.watch();
       },
-      begun: (batch) => {
+      begun: (batch, partition) => {
         hooks.unresolved.add(batch);
-        leaders.watch();
+        leaders.watch(partition);
       },
     },
     topics,

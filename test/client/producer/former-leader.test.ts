@@ -1,5 +1,6 @@
 /** What is left over when the lead has moved or a stream has ended: records that gather, and answers that come late. */
 import { expect, it } from 'vitest';
+import type { ProducerRetry } from '../../../client/index.ts';
 import { lostWith } from '../../../client/producer/lost-stream.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -38,6 +39,22 @@ it('records at none find the next leader soon, although the one that hangs was t
     await cluster.time.advance(100);
   }
   expect(topic.partitions[0]?.values()).toContain('30');
+});
+
+it('one error tells of all partitions without a leader, however long they wait', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  cluster.grow(topic, 3);
+  const partitions = [0, 1, 2];
+  for (const partition of partitions) cluster.elect(topic, partition, undefined);
+  await cluster.time.advance(10);
+  const retries: ProducerRetry[] = [];
+  const producer = hw.producer({ onRetry: (retry) => retries.push(retry) });
+  const sent = producer.sendBatch(partitions.map((partition) => ({ topic: 'orders', partition })));
+  await cluster.time.advance(2_000);
+  expect(new Set(retries.map(({ partition }) => partition))).toEqual(new Set(partitions));
+  expect(new Set(retries.map(({ error }) => error)).size).toBe(1);
+  for (const partition of partitions) cluster.elect(topic, partition, 2);
+  await cluster.run(sent);
 });
 
 it.each([
