@@ -142,20 +142,23 @@ export class GroupJournal {
       for (const { key, value } of records) {
         if (builder.append(this.#clock.wall(), key, value)) continue;
         // What was decided behind it is over as well.
-        this.#flights.push([...dones, ...entries.slice(at + 1).map((entry) => entry.done)]);
-        this.#fail('RECORD_TOO_LARGE');
+        const over = [...dones, ...entries.slice(at + 1).map((entry) => entry.done)];
+        if (this.#board(over)) this.#fail('RECORD_TOO_LARGE');
         return;
       }
     }
     this.#send(builder, dones);
   }
 
+  /** False: the log has refused an earlier batch of this turn at once, and these have been told so. */
+  #board(dones: Committed[]): boolean {
+    if (this.#failure === undefined) this.#flights.push(dones);
+    else for (const done of dones) done(this.#failure);
+    return this.#failure === undefined;
+  }
+
   #send(builder: BatchBuilder, dones: Committed[]): void {
-    if (this.#failure !== undefined) {
-      for (const done of dones) done(this.#failure);
-      return;
-    }
-    this.#flights.push(dones);
+    if (!this.#board(dones)) return;
     // The tail cache counts the batch, and not the room that the builder had left.
     const batch = ownCopy(builder.seal());
     this.#pendingBytes += batch.length;

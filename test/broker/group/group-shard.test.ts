@@ -82,19 +82,20 @@ it('an append that fails ends the shard, and nobody is told that it was done', a
   expect(() => shard.join('g', joining('m1', ['a']), new Line())).toThrow(/does not lead/);
 });
 
-it('a change too long for the log ends everything that was decided in the same turn', async () => {
-  const { time, shard, failures } = await world();
+it.each([
+  ['ends everything that was decided in the same turn', undefined],
+  ['is answered though the log has just refused the one before', 'NOT_LEADER'],
+] as const)('a change too long for the log %s', async (_, failure) => {
+  const { time, log, shard, failures } = await world();
+  log.failure = failure;
   const commit = commitOf('', 0, 7);
-  const [one] = commit.offsets;
-  const long = { ...commit, offsets: [{ ...one, note: 'x'.repeat(9 * 1024 * 1024) }] };
-  const committing = [shard.commit('g', long as typeof commit), shard.commit('h', commit)];
-  const outcomes = Promise.allSettled(committing);
-  await time.advance(1);
-  expect(failures).toEqual(['RECORD_TOO_LARGE']);
-  expect(await time.complete(outcomes, 1_000)).toMatchObject([
-    { status: 'rejected', reason: { code: 'NOT_COORDINATOR' } },
-    { status: 'rejected', reason: { code: 'NOT_COORDINATOR' } },
-  ]);
+  const note = 'x'.repeat(9 * 1024 * 1024);
+  const long = { ...commit, offsets: commit.offsets.map((one) => ({ ...one, note })) };
+  const committing = [commit, long, commit].map((one, at) => shard.commit(`g${at}`, one));
+  const outcomes = await time.complete(Promise.allSettled(committing), 1_000);
+  const refused = { status: 'rejected', reason: { code: 'NOT_COORDINATOR' } };
+  expect(outcomes).toMatchObject([refused, refused, refused]);
+  expect(failures).toEqual([failure ?? 'RECORD_TOO_LARGE']);
 });
 
 it('a silent member is given up after its session, one that speaks is not', async () => {

@@ -17,6 +17,8 @@ class HeldLog implements GroupLog {
   readonly isLed = true;
   isLeaseHeld = true;
   isTaking = true;
+  /** What an append fails with before it returns. */
+  failure: ErrorCode | undefined;
   readonly batches: Buffer[];
   readonly #waiting: Done[] = [];
 
@@ -29,6 +31,7 @@ class HeldLog implements GroupLog {
   }
 
   append(batch: Buffer, done: Done): void {
+    if (this.failure !== undefined) return done(this.failure);
     this.batches.push(batch);
     this.#waiting.push(done);
   }
