@@ -84,7 +84,9 @@ export class OutgoingMessages {
   #writeOn(): void {
     while (!this.#isStopped && this.#queue.length > 0 && this.#mayWrite()) this.#writeBatch();
     if (this.#isStopped || this.#queue.length > 0 || this.#batchesInFlight > 0) return;
-    this.#onEnd?.();
+    if (this.#onEnd === undefined) return;
+    this.stop();
+    this.#onEnd();
   }
 
   #mayWrite(): boolean {
