@@ -1,14 +1,23 @@
-import type { ChannelInterface } from '@grpc/grpc-js';
+import { CallCredentials, type ChannelInterface } from '@grpc/grpc-js';
 import type { RpcBytes } from '../../ports/rpc.ts';
 import type { ClientTransport, ClientTransportListener, OutgoingCall } from '../call/transport.ts';
 import type { RpcStatus } from '../status.ts';
 import { type DirectStream, http2StreamOf, writeDirectly } from './direct-write.ts';
 import { grpcStatusOf, metadataOf, receivedStatus } from './metadata.ts';
 import { ropeSupport } from './rope-support.ts';
+import { timeoutMsMax } from './timeouts.ts';
 import { messageOf } from './write-batch.ts';
 
 /** A call below the level of grpc-js's Node streams, which would read ahead by 16 messages. */
 type GrpcCall = ReturnType<ChannelInterface['createCall']>;
+
+/**
+ * A call that is cancelled within a few promises of its start is reported as over, and then begun all the same
+ * (grpc-js 1.14). It asks for its credentials before it takes a connection: these let it go no further.
+ */
+const noPassage = CallCredentials.createFromMetadataGenerator((_call, refuse) =>
+  refuse(new Error('the call was cancelled')),
+);
 
 /** The caller's end of one call over a grpc-js channel. */
 export class GrpcClientTransport implements ClientTransport {
@@ -19,8 +28,8 @@ export class GrpcClientTransport implements ClientTransport {
 
   constructor(channel: ChannelInterface, call: OutgoingCall, listener: ClientTransportListener) {
     const metadata = metadataOf(call.headers);
-    const deadline =
-      call.deadlineMs === undefined ? Number.POSITIVE_INFINITY : Date.now() + call.deadlineMs;
+    const { deadlineMs = Number.POSITIVE_INFINITY } = call;
+    const deadline = deadlineMs > timeoutMsMax ? Number.POSITIVE_INFINITY : Date.now() + deadlineMs;
     this.#call = channel.createCall(call.path, deadline, null, null, null);
     this.#call.start(metadata, {
       onReceiveMetadata: () => listener.onOpen(),
@@ -57,6 +66,7 @@ export class GrpcClientTransport implements ClientTransport {
   }
 
   cancel(status: RpcStatus): void {
+    this.#call.setCredentials(noPassage);
     this.#call.cancelWithStatus(grpcStatusOf(status.code), status.message);
   }
 

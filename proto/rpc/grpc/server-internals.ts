@@ -6,6 +6,7 @@
  *   connection window is set on each session.
  * - Number of connections, and who they are from.
  * - The HTTP/2 stream of a call: to reset it, to count what it has received, and to inflate that.
+ * - The timeout of a call, where it is longer than the library can keep.
  *
  * Everything is feature-detected: a grpc-js without these fields works, with the library's defaults,
  * and `missing` says what was not found. Tests assert that nothing is missing.
@@ -13,6 +14,7 @@
 import type { Server } from '@grpc/grpc-js';
 import type { Listener } from '../../ports/node/connection-shares.ts';
 import type { ClosingSocket } from './linger.ts';
+import { dropFarTimeout } from './timeouts.ts';
 
 /** What is used of an HTTP/2 session. */
 export interface ServerSession {
@@ -77,6 +79,7 @@ export function hookSessions(server: Server, hooks: SessionHooks): string[] {
   for (const http2Server of http2Servers.keys()) {
     hooks.onServer(http2Server);
     http2Server.prependListener('stream', hooks.onStream);
+    http2Server.prependListener('stream', (_stream, headers) => dropFarTimeout(headers));
     http2Server.on('session', (session) => {
       session.setLocalWindowSize?.(hooks.windowBytes);
       hooks.onSession(session);

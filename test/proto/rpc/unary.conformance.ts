@@ -116,6 +116,14 @@ export function describeUnary(name: string, makeBed: () => RpcBed): void {
       await bed.settled(aborted.promise);
     });
 
+    it('is answered though its deadline is further away than can be told', async () => {
+      bed = makeBed();
+      bed.server.unary(echo, async (request) => request);
+      const channel = await bed.start();
+      const call = channel.unary(echo, text('x'), { deadlineMs: Number.MAX_SAFE_INTEGER });
+      expect((await bed.settled(call)).toString()).toBe('x');
+    });
+
     it('ends when its signal aborts, and aborts the handler', async () => {
       bed = makeBed();
       const started = deferred<RpcCallContext>();

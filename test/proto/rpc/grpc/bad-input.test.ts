@@ -87,6 +87,20 @@ describe('a gRPC server', () => {
     expect((await endOf(stream)).grpcStatus).toBe('4');
   });
 
+  it.each(['27000H', '43200M', '2147484S'])(
+    'takes a timeout of %s, which no timer can hold, for a long one (F10)',
+    async (timeout) => {
+      const stream = raw.open(chat.path, { 'grpc-timeout': timeout });
+      const ended = endOf(stream);
+      for (let round = 0; round < 20 && !stream.closed; round++) {
+        stream.write(frame(text('x')));
+        await Promise.race([once(stream, 'data'), ended]);
+      }
+      stream.end();
+      expect((await ended).grpcStatus).toBe('0');
+    },
+  );
+
   it('has no effect of a client that resets its streams as fast as it can (F8)', async () => {
     for (let index = 0; index < 3_000 && !raw.session.destroyed; index++) {
       raw.open(echo.path).close(8);

@@ -1,0 +1,52 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { RpcChannel } from '../../../../proto/ports/rpc.ts';
+import { chat, echo } from '../raw-methods.ts';
+import { deadlineMs, rejection, text } from '../rpc-bed.ts';
+import { StreamProbe } from '../stream-probe.ts';
+import { GrpcBed } from './grpc-bed.ts';
+
+describe('a call that is given up in the turn in which it began', () => {
+  let bed: GrpcBed;
+  let channel: RpcChannel;
+  let handled: string[];
+
+  /** Calls of a connection arrive in order: what began before this one is with the server by then. */
+  const ask = (word: string) => channel.unary(echo, text(word), { deadlineMs });
+
+  beforeEach(async () => {
+    bed = new GrpcBed();
+    handled = [];
+    bed.server.unary(echo, async (request) => {
+      handled.push(request.toString());
+      return request;
+    });
+    bed.server.stream(chat, () => new StreamProbe());
+    channel = await bed.start();
+    await ask('before');
+  });
+
+  afterEach(() => bed.close());
+
+  it('is not done by the server after its caller was told that nothing was written', async () => {
+    const error = await new Promise((resolve) => {
+      // As from a timer or a socket: the end of the call is told before any promise goes on.
+      bed.later(() => {
+        const giveUp = new AbortController();
+        const options = { deadlineMs, signal: giveUp.signal };
+        resolve(rejection(channel.unary(echo, text('given up'), options)));
+        giveUp.abort();
+      });
+    });
+    expect(error).toMatchObject({ code: 'CANCELLED', outcome: 'not-written' });
+    await ask('after');
+    expect(handled).toEqual(['before', 'after']);
+  });
+
+  it('leaves no stream open at the server', async () => {
+    const client = new StreamProbe();
+    channel.stream(chat, client).cancel();
+    expect(await client.closed).toMatchObject({ code: 'CANCELLED' });
+    await ask('after');
+    expect(bed.server.usage().calls).toBe(0);
+  });
+});
