@@ -34,7 +34,11 @@ export class GrpcClientTransport implements ClientTransport {
     this.#call.start(metadata, {
       onReceiveMetadata: () => listener.onOpen(),
       onReceiveMessage: (message: Buffer) => listener.onMessage(message),
-      onReceiveStatus: (status) => listener.onStatus(receivedStatus(status), this.#wasSent()),
+      onReceiveStatus: (status) => {
+        // The library ends a call by itself too, where its deadline has passed as it starts.
+        this.#call.setCredentials(noPassage);
+        listener.onStatus(receivedStatus(status), this.#wasSent());
+      },
     });
   }
 

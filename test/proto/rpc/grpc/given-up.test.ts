@@ -27,17 +27,20 @@ describe('a call that is given up in the turn in which it began', () => {
 
   afterEach(() => bed.close());
 
-  it('is not done by the server after its caller was told that nothing was written', async () => {
+  it.each([
+    ['CANCELLED', deadlineMs],
+    ['DEADLINE_EXCEEDED', 0],
+  ])('is not done after its caller was told %s and that nothing was written', async (code, ms) => {
     const error = await new Promise((resolve) => {
       // As from a timer or a socket: the end of the call is told before any promise goes on.
       bed.later(() => {
         const giveUp = new AbortController();
-        const options = { deadlineMs, signal: giveUp.signal };
+        const options = { deadlineMs: ms, signal: giveUp.signal };
         resolve(rejection(channel.unary(echo, text('given up'), options)));
-        giveUp.abort();
+        if (code === 'CANCELLED') giveUp.abort();
       });
     });
-    expect(error).toMatchObject({ code: 'CANCELLED', outcome: 'not-written' });
+    expect(error).toMatchObject({ code, outcome: 'not-written' });
     await ask('after');
     expect(handled).toEqual(['before', 'after']);
   });
