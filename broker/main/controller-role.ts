@@ -112,6 +112,7 @@ export class ControllerRole {
       logger,
       timing: raftTiming(electionMs, snapshots),
       snapshotEveryBytes: snapshots.everyBytes,
+      freeBytes: () => options.directory.fs.freeBytes(options.directory.path),
       ...(machine.rules === undefined ? {} : { rules: machine.rules.quorum }),
       onFatal: (error) => options.onFailure(error),
     });

@@ -11,7 +11,6 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { DueTimer } from '../../proto/ports/due-timer.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
 import type { Random } from '../../proto/ports/random.ts';
 import type { ApplyEffect, SendEffect } from './core/effects.ts';
 import type { Input, InputBody, VoterChange } from './core/inputs.ts';
@@ -22,19 +21,19 @@ import type { Voter, VoterId } from './core/voter.ts';
 import { inOrder } from './effect-order.ts';
 import { QuorumEventLog } from './event-log.ts';
 import { PendingRequests } from './pending-requests.ts';
+import { SnapshotRoom, type SnapshotRoomOptions } from './snapshot-room.ts';
 import { type QuorumStateMachine, StateMachineDriver } from './state-machine.ts';
-import { changeOf, isActive, type QuorumStatus, reachableVoters, statusOf } from './status.ts';
+import { isActive, isNews, type QuorumStatus, reachableVoters, statusOf } from './status.ts';
 import type { QuorumStore } from './store.ts';
 import type { QuorumTransport } from './transport.ts';
 
-export interface QuorumOptions {
+export interface QuorumOptions extends SnapshotRoomOptions {
   readonly self: VoterId;
   readonly store: QuorumStore;
   readonly transport: QuorumTransport;
   readonly machine: QuorumStateMachine;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly timing: RaftTiming;
   /** Bytes of applied entries after which the state machine takes the place of the log. */
   readonly snapshotEveryBytes: number;
@@ -58,6 +57,7 @@ export class Quorum {
   readonly #events: QuorumEventLog;
   readonly #requests = new PendingRequests();
   readonly #machine: StateMachineDriver;
+  readonly #room: SnapshotRoom;
   readonly #watchers = new Set<(status: QuorumStatus) => void>();
   #state: RaftState;
   #queue: Queued[] = [];
@@ -80,6 +80,7 @@ export class Quorum {
       ...(rules === undefined ? {} : { rules }),
     });
     this.#machine = new StateMachineDriver(options.machine, options.snapshotEveryBytes);
+    this.#room = new SnapshotRoom(options);
     this.#timer = new DueTimer(clock, () => this.#wake());
   }
 
@@ -88,7 +89,7 @@ export class Quorum {
     const { transport, store } = this.#options;
     if (store.loaded.snapshot !== undefined) this.#machine.restore(store.loaded.snapshot);
     transport.start({
-      onMessage: (message, done) => this.#enqueue({ kind: 'message', message }, done),
+      onMessage: (message, done) => this.#offer({ kind: 'message', message }, done),
       onPeerLost: (peer) => this.#enqueue({ kind: 'peer-lost', peer }),
       onPeerGone: ({ id }) => this.#enqueue({ kind: 'peer-gone', peer: id }),
     });
@@ -165,6 +166,10 @@ export class Quorum {
     const request = this.#requests.add(bytes);
     if (request.id !== undefined) this.#enqueue(input(request.id));
     return request.settled;
+  }
+
+  #offer(body: InputBody, done?: () => void): void {
+    this.#room.admit(body, (isAdmitted) => (isAdmitted ? this.#enqueue(body, done) : done?.()));
   }
 
   #enqueue(body: InputBody, done?: () => void): void {
@@ -252,19 +257,11 @@ export class Quorum {
 
   #maybeSnapshot(): void {
     const taken = this.#machine.maybeSnapshot();
-    if (taken !== undefined) this.#enqueue({ kind: 'snapshot-taken', ...taken });
+    if (taken !== undefined) this.#offer({ kind: 'snapshot-taken', ...taken });
   }
 
   #tellWatchers(before: RaftState): void {
-    const { role, hard, leader, commitIndex, configurations } = this.#state;
-    const isSame =
-      role.kind === before.role.kind &&
-      hard.term === before.hard.term &&
-      leader === before.leader &&
-      commitIndex === before.commitIndex &&
-      configurations === before.configurations &&
-      changeOf(role) === changeOf(before.role);
-    if (isSame || this.#watchers.size === 0) return;
+    if (!isNews(this.#state, before) || this.#watchers.size === 0) return;
     const { status } = this;
     for (const watcher of this.#watchers) watcher(status);
   }

@@ -74,7 +74,19 @@ function learnerOf({ role }: RaftState): Voter | undefined {
   return pending.change.voter;
 }
 
+/** Whether a step has changed the role, the term, the leader, the voters or the commit. */
+export function isNews(state: RaftState, before: RaftState): boolean {
+  return (
+    state.role.kind !== before.role.kind ||
+    state.hard.term !== before.hard.term ||
+    state.leader !== before.leader ||
+    state.commitIndex !== before.commitIndex ||
+    state.configurations !== before.configurations ||
+    changeOf(state.role) !== changeOf(before.role)
+  );
+}
+
 /** The change of voters that a leader makes, to be compared with that of another moment. */
-export function changeOf(role: RaftState['role']): unknown {
+function changeOf(role: RaftState['role']): unknown {
   return role.kind === 'leader' ? role.change : undefined;
 }

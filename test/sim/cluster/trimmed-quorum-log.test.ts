@@ -24,7 +24,7 @@ async function trimmedCluster() {
     await time.runUntil(() => node.running?.controller?.readiness().length === 0, 10_000);
     return node.running?.controller?.image;
   };
-  return { cluster, time, admin, done, create, readyWith, first, second, third };
+  return { world, cluster, time, admin, done, create, readyWith, first, second, third };
 }
 
 it('one that starts from its snapshot tells of no revision that brokers would wait for in vain', async () => {
@@ -59,6 +59,47 @@ it('one whose snapshot is damaged gets that of the leader, and may lead again', 
   await done(admin.transferController(third.id));
   await create('late');
   expect(third.running?.controller?.image.topics.size).toBe(2);
+});
+
+/** Others fill the disk of a node. The twin of its store takes no room: what counts is that it is asked for none. */
+function fill({ disk }: SimNode): () => void {
+  const { capacityBytes } = disk;
+  disk.capacityBytes = 0;
+  return () => {
+    disk.capacityBytes = capacityBytes;
+  };
+}
+
+it('one without room for its snapshot says so, goes on with its log, and takes a later one', async () => {
+  const { world, time, create, third } = await trimmedCluster();
+  await time.advance(100);
+  const saved = () => third.running?.controller?.quorum.state.snapshot?.index ?? 0;
+  const before = saved();
+  const makeRoom = fill(third);
+  await create('meanwhile');
+  await time.advance(100);
+  expect([saved(), third.running?.controller?.image.topics.size]).toEqual([before, 2]);
+  expect(world.reached.get('quorum-snapshot-no-room')).toBeGreaterThan(0);
+  makeRoom();
+  await create('late');
+  await time.advance(100);
+  expect(saved()).toBeGreaterThan(before);
+});
+
+it('one without room for the snapshot of the leader says so once, and takes it when there is', async () => {
+  const { world, time, create, third } = await trimmedCluster();
+  await time.advance(100);
+  third.kill();
+  for (const name of ['missed', 'missed-too']) await create(name);
+  third.start();
+  await time.runUntil(() => third.running?.controller !== undefined, 10_000);
+  const makeRoom = fill(third);
+  const known = () => third.running?.controller?.image.topics.size;
+  await time.advance(3_000);
+  expect([known(), world.reached.get('quorum-snapshot-no-room')]).toEqual([1, 1]);
+  makeRoom();
+  await time.advance(1_000);
+  expect(known()).toBe(3);
 });
 
 it('a survivor goes on alone with what its snapshot holds, and passes it to a voter that is added', async () => {
