@@ -23,9 +23,16 @@ export async function findTimestamp(
   // What is not written yet is in memory. It is not waited for: a full disk may have no room for it.
   const unwritten = tail.firstSince(timestamp, writer.written);
   const segments = await life.lookAt();
-  const wanted = { timestamp, from: state.logStartOffset };
-  const written = await segments.consistently(() => findWritten(context.handles, segments, wanted));
-  return written ?? unwritten;
+  for (;;) {
+    const wanted = { timestamp, from: state.logStartOffset };
+    try {
+      const look = () => findWritten(context.handles, segments, wanted);
+      return (await segments.consistently(look)) ?? unwritten;
+    } catch (caught) {
+      // A file may have gone with records that were deleted meanwhile: then the rest is looked through.
+      if (state.logStartOffset <= wanted.from) throw caught;
+    }
+  }
 }
 
 async function findWritten(
