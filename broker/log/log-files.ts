@@ -3,7 +3,7 @@
  * again from the record in the `meta` store, which says where the log begins and ends.
  */
 import type { Offset } from '../../proto/model/offset.ts';
-import { type FileSystem, writeAll } from '../../proto/ports/file-system.ts';
+import { type FileHandle, type FileSystem, writeAll } from '../../proto/ports/file-system.ts';
 import type { HandlePool } from './handle-pool.ts';
 import { makeDurably } from './log-folders.ts';
 import type { LogPlace } from './log-record.ts';
@@ -118,8 +118,9 @@ export async function copyAside(
   copy: { readonly source: SegmentFile; readonly from: number; readonly path: string },
 ): Promise<void> {
   const lease = await handles.lease(copy.source.path, 'write');
-  const target = await fs.open(copy.path, 'create');
+  let target: FileHandle | undefined;
   try {
+    target = await fs.open(copy.path, 'create');
     let piece = Buffer.allocUnsafeSlow(copyBytes);
     for (let at = copy.from; at < copy.source.bytes; ) {
       const count = await readFully(lease.handle, piece, at).catch(unreadable);
@@ -133,6 +134,6 @@ export async function copyAside(
     await target.sync();
   } finally {
     lease.release();
-    await target.close();
+    await target?.close();
   }
 }

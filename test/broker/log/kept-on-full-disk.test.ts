@@ -4,6 +4,7 @@ import { IoPace } from '../../../broker/log/io-pace.ts';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
+import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
 /** Ten committed records, two to a segment, and room for two more. */
@@ -77,4 +78,17 @@ test('the search copies nothing into the room that is kept in reserve', async ()
   const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
   expect(found?.damage).toMatchObject({ at: 3, keptPath: undefined });
   expect(world.disk.countOf('write')).toBe(writes);
+});
+
+test('a segment whose copy could not even be made is closed once it is deleted, which frees its room', async () => {
+  const world = await almostFull();
+  damage(world);
+  const refused = world.disk.faults.add(
+    allOf(onOperation('open'), onPath(/\/kept\//)),
+    failWith('ENOSPC'),
+  );
+  await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  expect(refused.hitCount).toBe(1);
+  await world.run(world.directory.delete([keyOf(0)]));
+  expect(world.disk.countOf('close')).toBe(world.disk.countOf('open') - refused.hitCount);
 });
