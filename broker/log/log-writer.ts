@@ -118,10 +118,9 @@ export class LogWriter {
   /** What a flush round would flush; undefined if there is nothing, or not now. */
   flushShare(): FlushShare | undefined {
     if (this.#exclusive.isHeld || this.#trouble.hasFailed) return undefined;
-    const inPlaceOnly = this.files.hasCached;
+    const { count: files, hasCached: inPlaceOnly } = this.files;
     const written = this.#unstored.bytes;
-    if (written > 0)
-      return { files: this.files.count, bytes: written, inPlaceOnly, isWritten: true };
+    if (written > 0) return { files, bytes: written, inPlaceOnly, isWritten: true };
     const bytes = this.#pending.freshBytes;
     if (bytes === 0 || this.#isHeldUp || !this.#isForJournal()) return undefined;
     return { files: 1, bytes, inPlaceOnly: false, isWritten: false };
@@ -250,6 +249,7 @@ export class LogWriter {
         else this.#unstored.push({ segmentBase, position, endOffset, group });
         this.files.wrote(group.bytes);
         this.#afterWrite(endOffset, group.bytes, isCacheEnough);
+        if (this.files.areTooMany) await this.flushInPlace();
         if (this.#isForJournal()) break; // It was written behind the journal, which takes the rest.
       }
       if (this.#pending.isEmpty) this.#mustWrite = false;

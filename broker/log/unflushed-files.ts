@@ -12,6 +12,9 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LogContext } from './log-context.ts';
 import type { ActiveSegment } from './segment.ts';
 
+/** Other flushes go by bytes, of which short segments have few: thousands of them would stay open. */
+const filesMax = 16;
+
 /** Owned by one log's writer. */
 export class UnflushedFiles {
   readonly #context: LogContext;
@@ -37,6 +40,11 @@ export class UnflushedFiles {
 
   get count(): number {
     return this.#segments.size;
+  }
+
+  /** They are to be flushed before more is written, which closes the sealed ones. */
+  get areTooMany(): boolean {
+    return this.count > filesMax;
   }
 
   /** The log's folder has just been made. */
