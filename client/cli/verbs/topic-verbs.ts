@@ -141,10 +141,7 @@ export const topicAlterVerb: Verb = {
   run(input) {
     const [name = ''] = input.positionals;
     const partitions = wholeNumber(input, 'partitions', 1);
-    const changes: Record<string, string | undefined> = Object.fromEntries(
-      pairsOf(input.options('config'), '--config'),
-    );
-    for (const setting of input.options('reset')) changes[setting] = undefined;
+    const changes = changesOf(input);
     if (partitions === undefined && Object.keys(changes).length === 0)
       throw new UsageError('nothing to change: give --config, --reset or --partitions');
     return withClient(input, async (client) => {
@@ -197,6 +194,16 @@ export const topicDeleteVerb: Verb = {
     });
   },
 };
+
+/** The client takes one change for each setting, so that the controller would never see two that contradict. */
+function changesOf(input: VerbInput): Record<string, string | undefined> {
+  const set = pairsOf(input.options('config'), '--config');
+  const reset = input.options('reset');
+  const both = set.find(([setting]) => reset.includes(setting));
+  if (both !== undefined)
+    throw new UsageError(`${both[0]} is named by --config and by --reset: leave out one of them`);
+  return Object.fromEntries([...set, ...reset.map((setting) => [setting, undefined] as const)]);
+}
 
 /** While no controller is active, what the broker was told last is worth more than nothing. */
 async function topicsOf(

@@ -25,6 +25,15 @@ it.each(['--partitions 6', '--replication-factor 2'])(
   },
 );
 
+it('a setting is not both given and reset: one of both would not be meant', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  const line = 'orders --config retention.ms=100000 --reset retention.ms';
+  const { code, err } = await runTyped(cluster, topicAlterVerb, line);
+  expect(err).toContain('retention.ms is named by --config and by --reset');
+  expect(code).toBe(2);
+});
+
 it('topics are listed without an active controller, and said to be of earlier', async () => {
   cluster = new FakeCluster();
   cluster.createTopic('orders');
