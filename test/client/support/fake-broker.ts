@@ -117,7 +117,10 @@ export class FakeBroker {
     });
     this.#server.unary(adminService.describeTopic, async ({ name }) => {
       const { topic } = this.find({ topicId: '', topic: name, partition: 0 });
-      return { topicId: topic.topicId, name, partitions: [], settings: [] };
+      const told = cluster.metadata(true).topics.find(({ topicId }) => topicId === topic.topicId);
+      const rest = { elr: [], semiSyncMembers: [], progress: [], waitingFor: '' };
+      const partitions = (told?.partitions ?? []).map((one) => ({ ...one, ...rest }));
+      return { topicId: topic.topicId, name, partitions, settings: [] };
     });
     this.#server.unary(adminService.deleteRecords, async ({ topic, partition, beforeOffset }) => {
       const found = this.find({ topicId: '', topic, partition });

@@ -111,8 +111,22 @@ it('ends well where somebody else has made its moves while it waited', async () 
     for (const { partition, to } of moves) cluster.reassign('orders', partition, to);
   });
   const { code, out, err } = await spread('--moves 1');
-  expect(err).toContain('not begun: replicas are there already');
+  expect(err).toMatch(/not begun: orders\/\d was placed anew/);
   expect(out).toContain('Nothing to move');
+  expect(code).toBe(0);
+});
+
+it('takes no replica from a partition that somebody gave more since the plan was made', async () => {
+  cluster.endsMoves = false;
+  cluster.createTopic('bills').partitions[0]?.elect(nodeId(1));
+  cluster.reassign('bills', 0, [1, 2].map(nodeId));
+  cluster.clientClock.after(5_000, () => {
+    cluster.endsMoves = true;
+    cluster.reassign('bills', 0, [1, 2].map(nodeId));
+    for (const at of partitions().keys()) cluster.reassign('orders', at, [1, 2, 3].map(nodeId));
+  });
+  const { code } = await spread('--moves 1');
+  expect(partitions().map(({ replicas }) => replicas?.length)).toEqual([3, 3, 3, 3, 3, 3]);
   expect(code).toBe(0);
 });
 
