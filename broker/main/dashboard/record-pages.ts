@@ -122,14 +122,14 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 function fieldView(bytes: Buffer | null): FieldView | null {
   if (bytes === null) return null;
-  const isCut = bytes.length > fieldBytesMax;
-  const head = isCut ? bytes.subarray(0, fieldBytesMax) : bytes;
-  const text = textOf(head, isCut);
+  const text = textOf(bytes.subarray(0, fieldBytesMax), bytes.length > fieldBytesMax);
+  // In hex a byte takes two characters.
+  const shownBytes = text === undefined ? fieldBytesMax / 2 : fieldBytesMax;
   return {
     form: text === undefined ? 'hex' : 'text',
-    shown: text ?? head.subarray(0, fieldBytesMax / 2).toString('hex'),
+    shown: text ?? bytes.subarray(0, shownBytes).toString('hex'),
     bytes: bytes.length,
-    isCut,
+    isCut: bytes.length > shownBytes,
   };
 }
 

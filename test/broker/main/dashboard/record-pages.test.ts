@@ -37,6 +37,22 @@ it('is bounded also where records are mostly headers', async () => {
   expect(JSON.stringify(answer).length).toBeLessThan(600_000);
 });
 
+it('says of a value that it is cut wherever less than all of it is shown', async () => {
+  const cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  const client = await cluster.connect();
+  const producer = client.producer();
+  for (const value of [Buffer.alloc(1_024), Buffer.alloc(1_500), Buffer.alloc(1_500, 'a')])
+    await cluster.run(producer.send({ topic: 'orders', value }));
+  const { records } = await cluster.run(page(client, 'from=earliest', cluster.clientClock));
+  expect(records.map(({ value }) => [value?.form, value?.isCut])).toEqual([
+    ['hex', false],
+    ['hex', true],
+    ['text', false],
+  ]);
+  await cluster.close();
+});
+
 it('says of a partition that nobody serves that it did not answer, not that somebody gave up', async () => {
   const cluster = new FakeCluster();
   cluster.elect(cluster.createTopic('orders'), 0, undefined);
