@@ -62,8 +62,10 @@ export class InProcessControl implements ClusterControl {
         this.#conditions.set(id, 'starting');
         try {
           await this.#cluster.restart(id);
-        } finally {
           this.#conditions.set(id, 'running');
+        } catch (caught) {
+          this.#conditions.set(id, 'killed');
+          throw caught;
         }
     }
   }
