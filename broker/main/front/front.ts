@@ -10,6 +10,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { ControlsAnswer, NodeAction } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { httpStatusOf } from '../../http/http-status.ts';
+import { requestTurns } from '../../http/request-turns.ts';
 import { checkHost, isOwnHost } from '../dashboard/dashboard-access.ts';
 import { serveFile, serveJson } from '../dashboard/serve-static.ts';
 import type { ClusterControl } from './cluster-control.ts';
@@ -35,11 +36,15 @@ const relayed: readonly string[] = ['/api/live', '/api/records', '/api/groups'];
 /** Listens on loopback; port 0 for a free one. */
 export async function startFront(control: ClusterControl, port: number): Promise<Front> {
   const relay = new NodeRelay(control);
+  // An answer that waits behind another is not told when the connection ends, and would keep its stream for ever.
+  const inTurn = requestTurns();
   const server = createServer({ requestTimeout: 10_000 }, (request, response) => {
-    answer(control, relay, request, response).catch((caught: unknown) => {
-      const error = HighwaterError.from(caught);
-      if (response.headersSent) response.destroy();
-      else serveJson(response, httpStatusOf(error), { code: error.code, message: error.message });
+    inTurn(request, response, () => {
+      answer(control, relay, request, response).catch((caught: unknown) => {
+        const error = HighwaterError.from(caught);
+        if (response.headersSent) response.destroy();
+        else serveJson(response, httpStatusOf(error), { code: error.code, message: error.message });
+      });
     });
   });
   const bound = await new Promise<number>((resolve, reject) => {
@@ -67,7 +72,7 @@ async function answer(
 ): Promise<void> {
   const { headers, method } = request;
   checkHost(isOwnHost(headers.host));
-  const { pathname, searchParams } = new URL(request.url ?? '/', 'http://own');
+  const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
   if (method === 'POST') {
     checkOrigin(request);
     const { id, action } = actionOf(pathname);
@@ -79,7 +84,9 @@ async function answer(
     return serveJson(response, 200, { nodes: control.nodes() } satisfies ControlsAnswer);
   if (relayed.includes(pathname)) {
     const via = searchParams.get('via');
-    return relay.pass(via === null ? undefined : Number(via), request, response);
+    // The path that was checked, not the one that was sent: behind a node's address that may name another host.
+    const question = { path: pathname + search, authorization: headers.authorization };
+    return relay.pass(via === null ? undefined : Number(via), question, response);
   }
   serveFile(pathname === '/' ? '/dashboard/index.html' : pathname, request, response);
 }

@@ -3,6 +3,12 @@ import { type IncomingMessage, request as openRequest, type ServerResponse } fro
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ClusterControl } from './cluster-control.ts';
 
+interface Question {
+  /** With its query. */
+  readonly path: string;
+  readonly authorization: string | undefined;
+}
+
 interface Passing {
   readonly node: number;
   /** The page asked for this node and no other. */
@@ -25,7 +31,7 @@ export class NodeRelay {
   /** To the chosen node, or to the first that answers; those that run undisturbed come first. */
   async pass(
     chosen: number | undefined,
-    request: IncomingMessage,
+    question: Question,
     response: ServerResponse,
   ): Promise<void> {
     const nodes = this.#control.nodes();
@@ -36,7 +42,7 @@ export class NodeRelay {
     const left = new AbortController();
     response.once('close', () => left.abort());
     for (const id of chosen === undefined ? order : [chosen]) {
-      const answer = await this.#ask(id, request, left.signal);
+      const answer = await this.#ask(id, question, left.signal);
       if (left.signal.aborted) return;
       if (answer === undefined) continue;
       this.#hand({ node: id, isChosen: chosen !== undefined }, answer, response);
@@ -52,13 +58,12 @@ export class NodeRelay {
 
   #ask(
     id: number,
-    { url, headers }: IncomingMessage,
+    { path, authorization }: Question,
     signal: AbortSignal,
   ): Promise<IncomingMessage | undefined> {
-    const { authorization } = headers;
-    const isLive = url?.startsWith('/api/live') === true;
+    const isLive = path.startsWith('/api/live');
     return new Promise((resolve) => {
-      const upstream = openRequest(`http://${this.#control.http(id)}${url ?? '/'}`, {
+      const upstream = openRequest(`http://${this.#control.http(id)}${path}`, {
         headers: authorization === undefined ? {} : { authorization },
         signal,
       });
