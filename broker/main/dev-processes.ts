@@ -52,7 +52,7 @@ async function stopAll(
   const late = setTimeout(() => {
     for (const node of nodes) void node.kill('SIGKILL');
   }, endMsMax);
-  await Promise.all(nodes.filter((node) => node.isRunning).map((node) => node.kill('SIGTERM')));
+  await Promise.all(nodes.map((node) => node.close('SIGTERM')));
   clearTimeout(late);
   await network?.close();
 }

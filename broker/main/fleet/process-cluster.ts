@@ -128,7 +128,7 @@ export class ProcessCluster {
 
   /** Ends every node at once, and removes what they kept. */
   async stop(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
+    await Promise.all(this.nodes.map((node) => node.close('SIGKILL')));
     await this.network.close();
     await rm(this.directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   }

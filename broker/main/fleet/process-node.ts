@@ -32,6 +32,9 @@ export class ProcessNode {
   readonly #options: ProcessNodeOptions;
   #child: ChildProcess | undefined;
   #exited: Promise<number | null> = Promise.resolve(null);
+  /** The process of the last start has its ports: until then, who answers there may be another. */
+  #listens = false;
+  #isClosed = false;
 
   constructor(options: ProcessNodeOptions) {
     this.id = options.id;
@@ -75,19 +78,24 @@ export class ProcessNode {
     return this.#exited;
   }
 
+  /** Does nothing once it is closed. */
   start(): void {
+    if (this.#isClosed) return;
     const { settings, program, environment, directory, logPath } = this.#options;
     const flags = [...settings].flatMap(([name, value]) => [`--${name}`, value]);
     const child = spawn(process.execPath, [program ?? ownProgram, 'server', ...flags], {
       env: environment ?? process.env,
       // Nothing is said on the channel: its end tells the node that this process has ended.
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       ...(directory === undefined ? {} : { cwd: directory }),
     });
     const file = createWriteStream(logPath, { flags: 'a' });
     // The directory may go before the last line is written; that line is nobody's loss.
     file.on('error', () => file.destroy());
     this.#child = child;
+    this.#listens = false;
+    // All that a server prints there is where it listens, once it does.
+    child.stdout?.on('data', () => (this.#listens = true));
     this.#exited = new Promise((resolve) => {
       // Its last words have been read by then.
       child.once('close', (code) => resolve(code));
@@ -111,6 +119,12 @@ export class ProcessNode {
     return this.#exited;
   }
 
+  /** Ends it for good: whoever is restarting it just now would leave a process that nobody ends. */
+  close(signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
+    this.#isClosed = true;
+    return this.kill(signal);
+  }
+
   pause(): void {
     this.#child?.kill('SIGSTOP');
   }
@@ -124,7 +138,7 @@ export class ProcessNode {
     const deadline = performance.now() + withinMs;
     for (;;) {
       const answer = await this.#ask('/readyz');
-      if (answer?.status === 200) return;
+      if (answer?.status === 200 && this.#listens) return;
       if (!this.isRunning) {
         const code = await this.#exited;
         throw new HighwaterError(

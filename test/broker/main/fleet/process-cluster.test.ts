@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { ProcessCluster } from '../../../../broker/main/fleet/process-cluster.ts';
 import { builtCommand } from '../../../support/built-command.ts';
 
@@ -14,4 +14,13 @@ it('a cluster that nobody waits for any more ends while it starts, and leaves no
   stop.abort();
   await expect(starting).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
   expect(existsSync(directory)).toBe(false);
+});
+
+it('a node that is being restarted while its cluster stops does not come back', async () => {
+  const cluster = await ProcessCluster.start({ nodes: 1, program: builtCommand });
+  const node = cluster.node(1);
+  onTestFinished(async () => void (await node.kill('SIGKILL')));
+  const restarted = node.kill('SIGTERM').then(() => node.start());
+  await Promise.all([cluster.stop(), restarted]);
+  expect(node.isRunning).toBe(false);
 });

@@ -1,4 +1,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -14,6 +16,26 @@ it('a node that cannot start says why to who waits for it', async () => {
     node.start();
     await expect(node.ready()).rejects.toThrow(/exit code 2[^]*session-ms/);
   } finally {
+    await node.kill('SIGKILL');
+    await rm(directory, { recursive: true });
+  }
+});
+
+it('a node is not taken for ready because another one answers at its address', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
+  const other = createServer((_request, response) => response.end('ready'));
+  await new Promise<void>((listens) => other.listen(0, '127.0.0.1', listens));
+  const settings = new Map([
+    ['data', join(directory, 'data')],
+    ['http-listen', `127.0.0.1:${(other.address() as AddressInfo).port}`],
+  ]);
+  const logPath = join(directory, 'node.log');
+  const node = new ProcessNode({ id: 1, settings, logPath, program: builtCommand });
+  try {
+    node.start();
+    await expect(node.ready()).rejects.toThrow('address already in use');
+  } finally {
+    other.close();
     await node.kill('SIGKILL');
     await rm(directory, { recursive: true });
   }
