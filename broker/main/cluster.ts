@@ -51,8 +51,8 @@ export class Cluster implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Resolves once every node is ready. */
-  static async start(options: ClusterOptions = {}): Promise<Cluster> {
+  /** Resolves once every node is ready; `signal` ends the wait for that, and the cluster. */
+  static async start(options: ClusterOptions = {}, signal?: AbortSignal): Promise<Cluster> {
     const { nodes = 1 } = checkedOptions(options, 'startCluster');
     checkNames(options, names, 'startCluster');
     if (!Number.isInteger(nodes) || nodes < 1)
@@ -70,7 +70,7 @@ export class Cluster implements AsyncDisposable {
     const cluster = new Cluster(layout, directory, options);
     try {
       await Promise.all(cluster.#layout.nodes.map(({ id }) => cluster.restart(id)));
-      await cluster.ready();
+      await cluster.#ready(signal);
     } catch (caught) {
       await cluster.close();
       throw caught;
@@ -94,7 +94,11 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** Resolves once every node serves that runs, but for those that are paused or isolated. */
-  async ready(): Promise<void> {
+  ready(): Promise<void> {
+    return this.#ready();
+  }
+
+  async #ready(signal?: AbortSignal): Promise<void> {
     const isWaiting = ({ node }: OneNode, _at: number, all: readonly OneNode[]): boolean =>
       !node.readiness.isReady ||
       // Who was cut off does not know yet that it was fenced meanwhile: the others do.
@@ -102,6 +106,8 @@ export class Cluster implements AsyncDisposable {
     const isServing = (): boolean =>
       ![...this.#nodes.values()].filter(({ held }) => held.size === 0).some(isWaiting);
     while (!isServing()) {
+      if (signal?.aborted === true)
+        throw new HighwaterError('CANCELLED', 'stopped before the nodes were ready');
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }

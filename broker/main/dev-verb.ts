@@ -12,6 +12,8 @@ import { startFront } from './front/front.ts';
 import { InProcessControl } from './front/in-process-control.ts';
 import { ProcessControl } from './front/process-control.ts';
 
+const readyMsMax = 60_000;
+
 export const devVerb: Verb = {
   isService: true,
   options: [
@@ -30,13 +32,8 @@ export const devVerb: Verb = {
 
 async function runInProcess(input: VerbInput): Promise<number> {
   const began = performance.now();
-  const count = nodeCount(input);
-  const data = input.option('data');
-  await using cluster = await Cluster.start({
-    port: usualPort,
-    ...(count === undefined ? {} : { nodes: count }),
-    ...(data === undefined ? {} : { data: resolve(data) }),
-  });
+  await using cluster = await startInProcess(input);
+  if (cluster === undefined) return exitCodes.done;
   const front = await startFront(new InProcessControl(cluster), cluster.frontPort);
   tell(input.output, {
     dashboard: front.address,
@@ -47,6 +44,28 @@ async function runInProcess(input: VerbInput): Promise<number> {
   tellStopping(input.output);
   await front.close();
   return exitCodes.done;
+}
+
+/** Undefined if it was stopped before it was ready. */
+async function startInProcess(input: VerbInput): Promise<Cluster | undefined> {
+  const count = nodeCount(input);
+  const data = input.option('data');
+  const options = {
+    port: usualPort,
+    ...(count === undefined ? {} : { nodes: count }),
+    ...(data === undefined ? {} : { data: resolve(data) }),
+  };
+  const late = AbortSignal.timeout(readyMsMax);
+  try {
+    return await Cluster.start(options, AbortSignal.any([input.signal, late]));
+  } catch (caught) {
+    if (HighwaterError.from(caught).code !== 'CANCELLED') throw caught;
+    if (!late.aborted) return undefined;
+    throw new HighwaterError(
+      'DEADLINE_EXCEEDED',
+      'the nodes are not ready after a minute: if some have lost their data, choose another --data',
+    );
+  }
 }
 
 async function runProcesses(input: VerbInput): Promise<number> {
@@ -79,7 +98,7 @@ async function serveProcesses(
   { nodes, network }: DevProcesses,
 ): Promise<number> {
   const began = performance.now();
-  const ready = Promise.all(nodes.map((node) => node.ready(60_000))).then(
+  const ready = Promise.all(nodes.map((node) => node.ready(readyMsMax))).then(
     () => 'ready' as const,
     () => 'late' as const,
   );

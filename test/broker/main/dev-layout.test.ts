@@ -1,8 +1,9 @@
 import { spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { startCluster } from '../../../broker/main/cluster.ts';
 import { devLayout } from '../../../broker/main/dev-layout.ts';
 import { devVerb } from '../../../broker/main/dev-verb.ts';
 import { runVerb } from '../../../client/cli/run-verb.ts';
@@ -26,17 +27,19 @@ async function usedBefore() {
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
   const layout = await devLayout(root, { count: 1, hasProxies: true });
-  const dev = async (...words: readonly string[]) => {
-    let said = '';
-    const sink = {
-      write: (text: Uint8Array | string) => (said += text.toString()) !== '',
-      once() {},
-    };
-    const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
-    const verb = { name: 'dev', summary: '', ...devVerb };
-    return `${await runVerb(verb, [...words, '--data', root], host)} ${said}`;
+  return { root, layout, dev: (...words: readonly string[]) => stoppedDev(root, words) };
+}
+
+/** The exit code of a `highwater dev` that is told to stop as it begins, and what it says. */
+async function stoppedDev(root: string, words: readonly string[] = []): Promise<string> {
+  let said = '';
+  const sink = {
+    write: (text: Uint8Array | string) => (said += text.toString()) !== '',
+    once() {},
   };
-  return { root, layout, dev };
+  const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
+  const verb = { name: 'dev', summary: '', ...devVerb };
+  return `${await runVerb(verb, [...words, '--data', root], host)} ${said}`;
 }
 
 it('a directory is not started as another cluster than it holds', async () => {
@@ -65,4 +68,12 @@ it('a cluster whose port is taken, or that runs already, says so', async () => {
   expect(lock).toBeDefined();
   expect(await dev('--processes')).toMatch(/^1 .* is running already/);
   await lock?.release();
+});
+
+it('a cluster that cannot become ready is stopped by Ctrl-C', async () => {
+  const { root, dispose } = await scratch();
+  onTestFinished(dispose);
+  await (await startCluster({ data: root })).close();
+  for (const lost of ['node-2', 'node-3']) rmSync(join(root, lost), { recursive: true });
+  expect(await stoppedDev(root)).toBe('0 ');
 });
