@@ -99,8 +99,11 @@ async function writeRate(client: Client, { topic, assignment }: Layout): Promise
   const writers = assignment.flatMap((_, partition) =>
     Array.from({ length: 60 }, async () => {
       while (!over.signal.aborted) {
-        await producer.send({ topic, partition, value }).catch(() => undefined);
-        acknowledged += valueBytes;
+        // A closed producer refuses at once: who sent on would let no timer and no signal have its turn.
+        await producer.send({ topic, partition, value }).then(
+          () => (acknowledged += valueBytes),
+          () => over.abort(),
+        );
       }
     }),
   );
