@@ -17,6 +17,8 @@ export interface SteadyWriterOptions {
   readonly onAcknowledged?: (tookMs: number) => void;
 }
 
+const stopMsMax = 30_000;
+
 export class SteadyWriter {
   readonly history = new History();
   /** Failed sends by code and outcome. */
@@ -31,7 +33,8 @@ export class SteadyWriter {
 
   constructor(client: Client, options: SteadyWriterOptions) {
     this.#options = options;
-    this.#producer = client.producer(options.producer);
+    // Only `stop` waits for outcomes: who closes the client before that has given its cluster up.
+    this.#producer = client.producer({ closeTimeoutMs: 1, ...options.producer });
     // Whoever fails before `stop` is not kept from ending.
     this.#timer = setInterval(() => this.#send(), options.everyMs ?? 2).unref();
   }
@@ -74,8 +77,8 @@ export class SteadyWriter {
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     this.#isStopped = true;
-    await this.#producer.flush({ signal: AbortSignal.timeout(30_000) });
-    await this.#producer.close();
+    await this.#producer.flush({ signal: AbortSignal.timeout(stopMsMax) });
+    await this.#producer.close({ timeoutMs: stopMsMax });
   }
 
   #send(): void {

@@ -1,0 +1,19 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { SteadyWriter } from '../../../../broker/main/fleet/steady-writer.ts';
+import { FakeCluster } from '../../../client/support/fake-cluster.ts';
+
+it('a writer whose records nobody takes does not hold up the end of its client', async () => {
+  const cluster = new FakeCluster();
+  cluster.elect(cluster.createTopic('orders'), 0, undefined);
+  const client = await cluster.connect();
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const writer = new SteadyWriter(client, { topic: 'orders' });
+  vi.advanceTimersToNextTimer();
+  const beganMs = cluster.clientClock.now();
+  await cluster.run(client.close());
+  expect(cluster.clientClock.now() - beganMs).toBeLessThan(1_000);
+  await writer.stop();
+  expect(writer.failed).toBe(1);
+  await cluster.close();
+});
