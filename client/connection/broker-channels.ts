@@ -1,6 +1,6 @@
 /**
- * The channels of one client: one for each address and purpose, opened when first used. Bulk in
- * opposite directions never shares a connection, since that can dead-lock HTTP/2 windows.
+ * The channels of one client: one for each address and purpose, opened when first used, and more where very many
+ * streams stay. Bulk in opposite directions never shares a connection, since that can dead-lock HTTP/2 windows.
  *
  * A channel in doubt is dropped whole: a TCP connection that hangs says nothing by itself, so whoever
  * waited in vain takes a fresh one instead of waiting longer on the old one.
@@ -16,6 +16,7 @@ import type {
   UnaryMethod,
 } from '../../proto/ports/rpc.ts';
 import { answers, probeMs } from './probe.ts';
+import { SharedChannel } from './shared-channel.ts';
 
 /** What a client needs of the machine; a simulation gives its own. */
 export interface ClientMachine {
@@ -31,7 +32,7 @@ export class BrokerChannels {
   /** Sent with every call: the bearer token, the client's name. */
   readonly headers: RpcHeaders;
   readonly #connector: RpcConnector;
-  readonly #channels = new Map<string, RpcChannel>();
+  readonly #channels = new Map<string, SharedChannel>();
   readonly #own = new Set<RpcChannel>();
   readonly #closing = new Set<Promise<void>>();
   /** Those that are asked at present whether anybody is there. */
@@ -50,14 +51,21 @@ export class BrokerChannels {
 
   /** The channel to an address. Throws CLOSED once the client is closed. */
   to(address: string, purpose: ChannelPurpose): RpcChannel {
+    return this.shared(address, purpose).channel;
+  }
+
+  /** The first channel to an address that has room for one more stream. Throws CLOSED once the client is closed. */
+  shared(address: string, purpose: ChannelPurpose): SharedChannel {
     this.checkOpen();
-    const key = `${purpose} ${address}`;
-    let channel = this.#channels.get(key);
-    if (channel === undefined) {
-      channel = this.#connector.connect(address, purpose);
-      this.#channels.set(key, channel);
+    for (let number = 0; ; number++) {
+      const key = `${purpose} ${address} ${number}`;
+      let shared = this.#channels.get(key);
+      if (shared === undefined) {
+        shared = new SharedChannel(this.#connector.connect(address, purpose), this.headers);
+        this.#channels.set(key, shared);
+      }
+      if (!shared.isFull) return shared;
     }
-    return channel;
   }
 
   /**
@@ -101,21 +109,22 @@ export class BrokerChannels {
   drop(channel: RpcChannel): void {
     this.#own.delete(channel);
     for (const [key, known] of this.#channels) {
-      if (known === channel) this.#channels.delete(key);
+      if (known.channel === channel) this.#channels.delete(key);
     }
     this.#close(channel);
   }
 
   /** Drops the shared channels to all other addresses. */
   keepOnly(addresses: readonly string[]): void {
-    for (const channel of this.#channels.values())
+    for (const { channel } of this.#channels.values())
       if (!addresses.includes(channel.address)) this.drop(channel);
   }
 
   /** Ends every call with CLOSED. Always returns. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const channel of [...this.#channels.values(), ...this.#own]) this.#close(channel);
+    for (const { channel } of this.#channels.values()) this.#close(channel);
+    for (const channel of this.#own) this.#close(channel);
     this.#own.clear();
     this.#channels.clear();
     await Promise.all(this.#closing);

@@ -123,7 +123,7 @@ export class LeaderSender {
     if (this.#requests.size === 0) return;
     // The metadata may come from the same broker: it has to be live before the next leader is chosen.
     if (this.#silence.lastedMs(nowMs) >= silenceMs / 4) suspect();
-    if (this.#open !== undefined) void this.#examine(nowMs, this.#open.channel);
+    if (this.#open !== undefined) void this.#examine(nowMs, this.#open);
   }
 
   /** All has its outcome and nothing more is sent: resolves once that has arrived too which nobody answers. */
@@ -235,15 +235,14 @@ export class LeaderSender {
 
   #stream(): ProduceStream {
     if (this.#open !== undefined) return this.#open;
-    const { channels } = this.#options;
-    const channel = channels.to(this.address, 'produce');
-    this.#open = new ProduceStream(channel, channels.headers, {
+    const shared = this.#options.channels.shared(this.address, 'produce');
+    this.#open = new ProduceStream(shared, {
       onMessage: (response) => this.#onResponse(response),
       onDrain: () => {
         this.#hasRoom = true;
         this.pump();
       },
-      onClose: (error) => this.#onClose(channel, error),
+      onClose: (error) => this.#onClose(shared.channel, error),
     });
     return this.#open;
   }
@@ -271,9 +270,9 @@ export class LeaderSender {
     if (this.#requests.size === 0) this.#options.idle();
   }
 
-  async #examine(nowMs: number, channel: RpcChannel): Promise<void> {
-    if (await this.#silence.isEndless(nowMs, channel))
-      this.#onClose(channel, new HighwaterError('CONNECTION_LOST', 'it does not answer'));
+  async #examine(nowMs: number, stream: ProduceStream): Promise<void> {
+    if (await stream.isLost(this.#silence, nowMs))
+      this.#onClose(stream.channel, new HighwaterError('CONNECTION_LOST', 'it does not answer'));
   }
 
   /** The stream is over: everything on it failed, each as far as is known. */

@@ -4,18 +4,16 @@ import {
   type ProduceResponse,
   produceService,
 } from '../../proto/generated/highwater/v1/produce.ts';
-import type {
-  RpcChannel,
-  RpcHeaders,
-  RpcStream,
-  RpcStreamHandlers,
-} from '../../proto/ports/rpc.ts';
+import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
+import type { BrokerSilence } from '../connection/broker-silence.ts';
+import type { SharedChannel } from '../connection/shared-channel.ts';
 
 /** Costs one small question of the metadata each time. */
 const doubtEveryMs = 1_000;
 
 export class ProduceStream {
   readonly channel: RpcChannel;
+  readonly #shared: SharedChannel;
   readonly #stream: RpcStream<ProduceRequest>;
   /** It has carried something at level `none`: no answer says that this has arrived. */
   #isUnconfirmed = false;
@@ -23,21 +21,14 @@ export class ProduceStream {
   #onFinished: (() => void) | undefined;
 
   /** `onClose` is not told of an end that `finish` has asked for: the channel is in no doubt. */
-  constructor(
-    channel: RpcChannel,
-    headers: RpcHeaders,
-    handlers: RpcStreamHandlers<ProduceResponse>,
-  ) {
-    this.channel = channel;
+  constructor(shared: SharedChannel, handlers: RpcStreamHandlers<ProduceResponse>) {
+    this.channel = shared.channel;
+    this.#shared = shared;
     const onClose: typeof handlers.onClose = (error) => {
       if (this.#onFinished === undefined) handlers.onClose(error);
       else this.#onFinished();
     };
-    this.#stream = channel.stream(
-      produceService.produceStream,
-      { ...handlers, onClose },
-      { headers },
-    );
+    this.#stream = shared.stream(produceService.produceStream, { ...handlers, onClose });
   }
 
   /** False: there is no room for more until `onDrain`. */
@@ -51,6 +42,13 @@ export class ProduceStream {
     if (!this.#isUnconfirmed || nowMs - this.#doubtedMs < doubtEveryMs) return false;
     this.#doubtedMs = nowMs;
     return true;
+  }
+
+  /** A connection that brings answers to other producers is only busy: its end would have all of them send again. */
+  async isLost(silence: BrokerSilence, nowMs: number): Promise<boolean> {
+    const heardBefore = this.#shared.messagesHeard;
+    const isEndless = await silence.isEndless(nowMs, this.channel);
+    return isEndless && this.#shared.messagesHeard === heardBefore;
   }
 
   /** Nothing more is sent. Resolves once the broker has read all, or the stream is lost. */

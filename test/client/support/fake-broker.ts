@@ -35,6 +35,8 @@ export class FakeBroker {
   offsetCalls = 0;
   /** What it says of every partition, while it has not heard of them or will not serve them. */
   refusal: ErrorCode | undefined;
+  /** While this is false it is too busy for a question about the metadata, and so for a probe. */
+  answersQuestions = true;
   readonly #cluster: FakeCluster;
   readonly #server: RpcServer;
   readonly #watching = new Set<RpcStream<MetadataUpdate>>();
@@ -96,6 +98,7 @@ export class FakeBroker {
   #registerMetadata(): void {
     const cluster = this.#cluster;
     this.#server.unary(metadataService.getMetadata, async ({ linearizable }) => {
+      if (!this.answersQuestions) await new Promise<never>(() => undefined);
       if (linearizable && !cluster.hasController)
         throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
       return cluster.metadata(true);
