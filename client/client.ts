@@ -49,7 +49,7 @@ export class Client implements AsyncDisposable {
     const channels = new BrokerChannels(machine.connector, headersOf(options));
     const metadata = new MetadataWatch({ machine, channels, brokers: options.brokers });
     const calls = new AdminCalls(machine, channels, metadata);
-    const offsets = new OffsetQuestions(channels, machine.clock);
+    const offsets = new OffsetQuestions(channels, machine);
     const session = new Session();
     metadata.onChange(() => session.forgetDeleted(metadata.view.topicsById));
     this.#parts = { machine, channels, metadata, calls, offsets, session };

@@ -8,72 +8,75 @@ import {
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { BrokerChannels } from '../connection/broker-channels.ts';
-import { errorOfFailure } from '../connection/failure.ts';
+import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
+import { orAborted } from '../connection/waiting.ts';
+import { SharedPauses } from './shared-pauses.ts';
 
-interface Waiting {
-  readonly query: OffsetQuery;
-  readonly answered: (answer: OffsetAnswer) => void;
-  readonly failed: (error: HighwaterError) => void;
+/** A call that leaves when this turn is over. */
+interface Call {
+  readonly queries: OffsetQuery[];
+  readonly answers: Promise<readonly OffsetAnswer[]>;
+  /** The same for each who asks, until it gives up: a signal looks through all its listeners for each that is added. */
+  readonly awaited: Map<AbortSignal, Call['answers']>;
 }
 
 /** Who answers: the leader as it thinks it is, or one that proves it first. */
 export type OffsetLevel = 'leader' | 'linearizable';
 
 const attemptMs = 5_000;
+const backoff = { minMs: 20, maxMs: 500 };
 /** Questions of one call; the rest go in further ones at the same time. */
 const questionsPerCall = 1_000;
 
 /** Shared by all readers of one client. */
 export class OffsetQuestions {
   readonly #channels: BrokerChannels;
-  readonly #clock: Clock;
-  readonly #waiting = new Map<string, Waiting[]>();
+  readonly #machine: ClientMachine;
+  readonly #calls = new Map<string, Call>();
+  readonly #pauses = new WeakMap<AbortSignal, SharedPauses>();
 
-  constructor(channels: BrokerChannels, clock: Clock) {
+  constructor(channels: BrokerChannels, machine: ClientMachine) {
     this.#channels = channels;
-    this.#clock = clock;
+    this.#machine = machine;
   }
 
-  /** One attempt; rejects with what the broker says of this partition, or with why it did not answer. */
-  ask(address: string, query: OffsetQuery, level: OffsetLevel): Promise<OffsetAnswer> {
-    return new Promise((answered, failed) => {
-      const key = `${level} ${address}`;
-      const one = { query, answered, failed };
-      const begun = this.#waiting.get(key);
-      if (begun !== undefined) {
-        begun.push(one);
-        return;
-      }
-      const waiting = [one];
-      this.#waiting.set(key, waiting);
-      this.#clock.soon(() => {
-        this.#waiting.delete(key);
-        for (let from = 0; from < waiting.length; from += questionsPerCall)
-          void this.#call(address, level, waiting.slice(from, from + questionsPerCall));
-      });
+  /** One attempt: what the broker says of this partition, be it a failure. Rejects with why it did not answer. */
+  async ask(
+    address: string,
+    query: OffsetQuery,
+    { level, signal }: { readonly level: OffsetLevel; readonly signal: AbortSignal },
+  ): Promise<OffsetAnswer> {
+    const call = this.#callTo(address, level);
+    const at = call.queries.push(query) - 1;
+    const answers = call.awaited.get(signal) ?? orAborted(call.answers, signal);
+    call.awaited.set(signal, answers);
+    const answer = (await answers)[at];
+    if (answer !== undefined) return answer;
+    throw new HighwaterError('INTERNAL', 'an answer without this partition');
+  }
+
+  /** Before the next attempt: the questions of one asker that failed together make one call again. */
+  pause(failures: number, signal: AbortSignal): Promise<void> {
+    const pauses = this.#pauses.get(signal) ?? new SharedPauses(this.#machine, backoff, signal);
+    this.#pauses.set(signal, pauses);
+    return pauses.after(failures);
+  }
+
+  #callTo(address: string, level: OffsetLevel): Call {
+    const key = `${level} ${address}`;
+    const begun = this.#calls.get(key);
+    if (begun !== undefined && begun.queries.length < questionsPerCall) return begun;
+    const queries: OffsetQuery[] = [];
+    const turn = new Promise<void>((over) => this.#machine.clock.soon(over));
+    const answers = turn.then(async () => {
+      this.#calls.delete(key);
+      const request = { partitions: queries, level };
+      const limits = { deadlineMs: attemptMs };
+      return (await this.#channels.ask(address, fetchService.listOffsets, request, limits))
+        .partitions;
     });
-  }
-
-  async #call(address: string, level: OffsetLevel, asked: readonly Waiting[]): Promise<void> {
-    try {
-      const { partitions } = await this.#channels.ask(
-        address,
-        fetchService.listOffsets,
-        { partitions: asked.map(({ query }) => query), level },
-        { deadlineMs: attemptMs },
-      );
-      for (const [at, { answered, failed }] of asked.entries()) {
-        const answer = partitions[at];
-        if (answer === undefined)
-          failed(new HighwaterError('INTERNAL', 'an answer without this partition'));
-        else if (answer.failure !== undefined) failed(errorOfFailure(answer.failure));
-        else answered(answer);
-      }
-    } catch (caught) {
-      const error = HighwaterError.from(caught);
-      for (const { failed } of asked) failed(error);
-    }
+    const call: Call = { queries, answers, awaited: new Map() };
+    this.#calls.set(key, call);
+    return call;
   }
 }

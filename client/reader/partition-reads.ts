@@ -9,8 +9,6 @@ import type { FetchResponse, PartitionBatches } from '../../proto/generated/high
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/ports/clock.ts';
-import { drawBackoff } from '../connection/backoff.ts';
-import { errorOfFailure } from '../connection/failure.ts';
 import { chooseReplica } from './core/replica-choice.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import { FetchConnections } from './fetch-connections.ts';
@@ -23,8 +21,16 @@ import {
 } from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 import { ChunkQueue, endOf, scanBatches, shareOf } from './read-chunk.ts';
-import { isBearable, mayBeKeptElsewhere, whyGone, withPlace } from './read-failure.ts';
+import {
+  errorOf,
+  isBearable,
+  mayBeKeptElsewhere,
+  type ReadFailure,
+  whyGone,
+  withPlace,
+} from './read-failure.ts';
 import { type AddressedReplica, candidatesFor, knownOf, mayStay } from './replica-candidates.ts';
+import { SharedPauses } from './shared-pauses.ts';
 import type { StartPlace } from './start-offsets.ts';
 
 const backoff = { minMs: 20, maxMs: 1_000 };
@@ -39,7 +45,8 @@ export class PartitionReads {
   /** By the tag of their last start: answers to earlier ones find nobody. */
   readonly #started = new Map<number | undefined, PartitionCursor>();
   readonly #connections: FetchConnections;
-  readonly #timers = new Set<Timer>();
+  readonly #stop = new AbortController();
+  readonly #pauses: SharedPauses;
   readonly #stopWatching: () => void;
   #sweepTimer: Timer | undefined;
   #isClosed = false;
@@ -54,6 +61,7 @@ export class PartitionReads {
       onMessage: (from, message) => this.#onMessage(from, message),
       onClose: (from, error) => this.#onClose(from, error),
     });
+    this.#pauses = new SharedPauses(parts.machine, backoff, this.#stop.signal);
     this.#stopWatching = options.parts.metadata.onChange(() => this.#reassign());
     this.#sweepLater();
   }
@@ -102,7 +110,7 @@ export class PartitionReads {
     this.#isClosed = true;
     this.#stopWatching();
     this.#sweepTimer?.cancel();
-    for (const timer of this.#timers) timer.cancel();
+    this.#stop.abort();
     this.#connections.close();
   }
 
@@ -152,8 +160,8 @@ export class PartitionReads {
   }
 
   #onPart(cursor: PartitionCursor, part: PartitionBatches, bytes: Buffer): void {
+    if (part.failure !== undefined) return this.#failed(cursor, part.failure);
     try {
-      if (part.failure !== undefined) throw errorOfFailure(part.failure);
       const headers = scanBatches(bytes);
       checkEpochs(cursor, headers);
       const { topic, partition, next: from, to } = cursor;
@@ -175,11 +183,10 @@ export class PartitionReads {
   }
 
   /** One attempt failed: another broker, or the same one after a pause; or the end of reading. */
-  #failed(cursor: PartitionCursor, error: HighwaterError): void {
+  #failed(cursor: PartitionCursor, error: ReadFailure): void {
     if (this.#isClosed) return;
     const { parts } = this.#options;
-    const { clock, random } = parts.machine;
-    const nowMs = clock.now();
+    const nowMs = parts.machine.clock.now();
     const isKept = mayBeKeptElsewhere(cursor, error, this.#options);
     const { connection } = cursor;
     cursor.connection = undefined;
@@ -187,12 +194,16 @@ export class PartitionReads {
     const { restart } = this.#options;
     if (!isKept && error.code === 'OFFSET_OUT_OF_RANGE' && restart !== undefined) {
       cursor.isMoving = true;
-      void this.#restart(cursor, restart(cursor), Number(error.facts['logStartOffset'] ?? 0));
+      void this.#restart(
+        cursor,
+        restart(cursor),
+        Number(errorOf(error).facts['logStartOffset'] ?? 0),
+      );
       return;
     }
     if (!isKept && !isBearable(cursor, error, nowMs)) {
       cursor.isDone = true;
-      this.#giveUp(cursor, withPlace(error, cursor));
+      this.#giveUp(cursor, withPlace(errorOf(error), cursor));
       return;
     }
     cursor.failures++;
@@ -200,11 +211,10 @@ export class PartitionReads {
     cursor.failedUnder = knownOf(cursor, parts.metadata.view);
     if (connection !== undefined) cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
     parts.metadata.suspect();
-    const timer = clock.after(drawBackoff(random, cursor.failures, backoff), () => {
-      this.#timers.delete(timer);
+    const again = (): void => {
       if (cursor.connection === undefined && !cursor.isDone) this.#assign(cursor);
-    });
-    this.#timers.add(timer);
+    };
+    this.#pauses.after(cursor.failures).then(again, () => undefined);
   }
 
   /** What was asked for is not kept: goes on where the reader's user wants, and the replica can. */

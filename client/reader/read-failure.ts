@@ -1,14 +1,35 @@
 /** Which failures of a read another attempt may mend, and how the others are told. */
-import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
+import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
+import {
+  errorTable,
+  HighwaterError,
+  isErrorCode,
+  isUnknownPlace,
+} from '../../proto/model/errors.ts';
 import { invalidRequest } from '../connection/checked-input.ts';
+import { errorOfFailure } from '../connection/failure.ts';
 import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session/session.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 
+/**
+ * What a broker says stays as it came until somebody is told: an error takes its stack, and a broker that refuses
+ * does so for thousands of partitions at each attempt.
+ */
+export type ReadFailure = Failure | HighwaterError;
+
 /** A partition that no broker hosts, though the metadata says so, is given up after this. */
 const unknownMsMax = 10_000;
+
+export function errorOf(failure: ReadFailure): HighwaterError {
+  return failure instanceof HighwaterError ? failure : errorOfFailure(failure);
+}
+
+export function isRetriable({ code }: ReadFailure): boolean {
+  return isErrorCode(code) && errorTable[code].retriable;
+}
 
 /**
  * Replicas delete old records each for itself, and one that was read from may keep less than its leader.
@@ -16,7 +37,7 @@ const unknownMsMax = 10_000;
  */
 export function mayBeKeptElsewhere(
   { connection, topic, partition }: PartitionCursor,
-  error: HighwaterError,
+  error: ReadFailure,
   { readFrom, parts }: Pick<PartitionReadsOptions, 'readFrom' | 'parts'>,
 ): boolean {
   if (error.code !== 'OFFSET_OUT_OF_RANGE' || readFrom !== 'nearest') return false;
@@ -25,8 +46,8 @@ export function mayBeKeptElsewhere(
 }
 
 /** True if another attempt, here or elsewhere, may succeed. */
-export function isBearable(cursor: PartitionCursor, error: HighwaterError, nowMs: number): boolean {
-  if (error.retriable || error.code === 'CORRUPT_BATCH' || error.code === 'CLOSED') return true;
+export function isBearable(cursor: PartitionCursor, error: ReadFailure, nowMs: number): boolean {
+  if (isRetriable(error) || error.code === 'CORRUPT_BATCH' || error.code === 'CLOSED') return true;
   // The metadata names this broker; it may not have heard of the partition yet.
   if (!isUnknownPlace(error)) return false;
   return nowMs - (cursor.unknownSinceMs ?? nowMs) < unknownMsMax;

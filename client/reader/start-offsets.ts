@@ -1,16 +1,15 @@
 /** From words (earliest, latest, a time, the last n) to offsets: the leader of each partition is asked. */
-import type { Position } from '../../proto/generated/highwater/v1/common.ts';
-import type { OffsetAnswer, OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
+import type { Failure, Position } from '../../proto/generated/highwater/v1/common.ts';
+import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { ClientParts } from '../client-parts.ts';
-import { drawBackoff } from '../connection/backoff.ts';
 import { checkedCount, checkedOffset, checkedPartition } from '../connection/checked-input.ts';
-import { orAborted, pause } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { OffsetLevel } from './offset-questions.ts';
+import { errorOf, isRetriable, type ReadFailure } from './read-failure.ts';
 
 /** Where to begin. A timestamp finds the first record of that time or later. */
 export type ReadStart =
@@ -38,7 +37,6 @@ export interface StartPlace {
 type Question = NonNullable<OffsetQuery['at']>;
 
 const timeoutMs = 30_000;
-const backoff = { minMs: 20, maxMs: 500 };
 const earliest: Question = { kind: 'earliest', value: true };
 const latest: Question = { kind: 'latest', value: true };
 
@@ -128,37 +126,46 @@ async function ask(target: OffsetTarget, question: Question): Promise<StartPlace
 /** Asks the leader, whoever that is by then, until it answers; undefined: no record matches. */
 async function askOnce(target: OffsetTarget, question: Question): Promise<StartPlace | undefined> {
   const { parts, topic, partition, signal } = target;
-  const { clock, random } = parts.machine;
+  const { clock } = parts.machine;
   const { deadlineMs = clock.now() + timeoutMs } = target;
-  let last: HighwaterError | undefined;
+  let last: ReadFailure | undefined;
   for (let failures = 1; clock.now() < deadlineMs; failures++) {
-    try {
-      const { position } = await askLeader(target, question);
-      return position === undefined ? undefined : placeAt(position);
-    } catch (caught) {
-      last = HighwaterError.from(caught);
-      if (!parts.metadata.view.topicsById.has(topic.topicId))
-        throw new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`, { cause: last });
-      // A broker that has not heard of the topic, or does not host the partition yet or any more, is no final answer.
-      if (!last.retriable && !isUnknownPlace(last)) throw last;
-      parts.metadata.suspect();
-    }
-    await pause(clock, drawBackoff(random, failures, backoff), signal);
+    const { position, failure } = await askLeader(target, question);
+    if (failure === undefined) return position === undefined ? undefined : placeAt(position);
+    last = failure;
+    if (!parts.metadata.view.topicsById.has(topic.topicId))
+      throw new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`, {
+        cause: errorOf(last),
+      });
+    // A broker that has not heard of the topic, or does not host the partition yet or any more, is no final answer.
+    if (!isRetriable(last) && !isUnknownPlace(last)) throw errorOf(last);
+    parts.metadata.suspect();
+    await parts.offsets.pause(failures, signal);
   }
-  throw (
-    last ?? new HighwaterError('DEADLINE_EXCEEDED', `no answer from ${topic.name}/${partition}`)
-  );
+  if (last !== undefined) throw errorOf(last);
+  throw new HighwaterError('DEADLINE_EXCEEDED', `no answer from ${topic.name}/${partition}`);
 }
 
-function askLeader(
+async function askLeader(
   { parts, topic, partition, signal, level = 'leader' }: OffsetTarget,
   question: Question,
-): Promise<OffsetAnswer> {
+): Promise<{
+  readonly position?: Position | undefined;
+  readonly failure?: ReadFailure | undefined;
+}> {
   const leader = leaderOf(parts.metadata.view, topic.topicId, partition);
-  if (leader === undefined)
-    throw new HighwaterError('LEADER_NOT_AVAILABLE', `${topic.name}/${partition} has no leader`);
+  if (leader === undefined) return { failure: noLeader(topic, partition) };
   const query = { topicId: topic.topicId, topic: '', partition, at: question };
-  return orAborted(parts.offsets.ask(addressOf(leader.broker), query, level), signal);
+  try {
+    return await parts.offsets.ask(addressOf(leader.broker), query, { level, signal });
+  } catch (caught) {
+    return { failure: HighwaterError.from(caught) };
+  }
+}
+
+function noLeader({ name }: TopicView, partition: number): Failure {
+  const message = `${name}/${partition} has no leader`;
+  return { code: 'LEADER_NOT_AVAILABLE', message, maybeWritten: false, facts: new Map() };
 }
 
 /** The place of a position, whose epoch is 0 where it is not known. */

@@ -234,6 +234,6 @@ export function isErrorCode(text: string): text is ErrorCode {
 }
 
 /** What a broker answers of a partition that is gone, and of one that it has not heard of yet: the metadata tells which. */
-export function isUnknownPlace({ code }: HighwaterError): boolean {
+export function isUnknownPlace({ code }: { readonly code: string }): boolean {
   return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
 }
