@@ -9,7 +9,8 @@ import type { FetchResponse, PartitionBatches } from '../../proto/generated/high
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/ports/clock.ts';
-import { chooseReplica } from './core/replica-choice.ts';
+import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
+import type { ClusterView } from '../metadata/cluster-view.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import { FetchConnections } from './fetch-connections.ts';
 import {
@@ -29,7 +30,7 @@ import {
   whyGone,
   withPlace,
 } from './read-failure.ts';
-import { type AddressedReplica, candidatesFor, knownOf, mayStay } from './replica-candidates.ts';
+import { knownOf, mayStay, newlyNear, replicaFor } from './replica-candidates.ts';
 import { SharedPauses } from './shared-pauses.ts';
 import type { StartPlace } from './start-offsets.ts';
 
@@ -47,11 +48,14 @@ export class PartitionReads {
   readonly #connections: FetchConnections;
   readonly #stop = new AbortController();
   readonly #pauses: SharedPauses;
+  /** Each broker gets its share once the partitions of this turn are placed. */
+  readonly #replenishSoon: () => void;
   readonly #stopWatching: () => void;
+  /** Of the last change. */
+  #view: ClusterView;
   #sweepTimer: Timer | undefined;
   #isClosed = false;
   #starts = 0;
-  #isReplenishing = false;
 
   constructor(options: PartitionReadsOptions) {
     this.#options = options;
@@ -62,7 +66,9 @@ export class PartitionReads {
       onClose: (from, error) => this.#onClose(from, error),
     });
     this.#pauses = new SharedPauses(parts.machine, backoff, this.#stop.signal);
-    this.#stopWatching = options.parts.metadata.onChange(() => this.#reassign());
+    this.#replenishSoon = oncePerTurn(parts.machine.clock, () => this.replenish());
+    this.#view = parts.metadata.view;
+    this.#stopWatching = parts.metadata.onChange(() => this.#reassign());
     this.#sweepLater();
   }
 
@@ -89,15 +95,7 @@ export class PartitionReads {
 
   /** Bytes were consumed: more may be sent. */
   replenish(): void {
-    this.#isReplenishing = false;
     this.#connections.grant(this.queue.bytes);
-  }
-
-  /** Each broker gets its share once the partitions of this turn are placed. */
-  #replenishSoon(): void {
-    const { clock } = this.#options.parts.machine;
-    if (!this.#isReplenishing) clock.soon(() => this.replenish());
-    this.#isReplenishing = true;
   }
 
   close(): void {
@@ -121,7 +119,7 @@ export class PartitionReads {
     if (cursor.to !== undefined && cursor.next >= cursor.to) cursor.isDone = true;
     if (cursor.isDone || this.#endsIfGone(cursor)) return;
     const { clock } = this.#options.parts.machine;
-    const chosen = this.#choose(cursor);
+    const chosen = replicaFor(cursor, this.#options);
     cursor.failedUnder = undefined;
     if (chosen === undefined) return; // The metadata will tell when there is somebody to ask.
     const connection = this.#connections.to(chosen.nodeId, chosen.address);
@@ -137,12 +135,12 @@ export class PartitionReads {
     this.#replenishSoon();
   }
 
-  #choose(cursor: PartitionCursor): AddressedReplica | undefined {
-    const { parts, rack } = this.#options;
-    const candidates = candidatesFor(cursor, parts.metadata.view, parts.machine.clock.now());
-    const readFrom = askedOf(this.#options);
-    const chosen = chooseReplica(candidates, { readFrom, rack, drawn: cursor.drawn });
-    return candidates.find((one) => one.nodeId === chosen?.nodeId);
+  /** Goes on at another broker, if another one is to be asked by now. */
+  #move(cursor: PartitionCursor, from: FetchConnection): void {
+    const chosen = replicaFor(cursor, this.#options);
+    if (chosen === undefined || chosen.nodeId === from.nodeId) return;
+    from.stop({ topicId: cursor.topic.topicId, partition: cursor.partition });
+    this.#assign(cursor);
   }
 
   #onMessage(connection: FetchConnection, message: FetchResponse): void {
@@ -239,21 +237,20 @@ export class PartitionReads {
 
   /** The metadata has changed: who reads from a broker that is no longer the right one moves. */
   #reassign(): void {
-    const { view } = this.#options.parts.metadata;
+    const { parts, rack } = this.#options;
+    const { view } = parts.metadata;
+    const views = { before: this.#view, view };
+    this.#view = view;
+    const readFrom = askedOf(this.#options);
+    const hasRack = readFrom === 'nearest' && rack !== undefined;
     for (const cursor of [...this.#cursors]) {
       if (cursor.isDone || cursor.isMoving || this.#endsIfGone(cursor)) continue;
-      const { connection } = cursor;
-      if (connection === undefined) {
-        // After a failure news of other partitions are no reason to skip the pause.
-        if (cursor.failedUnder !== knownOf(cursor, view)) this.#assign(cursor);
-        continue;
-      }
-      const chosen = this.#choose(cursor);
-      if (chosen === undefined || chosen.nodeId === connection.nodeId) continue;
-      if (this.#options.readFrom === 'nearest' && mayStay(cursor, view, connection.nodeId))
-        continue;
-      connection.stop({ topicId: cursor.topic.topicId, partition: cursor.partition });
-      this.#assign(cursor);
+      const near = hasRack ? newlyNear(cursor, views, rack) : undefined;
+      if (near !== undefined) cursor.avoided.delete(near);
+      else if (mayStay(cursor, view, readFrom)) continue;
+      if (cursor.connection !== undefined) this.#move(cursor, cursor.connection);
+      // After a failure news of other partitions are no reason to skip the pause.
+      else if (cursor.failedUnder !== knownOf(cursor, view)) this.#assign(cursor);
     }
   }
 
@@ -277,15 +274,12 @@ export class PartitionReads {
   #sweep(): void {
     const nowMs = this.#options.parts.machine.clock.now();
     this.#connections.checkSilence(nowMs);
+    if (this.#options.readFrom !== 'nearest') return;
     for (const cursor of this.#cursors) {
       const { connection } = cursor;
       if (connection === undefined || !isLagging(cursor, nowMs)) continue;
-      if (this.#options.readFrom !== 'nearest') continue;
       cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
-      const chosen = this.#choose(cursor);
-      if (chosen === undefined || chosen.nodeId === connection.nodeId) continue;
-      connection.stop({ topicId: cursor.topic.topicId, partition: cursor.partition });
-      this.#assign(cursor);
+      this.#move(cursor, connection);
     }
   }
 

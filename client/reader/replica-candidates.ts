@@ -1,19 +1,36 @@
 /** The replicas of a partition as the metadata shows them to one reader. */
+import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import type { ClusterView } from '../metadata/cluster-view.ts';
-import type { ReplicaCandidate } from './core/replica-choice.ts';
+import { chooseReplica, type ReadFrom, type ReplicaCandidate } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
+import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 
-export type AddressedReplica = ReplicaCandidate & { readonly address: string };
+type AddressedReplica = ReplicaCandidate & { readonly address: string };
+
+/** Whom to ask at present; undefined while there is nobody. */
+export function replicaFor(
+  cursor: PartitionCursor,
+  options: PartitionReadsOptions,
+): AddressedReplica | undefined {
+  const { parts, rack } = options;
+  const candidates = candidatesFor(cursor, parts.metadata.view, parts.machine.clock.now());
+  const chosen = chooseReplica(candidates, {
+    readFrom: askedOf(options),
+    rack,
+    drawn: cursor.drawn,
+  });
+  return candidates.find((one) => one.nodeId === chosen?.nodeId);
+}
 
 /** Those whose brokers are known, with what this cursor has met of them. */
-export function candidatesFor(
+function candidatesFor(
   cursor: PartitionCursor,
   view: ClusterView,
   nowMs: number,
 ): AddressedReplica[] {
-  const found = view.topicsById.get(cursor.topic.topicId)?.partitions[cursor.partition];
+  const found = partitionOf(cursor, view);
   return (found?.replicas ?? []).flatMap((nodeId) => {
     const broker = view.brokers.get(nodeId);
     if (broker === undefined) return [];
@@ -29,16 +46,46 @@ export function candidatesFor(
   });
 }
 
-/** Any live replica that is in sync is near enough once it is being read from. */
-export function mayStay(cursor: PartitionCursor, view: ClusterView, nodeId: NodeId): boolean {
-  const found = view.topicsById.get(cursor.topic.topicId)?.partitions[cursor.partition];
+/** True if the broker that is read from is still a right one: any that is live and in sync is near enough. */
+export function mayStay(cursor: PartitionCursor, view: ClusterView, readFrom: ReadFrom): boolean {
+  const nodeId = cursor.connection?.nodeId;
+  if (nodeId === undefined) return false;
+  if (readFrom === 'nearest') return isServing(cursor, view, nodeId);
+  return nodeId === (readFrom === 'leader' ? partitionOf(cursor, view)?.leader : readFrom);
+}
+
+/**
+ * A replica in the rack that has come into sync between two views. That alone is a reason to go back there: one that
+ * the metadata showed as well all along would fail this reader again.
+ */
+export function newlyNear(
+  cursor: PartitionCursor,
+  { before, view }: { readonly before: ClusterView; readonly view: ClusterView },
+  rack: string,
+): NodeId | undefined {
+  return partitionOf(cursor, view)?.isr.find(
+    (nodeId) =>
+      view.brokers.get(nodeId)?.rack === rack &&
+      isServing(cursor, view, nodeId) &&
+      !isServing(cursor, before, nodeId),
+  );
+}
+
+function isServing(cursor: PartitionCursor, view: ClusterView, nodeId: NodeId): boolean {
   const isLive = view.brokers.get(nodeId)?.fenced === false;
-  return isLive && found?.isr.includes(nodeId) === true;
+  return isLive && partitionOf(cursor, view)?.isr.includes(nodeId) === true;
+}
+
+function partitionOf(
+  { topic, partition }: PartitionCursor,
+  view: ClusterView,
+): Partition | undefined {
+  return view.topicsById.get(topic.topicId)?.partitions[partition];
 }
 
 /** All that the metadata says of who can be asked: while it stays the same, so does what is answered. */
-export function knownOf({ topic, partition }: PartitionCursor, view: ClusterView): string {
-  const found = view.topicsById.get(topic.topicId)?.partitions[partition];
+export function knownOf(cursor: PartitionCursor, view: ClusterView): string {
+  const found = partitionOf(cursor, view);
   const brokers = (found?.replicas ?? []).map((nodeId) => {
     const broker = view.brokers.get(nodeId);
     if (broker === undefined) return nodeId;

@@ -33,6 +33,8 @@ export class FakeBroker {
   requests = 0;
   /** Calls of ListOffsets. */
   offsetCalls = 0;
+  /** Partitions that are read here at present. */
+  served = 0;
   /** What it says of every partition, while it has not heard of them or will not serve them. */
   refusal: ErrorCode | undefined;
   /** While this is false it is too busy for a question about the metadata, and so for a probe. */

@@ -75,6 +75,7 @@ export class FakeFetchStream {
       this.#stop(key);
       const watcher = (): void => this.#broker.clock.soon(() => this.#pump());
       partition.watchers.add(watcher);
+      this.#broker.served++;
       this.#followed.set(key, {
         read,
         partition,
@@ -89,7 +90,7 @@ export class FakeFetchStream {
 
   #stop(key: string): void {
     this.#followed.get(key)?.unwatch();
-    this.#followed.delete(key);
+    if (this.#followed.delete(key)) this.#broker.served--;
   }
 
   #pump(): void {
