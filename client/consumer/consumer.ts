@@ -6,6 +6,7 @@
  * `run(handler, { concurrency: { byKey: n } })`, which handles keys side by side and commits by itself.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -105,15 +106,14 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     if (!(handled instanceof ReadRecord || handled instanceof ReadBatch))
       throw invalidRequest('commit: expected a record or a batch that this consumer handed out');
     // Of a topic that was deleted and made again, only what was read of the same one.
-    const held = holder.named(handled).filter(({ topic }) => topic.topicId === handled.topicId);
-    const [owned] = held;
+    const owned = holder.of(handled.topicId as TopicId, handled.partition);
     if (this.#leftBehind.has(handled)) throw notHeld(handled);
     const last = checkedOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
     const end = offsetAfter(last, 1);
     if (owned === undefined) throw notHeld(handled, { offset: last });
     const isBeforeSeek = owned.isBeforeSeek(ReadRecord.placeOf(handled).course, end);
     if (this.#run !== undefined && (this.#run.isSideBySide || isBeforeSeek))
-      return this.#parts.commitFinished(held);
+      return this.#parts.commitFinished([owned]);
     // What a loop has finished is only what it has asked past: it may read ahead.
     if (isBeforeSeek) throw beforeSeek(handled, last);
     if (!owned.hasReached(end)) throw notHeld(handled, { offset: last });
@@ -188,7 +188,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { holder } = this.#parts;
     if (partitions === undefined) return [...holder.owned()];
     return partitions.map((place) => {
-      const owned = holder.named(place).at(-1);
+      const owned = holder.named(place);
       if (owned !== undefined) return owned;
       throw notHeld(place);
     });

@@ -89,7 +89,6 @@ export class OwnedPartition {
       unknownSinceMs: undefined,
       avoided: new Map(),
       drawn,
-      isCaughtUp: false,
       isMoving: false,
       isDone: false,
     };

@@ -47,6 +47,8 @@ export class PartitionHolder {
   isPaused = false;
   readonly #options: PartitionHolderOptions;
   readonly #owned = new Map<string, OwnedPartition>();
+  /** The same by the name of the topic: the last, where it was deleted and made again. */
+  readonly #named = new Map<string, OwnedPartition>();
   readonly #releasing = new Set<string>();
   readonly #taking = new Map<string, number>();
   /** What this member is to hold, as it was told last. */
@@ -66,19 +68,17 @@ export class PartitionHolder {
 
   /** The partition that a cursor reads; undefined once it reads for nobody. */
   readBy(cursor: PartitionCursor): OwnedPartition | undefined {
-    const owned = this.#owned.get(partitionKeyOf(cursor.topic.topicId, cursor.partition));
+    const owned = this.of(cursor.topic.topicId, cursor.partition);
     return owned?.cursor === cursor && !owned.isClosed ? owned : undefined;
   }
 
-  /**
-   * The partition of this name. Two, where its topic was deleted and made again while a record was being handled:
-   * that record is of the first, until then, and what is read is the last.
-   */
-  named({ topic, partition }: TopicPartition): OwnedPartition[] {
-    const found: OwnedPartition[] = [];
-    for (const owned of this.#owned.values())
-      if (owned.partition === partition && owned.topic.name === topic) found.push(owned);
-    return found;
+  /** Also of a topic that was deleted, as long as a record of it is being handled. */
+  of(topicId: TopicId, partition: number): OwnedPartition | undefined {
+    return this.#owned.get(partitionKeyOf(topicId, partition));
+  }
+
+  named(place: TopicPartition): OwnedPartition | undefined {
+    return this.#named.get(nameOf(place));
   }
 
   /** As it is told to the coordinator. */
@@ -131,6 +131,7 @@ export class PartitionHolder {
     const lost = [...this.#owned.values()];
     for (const owned of lost) this.#close(owned);
     this.#owned.clear();
+    this.#named.clear();
     this.#releasing.clear();
     this.#taking.clear();
     this.#assigned = new Map();
@@ -212,6 +213,7 @@ export class PartitionHolder {
         if (life !== this.#life) return;
         this.#releasing.delete(owned.key);
         this.#owned.delete(owned.key);
+        if (this.named(owned.place) === owned) this.#named.delete(nameOf(owned.place));
         this.#tell('released', [owned]);
         onHeld();
         // It may have been given back meanwhile, and does not wait for what leaves more slowly.
@@ -243,6 +245,7 @@ export class PartitionHolder {
       for (const owned of taken) {
         this.#taking.delete(owned.key);
         this.#owned.set(owned.key, owned);
+        this.#named.set(nameOf(owned.place), owned);
         owned.isPaused = this.isPaused;
         if (!owned.isPaused) this.read(owned);
       }
@@ -273,6 +276,10 @@ export class PartitionHolder {
     const event: ConsumerEvent = { kind, partitions: partitions.map((owned) => owned.place) };
     this.#options.settings.onEvent(event);
   }
+}
+
+function nameOf({ topic, partition }: TopicPartition): string {
+  return `${topic}/${partition}`;
 }
 
 /** What another attempt may mend, or what the next assignment will have settled. */

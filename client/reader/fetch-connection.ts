@@ -39,7 +39,7 @@ export class FetchConnection implements CreditLine {
   readonly #options: FetchConnectionOptions;
   readonly #channel: RpcChannel;
   readonly #stream: RpcStream<FetchStreamRequest>;
-  #start: PartitionRead[] = [];
+  readonly #start = new Map<string, PartitionRead>();
   #stop: PartitionStop[] = [];
   #grant = 0;
   readonly #schedule: () => void;
@@ -72,15 +72,13 @@ export class FetchConnection implements CreditLine {
   }
 
   start(read: PartitionRead): void {
-    this.#start.push(read);
+    this.#start.set(keyOf(read), read);
     this.#schedule();
   }
 
   /** What begins in the same message is not begun: the broker stops first, and then begins. */
   stop(partition: PartitionStop): void {
-    this.#start = this.#start.filter(
-      (read) => read.topicId !== partition.topicId || read.partition !== partition.partition,
-    );
+    this.#start.delete(keyOf(partition));
     this.#stop.push(partition);
     this.#schedule();
   }
@@ -107,13 +105,13 @@ export class FetchConnection implements CreditLine {
   #send(): void {
     if (!this.#isOpen) return;
     this.#stream.send({
-      start: this.#start,
+      start: [...this.#start.values()],
       stop: this.#stop,
       creditBytes: this.#grant,
       level: this.#options.level,
       maxMessageBytes: limits.rpcMessageBytesMax,
     });
-    this.#start = [];
+    this.#start.clear();
     this.#stop = [];
     this.#grant = 0;
   }
@@ -123,4 +121,8 @@ export class FetchConnection implements CreditLine {
     this.close();
     this.#options.onClose(this, error);
   }
+}
+
+function keyOf({ topicId, partition }: PartitionStop): string {
+  return `${topicId}/${partition}`;
 }

@@ -44,7 +44,6 @@ export interface PartitionCursor {
   readonly avoided: Map<NodeId, number>;
   /** Draws the replica among several. */
   readonly drawn: number;
-  isCaughtUp: boolean;
   /** What it stands at is not kept, and where it goes on is being asked. */
   isMoving: boolean;
   isDone: boolean;

@@ -39,6 +39,8 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   readonly #onClosed: () => void;
   #starting: Promise<void> | undefined;
   readonly #cursors: PartitionCursor[] = [];
+  /** Those that have not consumed what was their end a moment ago. */
+  readonly #behind = new Set<PartitionCursor>();
   /** How many of the topic's partitions are read, or begun. */
   #taken = 0;
   #stopWatching: () => void = () => undefined;
@@ -76,7 +78,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   /** True while everything below the watermarks of a moment ago was consumed. */
   get isCaughtUp(): boolean {
-    return this.#cursors.length > 0 && this.#cursors.every((cursor) => cursor.isCaughtUp);
+    return this.#cursors.length > 0 && this.#behind.size === 0;
   }
 
   /**
@@ -166,7 +168,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { from = 'earliest' } = this.#options;
     const begun = await Promise.all(numbers.map((number) => this.#cursor(topic, number, from)));
     if (this.#stop.signal.aborted) return;
-    this.#cursors.push(...begun);
+    for (const cursor of begun) this.#list(cursor);
     this.#reads.begin(begun);
     // A bounded reader ends with what was there when it began.
     if (partition !== undefined || begun.some((cursor) => cursor.to !== undefined)) return;
@@ -198,7 +200,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     try {
       const cursor = await this.#cursor(topic, number, 'earliest');
       if (this.#isClosed) return;
-      this.#cursors.push(cursor);
+      this.#list(cursor);
       this.#reads.add(cursor);
     } catch (caught) {
       const error = HighwaterError.from(caught);
@@ -206,6 +208,12 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       if (error.retriable) await this.#take(topic, number);
       else this.#reads.queue.finish(error);
     }
+  }
+
+  #list(cursor: PartitionCursor): void {
+    this.#cursors.push(cursor);
+    // No broker will say of a partition that has nothing to read that it is caught up.
+    if (cursor.to === undefined || cursor.next < cursor.to) this.#behind.add(cursor);
   }
 
   /** Where a partition goes on whose next offset is not kept. */
@@ -239,8 +247,6 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       unknownSinceMs: undefined,
       avoided: new Map(),
       drawn: machine.random.below(1024),
-      // No broker will say so of a partition that has nothing to read.
-      isCaughtUp: to !== undefined && start.offset >= to,
       isMoving: false,
       isDone: false,
     };
@@ -248,7 +254,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   async *#deliver(chunk: ReadChunk): AsyncGenerator<ReadBatch> {
     const { cursor, place, headers } = chunk;
-    if (headers.length > 0) cursor.isCaughtUp = false;
+    if (headers.length > 0) this.#behind.add(cursor);
     for (const header of headers) {
       if (this.#stop.signal.aborted) return;
       const batch = new ReadBatch(place, chunk.bytes, header);
@@ -269,7 +275,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#reads.queue.consumed(chunk);
     this.#reads.replenish();
     if (!chunk.isCaughtUp) return;
-    cursor.isCaughtUp = true;
+    this.#behind.delete(cursor);
     if (this.isCaughtUp) this.#catchUp.reached();
   }
 }
