@@ -7,6 +7,7 @@ import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import type { GroupLag } from '../../proto/generated/highwater/v1/group.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ClientParts } from '../client-parts.ts';
+import { errorOfFailure } from '../connection/failure.ts';
 import { ended, type WaitBounds } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
@@ -35,7 +36,10 @@ async function askLeader({ metadata, offsets }: ClientParts, lag: GroupLag): Pro
   if (leader === undefined) return lag;
   const offsetAt = async (at: OffsetQuery['at']): Promise<Offset> => {
     const query = { topicId, topic: '', partition, at };
-    const { position } = await offsets.ask(addressOf(leader.broker), query, 'leader');
+    const { position, failure } = await offsets.ask(addressOf(leader.broker), query, {
+      level: 'leader',
+    });
+    if (failure !== undefined) throw errorOfFailure(failure);
     return position?.offset ?? offset(0);
   };
   const [start, highWatermark] = await Promise.all([

@@ -44,13 +44,11 @@ export class OffsetQuestions {
   async ask(
     address: string,
     query: OffsetQuery,
-    { level, signal }: { readonly level: OffsetLevel; readonly signal: AbortSignal },
+    { level, signal }: { readonly level: OffsetLevel; readonly signal?: AbortSignal },
   ): Promise<OffsetAnswer> {
     const call = this.#callTo(address, level);
     const at = call.queries.push(query) - 1;
-    const answers = call.awaited.get(signal) ?? orAborted(call.answers, signal);
-    call.awaited.set(signal, answers);
-    const answer = (await answers)[at];
+    const answer = (await answersFor(call, signal))[at];
     if (answer !== undefined) return answer;
     throw new HighwaterError('INTERNAL', 'an answer without this partition');
   }
@@ -79,4 +77,11 @@ export class OffsetQuestions {
     this.#calls.set(key, call);
     return call;
   }
+}
+
+function answersFor(call: Call, signal: AbortSignal | undefined): Call['answers'] {
+  if (signal === undefined) return call.answers;
+  const answers = call.awaited.get(signal) ?? orAborted(call.answers, signal);
+  call.awaited.set(signal, answers);
+  return answers;
 }

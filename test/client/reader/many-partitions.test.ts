@@ -79,5 +79,5 @@ it('questions of one call listen once for the end of their reader', async () => 
   expect(getEventListeners(stop.signal, 'abort')).toHaveLength(1);
   stop.abort();
   for (const { code } of await Promise.all(asked.map(rejection))) expect(code).toBe('CANCELLED');
-  channels.close();
+  await cluster.run(channels.close());
 });
