@@ -125,7 +125,7 @@ export class GroupShard {
     this.heard(group, owned.member);
     const state = this.#ready(group);
     if (state === undefined) return true;
-    const { records } = decideOwned(state, owned, this.#options.image());
+    const { records } = decideOwned(state, owned);
     if (records.length > 0 && !this.#journal.isTaking) return false;
     this.#commit(group, records);
     return true;

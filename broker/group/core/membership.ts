@@ -16,7 +16,7 @@ import type {
   Subscription,
 } from './group-state.ts';
 import { partitionsMax, wantedPartitions } from './partition-bound.ts';
-import { draftOf, reconcile, topicsIn } from './reconcile.ts';
+import { draftOf, handOn, reconcile, topicsIn } from './reconcile.ts';
 import { everyGroupRule, type GroupRules } from './rules.ts';
 import { compilePattern } from './topic-pattern.ts';
 
@@ -132,22 +132,23 @@ export function decideOwned(
     readonly generation: number;
     readonly partitions: ReadonlySet<PartitionKey>;
   },
-  image: MetadataImage,
   rules: GroupRules = everyGroupRule,
 ): Decided {
   const member = group.members.get(owned.member);
   if (member === undefined) return decided([]);
-  const held = new Map(member.held);
+  const released: PartitionKey[] = [];
   for (const [key, { revoked }] of member.held) {
     if (owned.partitions.has(key)) continue;
     const isAsked = revoked !== undefined && revoked <= owned.generation;
     if (!isAsked && rules.comparesGeneration) continue;
-    held.delete(key);
+    released.push(key);
   }
-  if (held.size === member.held.size) return decided([]);
+  if (released.length === 0) return decided([]);
+  const held = new Map(member.held);
+  for (const key of released) held.delete(key);
   const draft = draftOf(group, rules);
   draft.members.set(member.member, { ...member, held });
-  return decided(reconcile(group, draft, image));
+  return decided(handOn(group, draft, released));
 }
 
 /** Topics came, went or grew, or this coordinator has just begun. */

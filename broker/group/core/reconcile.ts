@@ -36,7 +36,21 @@ export function reconcile(group: GroupState, draft: Draft, image: MetadataImage)
   const generation = group.generation + 1;
   if (draft.retargets) retarget(draft, image);
   takeBack(draft, generation);
-  giveOut(draft, generation);
+  giveOut(draft, generation, takenIn(draft), ({ target }) => target);
+  return difference(group, draft, generation);
+}
+
+/**
+ * The same where nothing has changed but that these were released: all else is as the last decision left it. Every
+ * member releases something for each that joins, so that this must not cost all partitions of the group.
+ */
+export function handOn(
+  group: GroupState,
+  draft: Draft,
+  released: readonly PartitionKey[],
+): GroupRecord[] {
+  const generation = group.generation + 1;
+  giveOut(draft, generation, new Set(), ({ target }) => released.filter((key) => target.has(key)));
   return difference(group, draft, generation);
 }
 
@@ -95,15 +109,24 @@ function takeBack(draft: Draft, generation: number): void {
   }
 }
 
-/** Gives what nobody holds to the member that is to hold it. */
-function giveOut(draft: Draft, generation: number): void {
+function takenIn(draft: Draft): Set<PartitionKey> {
   const taken = new Set<PartitionKey>();
   if (draft.rules.takesBackFirst) {
     for (const { held } of draft.members.values()) for (const key of held.keys()) taken.add(key);
   }
+  return taken;
+}
+
+/** Gives what nobody holds to the member that is to hold it. */
+function giveOut(
+  draft: Draft,
+  generation: number,
+  taken: Set<PartitionKey>,
+  wantedBy: (member: Member) => Iterable<PartitionKey>,
+): void {
   for (const [name, member] of draft.members) {
     let held: Map<PartitionKey, Held> | undefined;
-    for (const key of member.target) {
+    for (const key of wantedBy(member)) {
       if (taken.has(key) || member.held.has(key)) continue;
       taken.add(key);
       held ??= new Map(member.held);

@@ -126,7 +126,7 @@ class CommitWalk {
     const word = sent.shift();
     if (word?.kind === 'commit') this.#commit(word.commit);
     if (word?.kind !== 'owned') return;
-    this.#take(decideOwned(this.#group, { ...word, member }, image, this.#rules).records);
+    this.#take(decideOwned(this.#group, { ...word, member }, this.#rules).records);
   }
 
   #commit(commit: Commit): void {

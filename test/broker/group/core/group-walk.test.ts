@@ -18,6 +18,7 @@ import {
   type Refusal,
 } from '../../../../broker/group/core/membership.ts';
 import { decideCommit } from '../../../../broker/group/core/offsets.ts';
+import { draftOf, reconcile } from '../../../../broker/group/core/reconcile.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, joining, topicNumber } from '../group-builders.ts';
 
@@ -90,7 +91,9 @@ class Walk {
       generation: actor.generation,
       partitions: new Set(actor.held.keys()),
     };
-    this.take(decideOwned(this.group, owned, this.image));
+    this.take(decideOwned(this.group, owned));
+    // It looks only at what was released: a look at everything finds nothing more to do.
+    expect(reconcile(this.group, draftOf(this.group), this.image)).toEqual([]);
   }
 
   commit(name: string, actor: Actor): void {

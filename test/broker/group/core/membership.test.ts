@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import {
   emptyGroup,
   type GroupState,
+  type Member,
   partitionKey,
   replay,
 } from '../../../../broker/group/core/group-state.ts';
@@ -39,9 +40,27 @@ it('a partition moves only after its holder has released it', () => {
   expect(sizes(group)).toEqual([2, 0]);
   const partitions = new Set([...assignmentOf(group.members.get('m1') as never).keys()]);
   const stale = { member: 'm1', generation: 1, partitions };
-  expect(decideOwned(group, stale, image).records).toEqual([]);
-  group = after(group, decideOwned(group, { ...stale, generation: 2 }, image));
+  expect(decideOwned(group, stale).records).toEqual([]);
+  group = after(group, decideOwned(group, { ...stale, generation: 2 }));
   expect(sizes(group)).toEqual([2, 2]);
+});
+
+it('a release is decided without a look through what other members hold', () => {
+  let group = emptyGroup('g');
+  for (const name of ['m1', 'm2'])
+    group = after(group, decideJoin(group, joining(name, ['a']), image));
+  group = after(group, decideJoin(group, joining('other', ['b']), image));
+  let looks = 0;
+  const other = group.members.get('other') as Member;
+  const held = new Map(other.held);
+  held[Symbol.iterator] = () => {
+    looks++;
+    return held.entries();
+  };
+  group.members.set('other', { ...other, held });
+  group = after(group, decideOwned(group, { member: 'm1', generation: 3, partitions: new Set() }));
+  expect(looks).toBe(0);
+  expect(sizes(group)).toEqual([2, 2, 2]);
 });
 
 it('what a member held is free at once when its session ends', () => {
