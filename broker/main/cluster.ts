@@ -31,6 +31,9 @@ const names: Readonly<Record<keyof ClusterOptions, true>> = {
   settings: true,
 };
 
+/** Told of a node that ends by itself, as its process would: what it relies on has failed. */
+type OnFailure = (failure: HighwaterError) => void;
+
 /** A running cluster. Nodes are numbered from 1. */
 export class Cluster implements AsyncDisposable {
   readonly #layout: DevLayout;
@@ -42,17 +45,30 @@ export class Cluster implements AsyncDisposable {
    * its data until that is over.
    */
   readonly #turns = new Map<number, Promise<void>>();
+  /** Why nodes have ended by themselves, until they are killed or started again. */
+  readonly #failures = new Map<number, HighwaterError>();
+  readonly #onFailure: OnFailure;
   readonly #stop = new AbortController();
   #closing: Promise<void> | undefined;
 
-  private constructor(layout: DevLayout, directory: string, options: ClusterOptions) {
+  private constructor(
+    layout: DevLayout,
+    directory: string,
+    options: ClusterOptions,
+    onFailure: OnFailure,
+  ) {
+    this.#onFailure = onFailure;
     this.#layout = layout;
     this.#directory = directory;
     this.#options = options;
   }
 
   /** Resolves once every node is ready; `signal` ends the wait for that, and the cluster. */
-  static async start(options: ClusterOptions = {}, signal?: AbortSignal): Promise<Cluster> {
+  static async start(
+    options: ClusterOptions = {},
+    signal?: AbortSignal,
+    onFailure: OnFailure = (failure) => process.emitWarning(failure.message),
+  ): Promise<Cluster> {
     const { nodes = 1 } = checkedOptions(options, 'startCluster');
     checkNames(options, names, 'startCluster');
     if (!Number.isInteger(nodes) || nodes < 1)
@@ -67,7 +83,7 @@ export class Cluster implements AsyncDisposable {
         'INVALID_CONFIG',
         `${directory} holds a cluster of processes: start it with highwater dev --processes`,
       );
-    const cluster = new Cluster(layout, directory, options);
+    const cluster = new Cluster(layout, directory, options, onFailure);
     try {
       await Promise.all(cluster.#layout.nodes.map(({ id }) => cluster.restart(id)));
       await cluster.#ready(signal);
@@ -93,7 +109,12 @@ export class Cluster implements AsyncDisposable {
     return this.#layout.nodes.map((node) => node.http);
   }
 
-  /** Resolves once every node serves that runs, but for those that are paused or isolated. */
+  /** False for a node that was killed, or has failed. */
+  isRunning(id: number): boolean {
+    return this.#nodes.has(id);
+  }
+
+  /** Resolves once every node serves that runs, but for those that are paused or isolated; rejects if one has failed. */
   ready(): Promise<void> {
     return this.#ready();
   }
@@ -105,7 +126,10 @@ export class Cluster implements AsyncDisposable {
       all.some((other) => other.node.broker?.image.brokers.get(node.nodeId)?.state === 'fenced');
     const isServing = (): boolean =>
       ![...this.#nodes.values()].filter(({ held }) => held.size === 0).some(isWaiting);
-    while (!isServing()) {
+    for (;;) {
+      const [failure] = this.#failures.values();
+      if (failure !== undefined) throw failure;
+      if (isServing()) return;
       if (signal?.aborted === true)
         throw new HighwaterError('CANCELLED', 'stopped before the nodes were ready');
       await new Promise((resolve) => setTimeout(resolve, 5));
@@ -189,8 +213,10 @@ export class Cluster implements AsyncDisposable {
     return turn;
   }
 
-  /** Ends a node, if it runs. */
-  async #end(id: number): Promise<void> {
+  /** Ends a node, if it runs; `failure`: why, where nobody has asked for it. */
+  async #end(id: number, failure?: HighwaterError): Promise<void> {
+    if (failure === undefined) this.#failures.delete(id);
+    else this.#failures.set(id, failure);
     const one = this.#nodes.get(id);
     if (one === undefined) return;
     this.#nodes.delete(id);
@@ -212,6 +238,23 @@ export class Cluster implements AsyncDisposable {
     const { machine, disturbance } = disturbedMachine(read.settings);
     const running = await startNode(read.settings, machine, this.#stop.signal);
     this.#nodes.set(node.id, { node: running, disturbance, held: new Set() });
+    void running.failed.then((cause) =>
+      this.#inTurn(node.id, () => this.#endFailed(running, cause)),
+    );
+  }
+
+  /** It would go on as one that serves, and hold nothing. */
+  async #endFailed(node: RunningNode, cause: unknown): Promise<void> {
+    const id = node.nodeId;
+    // What fails of one that was killed is the kill.
+    if (this.#nodes.get(id)?.node !== node) return;
+    const { code, message } = HighwaterError.from(cause);
+    const failure = new HighwaterError(code, `node ${id} has failed and ends: ${message}`, {
+      cause,
+    });
+    this.#onFailure(failure);
+    // What has failed may fail again as it is closed.
+    await this.#end(id, failure).catch(() => undefined);
   }
 
   #running(id: number): OneNode {

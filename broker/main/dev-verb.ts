@@ -34,7 +34,14 @@ async function runInProcess(input: VerbInput): Promise<number> {
   const began = performance.now();
   await using cluster = await startInProcess(input);
   if (cluster === undefined) return exitCodes.done;
-  const front = await startFront(new InProcessControl(cluster), cluster.frontPort);
+  const front = await startFront(new InProcessControl(cluster), cluster.frontPort).catch(
+    (caught: unknown) => {
+      const data = input.option('data');
+      throw (
+        portTaken(caught, data === undefined ? 'a temporary directory' : resolve(data)) ?? caught
+      );
+    },
+  );
   tell(input.output, {
     dashboard: front.address,
     brokers: cluster.brokers,
@@ -57,7 +64,9 @@ async function startInProcess(input: VerbInput): Promise<Cluster | undefined> {
   };
   const late = AbortSignal.timeout(readyMsMax);
   try {
-    return await Cluster.start(options, AbortSignal.any([input.signal, late]));
+    return await Cluster.start(options, AbortSignal.any([input.signal, late]), ({ message }) =>
+      input.output.note(message),
+    );
   } catch (caught) {
     if (HighwaterError.from(caught).code !== 'CANCELLED') throw caught;
     if (!late.aborted) return undefined;

@@ -19,7 +19,7 @@ export class InProcessControl implements ClusterControl {
 
   nodes(): readonly ControlledNode[] {
     return this.#http.map((_, index) => {
-      const condition = this.#conditions.get(index + 1) ?? 'running';
+      const condition = this.#conditionOf(index + 1);
       return { id: index + 1, condition, offers: offersOf(condition, true) };
     });
   }
@@ -29,7 +29,7 @@ export class InProcessControl implements ClusterControl {
   }
 
   async act(id: number, action: NodeAction): Promise<void> {
-    const condition = this.#conditions.get(id) ?? 'running';
+    const condition = this.#conditionOf(id);
     if (this.http(id) === '' || !offersOf(condition, true).includes(action))
       throw new HighwaterError('INVALID_REQUEST', `${action}: node ${id} is ${condition}`);
     switch (action) {
@@ -68,5 +68,11 @@ export class InProcessControl implements ClusterControl {
           throw caught;
         }
     }
+  }
+
+  /** A node that ended by itself is as dead as one that was killed. */
+  #conditionOf(id: number): Condition {
+    const condition = this.#conditions.get(id) ?? 'running';
+    return condition !== 'starting' && !this.#cluster.isRunning(id) ? 'killed' : condition;
   }
 }

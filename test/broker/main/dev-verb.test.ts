@@ -1,0 +1,64 @@
+/** `highwater dev` with its nodes in this process, where something goes wrong. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { devLayout } from '../../../broker/main/dev-layout.ts';
+import { devVerb } from '../../../broker/main/dev-verb.ts';
+import { runVerb } from '../../../client/cli/run-verb.ts';
+import { connect } from '../../../client/connect.ts';
+
+async function oneNode() {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-dev-'));
+  onTestFinished(() => rm(data, { recursive: true, force: true }));
+  return { data, ...(await devLayout(data, { count: 1 })) };
+}
+
+function runDev(data: string) {
+  const text = { out: '', err: '' };
+  const sink = (name: keyof typeof text) => ({
+    write: (chunk: Uint8Array | string) => (text[name] += chunk.toString()) !== '',
+    once: () => undefined,
+  });
+  const stop = new AbortController();
+  const host = { out: sink('out'), err: sink('err'), signal: stop.signal, environment: {} };
+  const code = runVerb({ name: 'dev', summary: '', ...devVerb }, ['--data', data], host);
+  onTestFinished(async () => {
+    stop.abort();
+    await code;
+  });
+  return { text, code };
+}
+
+it('says whose port is taken, and what helps, where it is that of the dashboard', async () => {
+  const { data, front } = await oneNode();
+  const other = createServer();
+  onTestFinished(() => void other.close());
+  await new Promise<void>((listens) => other.listen(front, '127.0.0.1', listens));
+  const { text, code } = runDev(data);
+  expect(await code).toBe(1);
+  expect(text.err).toContain(`port ${front}, which the cluster of ${data} has, is taken`);
+});
+
+it('a node whose disk fails ends as its process would, says why, and is offered a restart', async () => {
+  const { data, front, nodes } = await oneNode();
+  const { text } = runDev(data);
+  const patient = { timeout: 10_000 };
+  await expect.poll(() => text.out, patient).toContain('Dashboard');
+  await using client = await connect({ brokers: nodes.map(({ grpc }) => grpc) });
+  await client.admin.createTopic({ name: 'orders', config: { 'segment.bytes': 4_096 } });
+  const producer = client.producer({ closeTimeoutMs: 1 });
+  const record = { topic: 'orders', value: Buffer.alloc(4_000) };
+  await producer.send(record);
+  // The next segment cannot be made.
+  const logs = join(data, 'node-1', 'logs');
+  await rm(logs, { recursive: true });
+  await writeFile(logs, '');
+  void producer.send(record).catch(() => undefined);
+  await expect.poll(() => text.err, patient).toMatch(/^node 1 has failed and ends: .*ENOTDIR/);
+  const controls = await fetch(`http://127.0.0.1:${front}/api/controls`);
+  expect(await controls.json()).toEqual({
+    nodes: [{ id: 1, condition: 'killed', offers: ['restart'] }],
+  });
+});
