@@ -69,21 +69,16 @@ export class ClusterRows {
     return {
       topics: topics.map(({ topic }) => this.#topicRow(topic)),
       partitions: topics.flatMap(({ topic, partitions }) =>
-        partitions.map((change) => partitionRow(this.#handleOf(topic.topicId), change.after)),
+        partitions.map((change) =>
+          partitionRow(this.#handleOf(topic.topicId), topic, change.after),
+        ),
       ),
       goneTopics: deletedTopics.map((topicId) => this.#forget(topicId)),
     };
   }
 
-  #topicRow(topic: TopicImage): TopicRow {
-    const { topicId, name, isInternal, partitions } = topic;
-    const [first] = partitions.values();
-    return {
-      handle: this.#handleOf(topicId),
-      name,
-      isInternal,
-      minInsyncReplicas: first === undefined ? 0 : minimumOf(topic, first),
-    };
+  #topicRow({ topicId, name, isInternal }: TopicImage): TopicRow {
+    return { handle: this.#handleOf(topicId), name, isInternal };
   }
 
   #handleOf(topicId: TopicId): number {
@@ -158,16 +153,18 @@ function head(moment: ClusterMoment): {
   };
 }
 
-function partitionRow(topic: number, state: PartitionState): PartitionRow {
+/** A change of the topic's minimum is a change of each partition that it concerns. */
+function partitionRow(handle: number, topic: TopicImage, state: PartitionState): PartitionRow {
   const { partition, leader, leaderEpoch, partitionEpoch, replicas, isr, elr, suspects } = state;
   return {
-    topic,
+    topic: handle,
     partition,
     leader: leader ?? null,
     leaderEpoch,
     partitionEpoch,
     replicas,
     isr,
+    minInsyncReplicas: minimumOf(topic, state),
     isUnderReplicated: isUnderReplicated(state),
     elr,
     semiSync: state.semiSyncMembers,

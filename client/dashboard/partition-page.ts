@@ -94,14 +94,14 @@ function section(title: string, ...children: Node[]): HTMLElement {
 }
 
 function showFacts(element: HTMLElement, view: PartitionView): void {
-  const { row, topic } = view;
+  const { row } = view;
   const standing = standingOf(view);
   const nodes = (list: readonly number[]): string => (list.length === 0 ? 'none' : list.join(', '));
   const rows: readonly (readonly [string, string])[] = [
     ['Leader', row.leader === null ? 'none: an election is open' : `node ${row.leader}`],
     ['Leader epoch', String(row.leaderEpoch)],
     ['Partition epoch', String(row.partitionEpoch)],
-    ['In-sync set', `${nodes(row.isr)} (minimum ${topic.minInsyncReplicas})`],
+    ['In-sync set', `${nodes(row.isr)} (minimum ${row.minInsyncReplicas})`],
     ['Eligible outside it', nodes(row.elr)],
     ...(row.suspects.length > 0 ? [['Suspect storage', nodes(row.suspects)] as const] : []),
     ...(row.semiSync.length > 0 ? [['Semi-sync members', nodes(row.semiSync)] as const] : []),

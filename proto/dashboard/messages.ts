@@ -66,7 +66,6 @@ export interface TopicRow {
   readonly handle: number;
   readonly name: string;
   readonly isInternal: boolean;
-  readonly minInsyncReplicas: number;
 }
 
 /** What the controllers have committed about a partition. */
@@ -78,6 +77,8 @@ export interface PartitionRow {
   readonly partitionEpoch: number;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
+  /** Its own: the partitions of a topic may differ in their replicas. */
+  readonly minInsyncReplicas: number;
   readonly isUnderReplicated: boolean;
   readonly elr: readonly number[];
   readonly semiSync: readonly number[];

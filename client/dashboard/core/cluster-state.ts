@@ -23,7 +23,6 @@ export interface ReplicaProgress {
 export interface PartitionView {
   /** `orders/3`: what the page remembers of a partition outlives the stream, and the handles with it. */
   readonly key: string;
-  /** Shared by the partitions of the topic. */
   readonly topic: TopicRow;
   row: PartitionRow;
   readonly replicas: Map<number, ReplicaProgress>;
@@ -98,7 +97,7 @@ function applyRows(state: ClusterState, message: StateMessage): void {
     state.topics.clear();
     state.partitions.clear();
   }
-  for (const topic of message.topics) placeTopic(state, topic);
+  for (const topic of message.topics) state.topics.set(topic.handle, topic);
   dropTopics(state, message.goneTopics);
   for (const row of message.partitions) isReshaped = placePartition(state, row) || isReshaped;
   for (const [topic, partition, node, ...figures] of message.replicas) {
@@ -116,13 +115,6 @@ function dropTopics({ topics, partitions }: ClusterState, gone: readonly number[
   if (gone.length === 0) return;
   for (const handle of gone) topics.delete(handle);
   for (const [key, { topic }] of partitions) if (!topics.has(topic.handle)) partitions.delete(key);
-}
-
-/** A topic whose settings were changed is the same one to its partitions. */
-function placeTopic({ topics }: ClusterState, row: TopicRow): void {
-  const known = topics.get(row.handle);
-  if (known === undefined) topics.set(row.handle, { ...row });
-  else Object.assign(known, row);
 }
 
 /** Returns whether it was not there before. */

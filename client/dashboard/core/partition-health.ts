@@ -18,9 +18,9 @@ export const healthWords: Readonly<Record<Health, string>> = {
   'in-sync': 'in sync',
 };
 
-export function healthOf({ row, topic }: PartitionView): Health {
+export function healthOf({ row }: PartitionView): Health {
   if (row.leader === null) return 'leaderless';
-  if (row.isr.length < topic.minInsyncReplicas) return 'below-minimum';
+  if (row.isr.length < row.minInsyncReplicas) return 'below-minimum';
   return row.isUnderReplicated ? 'under-replicated' : 'in-sync';
 }
 

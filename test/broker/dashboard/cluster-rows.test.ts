@@ -1,5 +1,7 @@
 import { expect, it } from 'vitest';
 import { type ClusterMoment, ClusterRows } from '../../../broker/dashboard/cluster-rows.ts';
+import { applyMessage, emptyState } from '../../../client/dashboard/core/cluster-state.ts';
+import { healthOf } from '../../../client/dashboard/core/partition-health.ts';
 import type { ReadTelemetryResponse } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
@@ -45,4 +47,18 @@ it('topics that go cost a few steps each, however many there are', () => {
   const going = stepsOf(() => expect(rows.delta(gone).goneTopics).toHaveLength(1_999));
   expect(rows.whole(gone).replicas).toHaveLength(10);
   expect(going).toBeLessThan(10 * topics.length);
+});
+
+it('a partition is judged by its own minimum, where those of a topic differ in their replicas', () => {
+  const config = new Map<string, string>();
+  const mixed = record('topicCreated', {
+    ...{ topicId: topicId(uuid(1)), name: 'mixed', isInternal: false, config },
+    partitions: [
+      state([1], { partition: partitionNumber(0) }),
+      state([1, 2, 3], { partition: partitionNumber(1), isr: state([1]).isr }),
+    ],
+  });
+  const page = emptyState();
+  applyMessage(page, new ClusterRows().delta(momentOf(after(clusterOf(1, 2, 3), mixed))));
+  expect(page.ordered.map(healthOf)).toEqual(['in-sync', 'below-minimum']);
 });

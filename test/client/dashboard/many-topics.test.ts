@@ -11,12 +11,19 @@ const nothing: StateMessage = {
 const whole: StateMessage = {
   ...nothing,
   topics: handles.map((handle) => ({
-    ...{ handle, name: `topic-${handle}`, isInternal: false, minInsyncReplicas: 1 },
+    ...{ handle, name: `topic-${handle}`, isInternal: false },
   })),
   partitions: handles.flatMap((topic) =>
     [0, 1, 2].map((partition) => ({
       ...{ topic, partition, leader: 1, leaderEpoch: 1, partitionEpoch: 1, replicas: [1] },
-      ...{ isr: [1], isUnderReplicated: false, elr: [], semiSync: [], suspects: [] },
+      ...{
+        isr: [1],
+        minInsyncReplicas: 1,
+        isUnderReplicated: false,
+        elr: [],
+        semiSync: [],
+        suspects: [],
+      },
     })),
   ),
 };

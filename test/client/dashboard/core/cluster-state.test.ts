@@ -25,6 +25,7 @@ const row: PartitionRow = {
   partitionEpoch: 1,
   replicas: [1, 2, 3],
   isr: [1, 2, 3],
+  minInsyncReplicas: 2,
   isUnderReplicated: false,
   elr: [],
   semiSync: [],
@@ -49,7 +50,7 @@ function message(over: Partial<StateMessage>): StateMessage {
   };
 }
 
-const orders = { handle: 1, name: 'orders', isInternal: false, minInsyncReplicas: 2 };
+const orders = { handle: 1, name: 'orders', isInternal: false };
 const whole = message({
   isFull: true,
   topics: [orders],
@@ -87,7 +88,7 @@ describe('the state of the page', () => {
   it('judges partitions by the settings that their topic has now', () => {
     const [view] = stateOf(
       whole,
-      message({ topics: [{ ...orders, minInsyncReplicas: 4 }] }),
+      message({ topics: [orders], partitions: [{ ...row, minInsyncReplicas: 4 }] }),
     ).ordered;
     expect(view === undefined ? undefined : healthOf(view)).toBe('below-minimum');
   });
