@@ -171,18 +171,23 @@ function recordRow(record: RecordView): HTMLElement {
     make('td', { class: 'number' }, timeWords(record.timestamp, Date.now())),
     make('td', { class: 'number' }, String(record.leaderEpoch)),
     make('td', {}, field(record.key)),
-    make('td', {}, field(record.value), headers(record)),
+    make('td', {}, field(record.value), headerLine(record)),
   );
 }
 
-function headers(record: RecordView): HTMLElement | undefined {
-  if (record.headers.length === 0) return undefined;
-  const texts = record.headers.map(([name, value]) => `${name}: ${value?.shown ?? ''}`);
-  return make('div', { class: 'quiet' }, texts.join(', '));
+function headerLine({ headers, headerCount }: RecordView): HTMLElement | undefined {
+  if (headers.length === 0) return undefined;
+  const texts = headers.map(([name, value]) => `${name}: ${fieldWords(value)}`);
+  const more = headerCount > headers.length ? ` … ${headerCount} headers in all` : '';
+  return make('div', { class: 'quiet' }, `${texts.join(', ')}${more}`);
 }
 
 function field(value: FieldView | null): HTMLElement {
-  if (value === null) return make('span', { class: 'quiet' }, 'none');
-  const more = value.isCut ? ` … ${value.bytes} bytes in all` : '';
-  return make('code', { class: `field field-${value.form}` }, `${value.shown}${more}`);
+  if (value === null) return make('span', { class: 'quiet' }, fieldWords(value));
+  return make('code', { class: `field field-${value.form}` }, fieldWords(value));
+}
+
+function fieldWords(value: FieldView | null): string {
+  if (value === null) return 'none';
+  return value.isCut ? `${value.shown} … ${value.bytes} bytes in all` : value.shown;
 }

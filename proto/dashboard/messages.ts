@@ -135,7 +135,9 @@ export interface RecordView {
   readonly leaderEpoch: number;
   readonly key: FieldView | null;
   readonly value: FieldView | null;
+  /** The first of `headerCount`. */
   readonly headers: readonly (readonly [name: string, value: FieldView | null])[];
+  readonly headerCount: number;
 }
 
 /** Text where the bytes are text, hexadecimal digits elsewhere; cut at a bound. */

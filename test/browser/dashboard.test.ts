@@ -86,6 +86,21 @@ describe.skipIf(browserPath === undefined)('the dashboard of three processes', (
     await page.close();
   });
 
+  it('says of headers what is cut and what is left out', async () => {
+    const headers = Array.from({ length: 23 }, (_, at) => {
+      return [`h${at}`, at === 0 ? 'v'.repeat(3_000) : null] as const;
+    });
+    const { offset } = await client
+      .producer()
+      .send({ topic: 'orders', partition: 2, value: 'v', headers });
+    const { page } = await openPage(browser, `${front.address}/#/records/orders/2`, desk);
+    await page.locator('#offset').fill(String(offset));
+    await page.getByRole('button', { name: 'Go' }).click();
+    const said = /v … 3000 bytes in all, h1: none, .*h19: none … 23 headers in all$/;
+    await expectText(page, `[data-offset="${offset}"]`, said);
+    await page.close();
+  });
+
   it('goes on reading from the chosen replica when a topic is created', async () => {
     const { page } = await openPage(browser, `${front.address}/#/records/orders/1`, desk);
     await page.locator('#replica').selectOption('2');

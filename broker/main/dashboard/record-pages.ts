@@ -111,6 +111,7 @@ function viewOf(record: ReadRecord): RecordView {
     headers: record.headers
       .slice(0, headersMax)
       .map(({ key, value }) => [headerName(key), fieldView(value)] as const),
+    headerCount: record.headers.length,
   };
 }
 

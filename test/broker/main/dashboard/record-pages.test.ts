@@ -73,3 +73,14 @@ it('reads no longer for somebody who has left', async () => {
   await expect(answer).rejects.toMatchObject({ code: 'CANCELLED' });
   await cluster.close();
 });
+
+it('says how many headers a record has, also where only the first are shown', async () => {
+  const cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  const client = await cluster.connect();
+  const headers = Array.from({ length: 23 }, (_, at) => [`h${at}`, 'v'] as const);
+  await cluster.run(client.producer().send({ topic: 'orders', value: 'v', headers }));
+  const { records } = await cluster.run(page(client, 'from=earliest', cluster.clientClock));
+  expect(records.map((one) => [one.headers.length, one.headerCount])).toEqual([[20, 23]]);
+  await cluster.close();
+});
