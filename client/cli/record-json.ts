@@ -93,7 +93,13 @@ function bytesOf(
     throw new UsageError(`line ${at}: it has ${name} and ${name}64; expected one of them`);
   if (coded !== undefined) return bytesOfBase64(coded, `line ${at}: ${name}64`);
   if (plain === undefined || plain === null) return null;
-  return typeof plain === 'string' ? plain : memberText(line, name);
+  return typeof plain === 'string' ? whole(plain, `line ${at}: ${name}`) : memberText(line, name);
+}
+
+/** JSON can escape half of a pair of surrogates, for which UTF-8 has no bytes: U+FFFD would be written. */
+function whole(text: string, what: string): string {
+  if (text.isWellFormed()) return text;
+  throw new UsageError(`${what} has half a character; bytes that are not UTF-8 travel as base64`);
 }
 
 /** `Buffer.from` leaves out what is no base64, and so makes other bytes of it. Line ends are often in it. */
@@ -112,12 +118,14 @@ function headersOf(value: unknown, at: number): RecordHeaders {
   return pairs.map((pair): [string, string | Buffer | null] => {
     if (!Array.isArray(pair) || pair.length !== 2 || typeof pair[0] !== 'string')
       throw new UsageError(`line ${at}: a header is a pair of a name and a text`);
-    return [pair[0], headerValueOf(pair[1], `line ${at}: header ${pair[0]}`)];
+    const what = `line ${at}: header ${JSON.stringify(pair[0])}`;
+    return [whole(pair[0], what), headerValueOf(pair[1], what)];
   });
 }
 
 function headerValueOf(value: unknown, what: string): string | Buffer | null {
-  if (value === null || typeof value === 'string') return value;
+  if (value === null) return value;
+  if (typeof value === 'string') return whole(value, what);
   if (typeof value === 'object' && 'base64' in value) return bytesOfBase64(value.base64, what);
   throw new UsageError(`${what} is a text, null or { "base64": … }`);
 }

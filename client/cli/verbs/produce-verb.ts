@@ -2,24 +2,21 @@
 import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { compressionNames } from '../../../proto/wire/compression-id.ts';
-import { orAborted, untilAborted } from '../../connection/waiting.ts';
+import { orAborted, pause, untilAborted } from '../../connection/waiting.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
-import type { ProducerRetry } from '../../producer/producer-options.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import { choiceOf, clusterOptions, pairsOf, wholeNumber, withClient } from '../cluster-option.ts';
 import { linesOf } from '../lines.ts';
 import { recordOfJson } from '../record-json.ts';
 import { standardInput } from '../standard-input.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { interruptedMs, waitNotes } from '../waiting-records.ts';
 
 const formats = ['lines', 'ndjson'] as const;
 const progressMs = 1_000;
-const waitNoteMs = 5_000;
-
-/** What is under way at an interrupt has this long: whoever interrupts does not want to wait for a quorum. */
-const interruptedMs = 2_000;
 
 export const produceVerb: Verb = {
   positionals: ['<topic>'],
@@ -105,17 +102,6 @@ function writtenSoFar({ writtenCount, failedCount }: BulkWriter): string {
     : `${writtenCount} records were written, not always the first ones, and ${failedCount} not acknowledged:`;
 }
 
-/** Says now and then why records wait: an acknowledgement may take two minutes. */
-function waitNotes({ output }: VerbInput): (retry: ProducerRetry) => void {
-  let toldMs = Number.NEGATIVE_INFINITY;
-  return ({ topic, partition, error }) => {
-    const nowMs = performance.now();
-    if (nowMs - toldMs < waitNoteMs) return;
-    toldMs = nowMs;
-    output.note(`${topic}/${partition} waits: ${error.message} [${error.code}]; trying again`);
-  };
-}
-
 /** Resolves when everything sent has its outcome; after an interrupt what has none in time fails. */
 async function settled(producer: Producer, signal: AbortSignal): Promise<void> {
   await untilAborted(producer.flush(), signal);
@@ -134,7 +120,7 @@ async function writeAll(
   let toldMs = performance.now();
   if (input.stdin === undefined && process.stdin.isTTY)
     input.output.note('Each line is a record; Ctrl-D ends.');
-  for await (const lines of linesOf(standardInput(input))) {
+  for await (const lines of linesUntilFailure(input, writer)) {
     for (const line of lines) {
       at++;
       if (skipsBlank && isBlank(line)) continue;
@@ -148,6 +134,26 @@ async function writeAll(
     if (performance.now() - toldMs < progressMs) continue;
     toldMs = performance.now();
     if (!input.output.isJson) input.output.note(`${writer.writtenCount} records written`);
+  }
+}
+
+/** A failure is told by the next write, and behind `tail -f` the next line may be hours away. */
+async function* linesUntilFailure(input: VerbInput, writer: BulkWriter): AsyncGenerator<Buffer[]> {
+  const over = new AbortController();
+  const signal = AbortSignal.any([input.signal, over.signal]);
+  const failure = async (): Promise<void> => {
+    while (writer.failedCount === 0)
+      await pause(input.machine?.clock ?? nodeClock, progressMs, signal);
+    over.abort();
+  };
+  failure().catch(() => undefined);
+  try {
+    yield* linesOf(standardInput({ ...input, signal }));
+  } catch (caught) {
+    // The writer's flush tells what has failed.
+    if (!over.signal.aborted) throw caught;
+  } finally {
+    over.abort();
   }
 }
 

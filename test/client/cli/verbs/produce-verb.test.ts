@@ -141,3 +141,48 @@ it('a line of ndjson that is not UTF-8 is refused, not written with other bytes'
   expect(err).toContain('line 2: this is not UTF-8');
   expect(code).toBe(2);
 });
+
+it('half a character in a text of ndjson is refused too', async () => {
+  for (const line of [
+    '{"key":"\\udc80"}',
+    '{"headers":{"a":"\\ud800"}}',
+    '{"headers":{"\\ud800":""}}',
+  ]) {
+    const { code, err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', line);
+    expect(err).toMatch(/line 1: .* has half a character/);
+    expect(code).toBe(2);
+  }
+  await runTyped(cluster, produceVerb, 'copy --format ndjson', '{"value":"\\ud83c\\udf0a"}');
+  expect(valuesIn('copy')?.flat()).toEqual(['🌊']);
+});
+
+it('the name of a header that is refused does not command the terminal', async () => {
+  const line = '{"headers":{"\\u001b[2J":1}}';
+  const { err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', line);
+  expect(err).toContain('line 1: header "\\u001b[2J" is a text');
+});
+
+it('a record that fails ends it while its input is silent, and it says why', async () => {
+  const stop = new AbortController();
+  cluster.clientClock.after(20_000, () => stop.abort());
+  async function* following() {
+    yield Buffer.from('a\nhalf');
+    await new Promise(() => undefined);
+  }
+  const given = { stdin: following(), signal: stop.signal };
+  const { code, err } = await runTyped(cluster, produceVerb, 'cpoy', given);
+  expect(err).toMatch(/and 1 not acknowledged:\n.*\[UNKNOWN_TOPIC]/);
+  expect(code).toBe(1);
+});
+
+it('a line that no record could hold is refused before its end has come', async () => {
+  const zeros = Buffer.alloc(16 * 1024 * 1024);
+  async function* image() {
+    yield Buffer.from('a\nb\n');
+    for (let sent = 0; sent < 64; sent++) yield zeros;
+    throw new Error('a gigabyte was kept');
+  }
+  const { code, err } = await runTyped(cluster, produceVerb, 'copy', { stdin: image() });
+  expect(err).toMatch(/^2 records were written before this:\n.*line 3: .*\[RECORD_TOO_LARGE]/m);
+  expect(code).toBe(1);
+});
