@@ -10,6 +10,7 @@ import { LoadProgress } from '../load/load-progress.ts';
 import { LoadValues } from '../load/load-values.ts';
 import { sendSteadily } from '../load/steady-sends.ts';
 import { exitCodes, type Verb, type VerbInput, type VerbOption } from '../verb.ts';
+import { interruptedMs, waitNotes } from '../waiting-records.ts';
 
 const writeOptions: readonly VerbOption[] = [
   { name: 'record-bytes', value: 'BYTES', meaning: 'Size of each value.', default: '1024' },
@@ -148,6 +149,7 @@ function writerOf(input: VerbInput, client: Client): LoadWriter {
   const acks = choiceOf(input, 'acks', acksLevels) ?? 'all';
   const compression = choiceOf(input, 'compression', compressionNames) ?? 'none';
   const valueBytes = wholeNumber(input, 'record-bytes', 1) ?? 1;
-  const producer = client.producer({ acks, compression });
+  const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
+  input.signal.addEventListener('abort', () => void producer.close({ timeoutMs: interruptedMs }));
   return { producer, values: new LoadValues(valueBytes), valueBytes };
 }

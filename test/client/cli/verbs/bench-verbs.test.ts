@@ -7,6 +7,8 @@ import {
   benchProduceVerb,
 } from '../../../../client/cli/verbs/bench-verbs.ts';
 import { connect } from '../../../../client/connect.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runTyped } from '../../support/run-typed.ts';
 import { runOn } from './run-on.ts';
 
 let cluster: Cluster;
@@ -52,4 +54,20 @@ test('where all calls under way fail, the first failure is told as any other', a
   );
   expect(code).toBe(1);
   expect(err).toContain('RECORD_TOO_LARGE');
+});
+
+test.each([
+  ['produce', benchProduceVerb, 'load --records 10'],
+  ['latency', benchLatencyVerb, 'load'],
+])('bench %s says why nothing is acknowledged, and an interrupt ends it', async (_, verb, line) => {
+  const fake = new FakeCluster();
+  fake.elect(fake.createTopic('load'), 0, undefined);
+  const stop = new AbortController();
+  fake.clientClock.after(1_000, () => stop.abort());
+  const begunMs = fake.clientClock.now();
+  const { code, err } = await runTyped(fake, verb, line, { signal: stop.signal });
+  expect(fake.clientClock.now() - begunMs).toBeLessThan(5_000);
+  expect(err).toContain('load/0 waits: the partition has no leader');
+  expect(code).toBe(130);
+  await fake.close();
 });
