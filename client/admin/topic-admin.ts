@@ -104,8 +104,6 @@ export interface TopicSummary {
   readonly config: Readonly<Record<string, string>>;
 }
 
-const replicationFactorDefault = 3;
-
 export class TopicAdmin {
   readonly #calls: AdminCalls;
   readonly #metadata: MetadataWatch;
@@ -120,8 +118,7 @@ export class TopicAdmin {
     const { assignment, name } = checkedOptions(spec, 'topic');
     checkNames(spec, specNames, 'topic');
     if (typeof name !== 'string') throw invalidRequest('a topic has a name');
-    const brokers = Math.max(1, this.#metadata.view.brokers.size);
-    const factor = spec.replicationFactor ?? Math.min(replicationFactorDefault, brokers);
+    const { replicationFactor: factor } = spec;
     const { topicId } = await this.#calls.change(
       adminService.createTopic,
       {
@@ -129,8 +126,11 @@ export class TopicAdmin {
         name,
         partitions:
           assignment === undefined ? checkedCount(spec.partitions ?? 1, 1, 'partitions') : 0,
+        // 0 leaves it to the controller, which knows how many brokers there are and stay.
         replicationFactor:
-          assignment === undefined ? checkedCount(factor, 1, 'replicationFactor') : 0,
+          assignment === undefined && factor !== undefined
+            ? checkedCount(factor, 1, 'replicationFactor')
+            : 0,
         config: new Map(
           Object.entries(spec.config ?? {}).map(([key, value]) => [key, String(value)]),
         ),
