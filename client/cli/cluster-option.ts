@@ -1,6 +1,7 @@
 /** The options by which a verb reaches a cluster, and the client that they make. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { limits } from '../../proto/model/limits.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
@@ -105,6 +106,13 @@ export function wholeText(text: string, what: string, min: number): number {
   if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(value) || value < min)
     throw new UsageError(`${what} ${JSON.stringify(text)}: expected a whole number from ${min}`);
   return value;
+}
+
+/** A node's id. Of a larger number a request would carry the last 32 bits, which may be those of a node. */
+export function nodeText(text: string, what: string): number {
+  const node = wholeText(text, what, 1);
+  if (node <= limits.nodeIdMax) return node;
+  throw new UsageError(`${what} "${text}": expected a whole number from 1 to ${limits.nodeIdMax}`);
 }
 
 /** One of several words. */

@@ -112,6 +112,8 @@ export const limits = {
    * and again, and the last counts. Five for each nested message, or for each replica of a cluster.
    */
   messageValuesMax: 2_000_000,
+  /** The id of a node. */
+  nodeIdMax: 2_147_483_647,
   /** Ids chosen by clients: group, member, client and request ids. */
   clientIdBytesMax: 255,
   /** Topic names, as Kafka's. */

@@ -2,6 +2,7 @@
  * Settings of a node. The same names work in highwater.json, as HIGHWATER_* variables and as flags of
  * `highwater server`; an unknown or impossible one is refused at start.
  */
+import { limits } from './limits.ts';
 import { refusalOf, refusalText, type SettingRow, unknownSetting } from './setting.ts';
 
 const address = /^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/;
@@ -82,7 +83,7 @@ export const nodeSettings: readonly SettingRow[] = [
   },
   {
     name: 'node-id',
-    form: { kind: 'integer', min: 1, max: 2_147_483_647 },
+    form: { kind: 'integer', min: 1, max: limits.nodeIdMax },
     default: '1',
     meaning: 'Identity of the node in its cluster; never changes for a directory.',
   },

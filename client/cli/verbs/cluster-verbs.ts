@@ -5,7 +5,7 @@ import type { BrokerInfo, LossPreviewInfo, PartitionRef } from '../../admin/clus
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
-import { clusterOptions, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
+import { clusterOptions, nodeText, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
 import type { Output } from '../output.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { nodeList, noteAge } from './topic-verbs.ts';
@@ -234,7 +234,7 @@ export async function untilNone(
 }
 
 export function nodeArgument(input: VerbInput): number {
-  return wholeText(input.positionals[0] ?? '', 'node', 1);
+  return nodeText(input.positionals[0] ?? '', 'node');
 }
 
 function partitionArgument(input: VerbInput): PartitionRef {

@@ -2,7 +2,7 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
-import { clusterOptions, pairsOf, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
+import { clusterOptions, nodeText, pairsOf, wholeNumber, withClient } from '../cluster-option.ts';
 import type { Output, Row } from '../output.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 
@@ -50,7 +50,7 @@ export const topicCreateVerb: Verb = {
     const topic = {
       name,
       partitions: wholeNumber(input, 'partitions', 1) ?? 1,
-      config: Object.fromEntries(pairsOf(input.options('config'), '--config')),
+      config: Object.fromEntries(settingsOf(input)),
       validateOnly: input.has('validate-only'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
       ...(assignment.length === 0 ? {} : { assignment }),
@@ -195,9 +195,18 @@ export const topicDeleteVerb: Verb = {
   },
 };
 
+/** The last of two would win without a word, and a wrong retention deletes records. */
+function settingsOf(input: VerbInput): [string, string][] {
+  const pairs = pairsOf(input.options('config'), '--config');
+  const twice = pairs.find(([name], at) => pairs.findIndex(([other]) => other === name) < at);
+  if (twice !== undefined)
+    throw new UsageError(`--config names ${twice[0]} twice: leave out one of them`);
+  return pairs;
+}
+
 /** The client takes one change for each setting, so that the controller would never see two that contradict. */
 function changesOf(input: VerbInput): Record<string, string | undefined> {
-  const set = pairsOf(input.options('config'), '--config');
+  const set = settingsOf(input);
   const reset = input.options('reset');
   const both = set.find(([setting]) => reset.includes(setting));
   if (both !== undefined)
@@ -229,7 +238,7 @@ export function noteAge(output: Output, what: string, controller: number | undef
 
 /** Node ids with commas between. */
 export function nodeList(word: string, what: string): number[] {
-  return word.split(',').map((node) => wholeText(node, what, 1));
+  return word.split(',').map((node) => nodeText(node, what));
 }
 
 function partitionRows(topic: TopicInfo): Row[] {

@@ -3,7 +3,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
-import { clusterOptions, wholeText, withClient } from '../cluster-option.ts';
+import { clusterOptions, nodeText, withClient } from '../cluster-option.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { noteAge } from './topic-verbs.ts';
 
@@ -59,7 +59,7 @@ async function change(
     if (action !== 'transfer') throw new UsageError('expected: list, add, remove or transfer');
     return moveTo(input, client, await anotherVoter(input, client));
   }
-  const id = wholeText(node, 'node', 1);
+  const id = nodeText(node, 'node');
   const address = input.option('address');
   switch (action) {
     case 'add':

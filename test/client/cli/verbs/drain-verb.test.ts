@@ -37,3 +37,12 @@ it('a drain that somebody else has ended is not begun anew', async () => {
   expect(err).toContain('Somebody has ended the drain: node 1 may lead again.');
   expect(cluster.leaving.size).toBe(0);
 });
+
+it('a number that no node can have is not taken for the node of its last 32 bits', async () => {
+  cluster = new FakeCluster(2);
+  cluster.createTopic('orders', 4);
+  const { code, err } = await runTyped(cluster, clusterDrainVerb, String(2 ** 32 + 1));
+  expect(cluster.leaving.size).toBe(0);
+  expect(err).toContain('node "4294967297": expected a whole number from 1 to 2147483647');
+  expect(code).toBe(2);
+});

@@ -102,3 +102,27 @@ it('a topic that is only checked is not told as made, and has no id', async () =
   expect(err).toContain('Nothing was changed');
   expect(code).toBe(0);
 });
+
+it.each([
+  ['create', topicCreateVerb],
+  ['alter', topicAlterVerb],
+])('topic %s takes no setting twice: one of both would not be meant', async (_, verb) => {
+  cluster = new FakeCluster();
+  const line = 'orders --config retention.ms=604800000 --config retention.ms=1000';
+  const { code, err } = await runTyped(cluster, verb, line);
+  expect(err).toContain('--config names retention.ms twice');
+  expect(code).toBe(2);
+});
+
+it('a topic that says no number of replicas has as many as there are brokers that stay', async () => {
+  await using real = await startCluster({ nodes: 3 });
+  await using client = await connect({ brokers: real.brokers });
+  // Its only replica cannot be copied, so that the removal lasts.
+  await client.admin.createTopic({ name: 'held', assignment: [[3]] });
+  await client.producer().send({ topic: 'held', value: 'v' });
+  await real.kill(3);
+  await client.admin.remove(3);
+  expect(await runOn(real.brokers, topicCreateVerb, 'orders')).toMatchObject({ code: 0 });
+  const { partitions } = await client.admin.describeTopic('orders');
+  expect(partitions[0]?.replicas.toSorted((a, b) => a - b)).toEqual([1, 2]);
+});
