@@ -11,6 +11,7 @@ const pageRecords = 50;
 export function createRecordsPage(state: PageState, topic: string, partition: number): View {
   const browser = new RecordBrowser();
   let shape = -1;
+  let name = topic;
   return {
     element: browser.element,
     title: 'Records',
@@ -18,7 +19,9 @@ export function createRecordsPage(state: PageState, topic: string, partition: nu
       if (shape === state.cluster.shape || state.cluster.ordered.length === 0) return;
       const isFirst = shape === -1;
       shape = state.cluster.shape;
-      showChoices(browser, state, { topic, partition });
+      // Chosen once: the records below stay those of this topic, whichever come and go.
+      name ||= state.cluster.ordered[0]?.topic.name ?? '';
+      showChoices(browser, state, { topic: name, partition });
       if (isFirst) void browser.load('latest');
     },
     close: () => browser.cancel(),
@@ -122,8 +125,9 @@ function showChoices(
   { cluster }: PageState,
   chosen: { readonly topic: string; readonly partition: number },
 ): void {
-  const names = [...new Set(cluster.ordered.map((one) => one.topic.name))];
-  const name = names.includes(chosen.topic) ? chosen.topic : (names[0] ?? '');
+  // What the address names is a choice also where there is no such thing: the node then says so.
+  const { topic: name } = chosen;
+  const names = [...new Set(cluster.ordered.map((one) => one.topic.name)).add(name)];
   const option = (value: string, text: string, isChosen: boolean): HTMLElement =>
     make('option', { value, selected: isChosen }, text);
   fill(selects.topics, ...names.map((one) => option(one, one, one === name)));
@@ -132,7 +136,9 @@ function showChoices(
     .map((one) => one.row.partition);
   fill(
     selects.partitions,
-    ...numbers.map((one) => option(String(one), String(one), one === chosen.partition)),
+    ...[...new Set(numbers).add(chosen.partition)].map((one) =>
+      option(String(one), String(one), one === chosen.partition),
+    ),
   );
   const nodes = cluster.nodes.filter(({ state }) => state !== 'controller');
   const replica = selects.replica.value;

@@ -101,6 +101,19 @@ describe.skipIf(browserPath === undefined)('the dashboard of three processes', (
     await page.close();
   });
 
+  it('never shows records under the name of another topic, nor for one that is not there', async () => {
+    const { page } = await openPage(browser, `${front.address}/#/records`, desk);
+    await expectText(page, '[role="status"].quiet', /records?, /);
+    await client.admin.createTopic({ name: 'before', partitions: 1 });
+    await page.locator('#topic option[value="before"]').waitFor({ state: 'attached' });
+    const shown = await page.locator('#topic').inputValue();
+    await client.admin.deleteTopic('before');
+    expect(shown).toBe('orders');
+    await page.goto(`${front.address}/#/records/odrers/0`);
+    await expectText(page, '[role="status"].quiet', /^Could not be read: .*odrers/);
+    await page.close();
+  });
+
   it('goes on reading from the chosen replica when a topic is created', async () => {
     const { page } = await openPage(browser, `${front.address}/#/records/orders/1`, desk);
     await page.locator('#replica').selectOption('2');
