@@ -17,10 +17,10 @@ export function invalidRequest(message: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', message);
 }
 
-/** A node id from 1. */
+/** A node id from 1. Of a larger number than ids have a request would carry the last 32 bits: those of another node. */
 export function checkedNode(value: number): NodeId {
-  if (!Number.isSafeInteger(value) || value < 1)
-    throw invalidRequest(`node ${value}: expected a whole number from 1`);
+  if (!Number.isSafeInteger(value) || value < 1 || value > limits.nodeIdMax)
+    throw invalidRequest(`node ${value}: expected a whole number from 1 to ${limits.nodeIdMax}`);
   return nodeId(value);
 }
 

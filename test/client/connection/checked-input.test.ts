@@ -239,6 +239,13 @@ describe('an option that cannot be meant', () => {
     );
   });
 
+  it('is a number beyond the ids of nodes, whose last bits name one', async () => {
+    const hw = await connected();
+    const error = await cluster.run(rejection(hw.admin.remove(2 ** 32 + 2)));
+    expect(error.code).toBe('INVALID_REQUEST');
+    expect(cluster.leaving.size).toBe(0);
+  });
+
   it('is a node that has no replica, for which a reader would wait without end', async () => {
     const hw = await connected();
     const reading = cluster.run(hw.reader({ topic: 'orders', readFrom: 9 }).batches().next());
