@@ -24,6 +24,7 @@ import { tellEvents } from './fake-events.ts';
 import { failureOf } from './fake-failure.ts';
 import { FakeFetchStream } from './fake-fetch-stream.ts';
 import type { FakePartition } from './fake-partition.ts';
+import { tellOfQuorum } from './fake-quorum.ts';
 
 /** One broker: the public services over the cluster's shared logs. */
 export class FakeBroker {
@@ -54,7 +55,7 @@ export class FakeBroker {
     this.clock = machine.clock;
     this.#server = machine.host.createServer();
     this.#registerMetadata();
-    this.#registerQuorum();
+    tellOfQuorum(this.#server, cluster);
     this.#registerProduce();
     this.#registerFetch();
     coordinateGroups(this.#server, cluster, id);
@@ -147,34 +148,6 @@ export class FakeBroker {
     }));
     this.#server.unary(adminService.removeBroker, async (request) => ({
       replicasLeft: cluster.remove(request.nodeId),
-      revision: revision(cluster.revision),
-    }));
-  }
-
-  /** Node 1 is the active controller and stays it, whoever is asked to take over. */
-  #registerQuorum(): void {
-    const cluster = this.#cluster;
-    this.#server.unary(adminService.describeCluster, async () => ({
-      ...adminService.describeCluster.response.decode(Buffer.alloc(0)),
-      controller: nodeId(1),
-      brokers: cluster.metadata(true).brokers.map((broker) => ({
-        ...broker,
-        address: '',
-        state: broker.fenced ? 'fenced' : 'active',
-        leaders: 0,
-        replicas: 0,
-      })),
-      voters: Array.from(cluster.brokers.keys(), (id) => ({
-        nodeId: id,
-        address: '',
-        storageId: '',
-        isActive: id === 1,
-        isLearner: false,
-        hasLostStorage: false,
-      })),
-    }));
-    this.#server.unary(adminService.transferController, async (request) => ({
-      nodeId: request.nodeId,
       revision: revision(cluster.revision),
     }));
   }

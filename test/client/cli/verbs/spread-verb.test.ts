@@ -99,15 +99,22 @@ it('waits for what was under way before it begins more than was allowed', async 
   expect(err).toMatch(/^orders\/0: on its way to 3,2 already\norders\/0: done, \d left\n/);
 });
 
-it('ends well where somebody else has made its moves while it waited', async () => {
-  const client = await cluster.connect();
-  const { moves } = await cluster.run(client.admin.planSpread());
+/** Another's move holds the verb up for a while; as that ends, somebody does something. */
+function whileItWaits(act: () => void): void {
   cluster.endsMoves = false;
   cluster.createTopic('bills').partitions[0]?.elect(nodeId(1));
   cluster.reassign('bills', 0, [1, 2].map(nodeId));
   cluster.clientClock.after(5_000, () => {
     cluster.endsMoves = true;
     cluster.reassign('bills', 0, [1, 2].map(nodeId));
+    act();
+  });
+}
+
+it('ends well where somebody else has made its moves while it waited', async () => {
+  const client = await cluster.connect();
+  const { moves } = await cluster.run(client.admin.planSpread());
+  whileItWaits(() => {
     for (const { partition, to } of moves) cluster.reassign('orders', partition, to);
   });
   const { code, out, err } = await spread('--moves 1');
@@ -117,12 +124,7 @@ it('ends well where somebody else has made its moves while it waited', async () 
 });
 
 it('takes no replica from a partition that somebody gave more since the plan was made', async () => {
-  cluster.endsMoves = false;
-  cluster.createTopic('bills').partitions[0]?.elect(nodeId(1));
-  cluster.reassign('bills', 0, [1, 2].map(nodeId));
-  cluster.clientClock.after(5_000, () => {
-    cluster.endsMoves = true;
-    cluster.reassign('bills', 0, [1, 2].map(nodeId));
+  whileItWaits(() => {
     for (const at of partitions().keys()) cluster.reassign('orders', at, [1, 2, 3].map(nodeId));
   });
   const { code } = await spread('--moves 1');
