@@ -2,7 +2,6 @@
  * Who may do what: one question asked by every RPC and by the HTTP side. A refusal does not tell a
  * hidden topic from a missing one (row F24).
  */
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RpcCallContext } from '../../proto/ports/rpc.ts';
 
 /** What is done. `read` is metadata and offsets; `consume` also joins groups and commits. */
@@ -14,9 +13,21 @@ export type Resource =
   | { readonly kind: 'topic'; readonly name: string }
   | { readonly kind: 'group'; readonly name: string };
 
+export interface Role {
+  /** As it stands in the tokens file. */
+  readonly text: string;
+  readonly operations: readonly Operation[];
+  /** The only topics or groups that it holds for. */
+  readonly scope?: {
+    readonly kind: 'topic' | 'group';
+    readonly name: string;
+    readonly isPrefix: boolean;
+  };
+}
+
 export interface Principal {
   readonly name: string;
-  readonly roles: ReadonlySet<string>;
+  readonly roles: readonly Role[];
 }
 
 /** What a caller shows of itself. */
@@ -36,41 +47,11 @@ export interface Authorizer {
 
 /** Equal for principals that are the same in name and roles. */
 export function rightsOf({ name, roles }: Principal): string {
-  return [name, ...[...roles].sort()].join(' ');
+  return [name, ...new Set(roles.map(({ text }) => text).sort())].join(' ');
 }
-
-const everybody: Principal = { name: 'anonymous', roles: new Set(['admin']) };
 
 /** No credentials are asked for: a node that listens on loopback only, or was told so. */
 export const openAuthorizer: Authorizer = {
-  principalOf: (context) =>
-    context.certificateSubject === undefined
-      ? everybody
-      : { name: context.certificateSubject, roles: everybody.roles },
+  principalOf: ({ certificateSubject }) => ({ name: certificateSubject ?? 'anonymous', roles: [] }),
   authorize() {},
 };
-
-/** Each role and what it includes. */
-const included: Readonly<Record<string, readonly Operation[]>> = {
-  admin: ['admin', 'produce', 'consume', 'read'],
-  produce: ['produce', 'read'],
-  consume: ['consume', 'read'],
-  read: ['read'],
-};
-
-/** Roles decide, whatever the resource. */
-export function authorizeByRole(
-  principal: Principal,
-  operation: Operation,
-  resource: Resource,
-): void {
-  for (const role of principal.roles) if (included[role]?.includes(operation) === true) return;
-  const what = resource.kind === 'cluster' ? 'the cluster' : `${resource.kind} ${resource.name}`;
-  throw new HighwaterError(
-    'PERMISSION_DENIED',
-    `${principal.name} may not ${operation} on ${what}`,
-    {
-      facts: { principal: principal.name, operation },
-    },
-  );
-}

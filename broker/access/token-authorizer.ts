@@ -5,10 +5,10 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Authorizer, authorizeByRole, type Principal, rightsOf } from './authorizer.ts';
+import { type Authorizer, type Principal, rightsOf } from './authorizer.ts';
+import { authorizeByRole, roleOf, rolesExpected } from './roles.ts';
 
 const certificatePrefix = 'cert:';
-const roles = new Set(['admin', 'produce', 'consume', 'read']);
 
 interface TokenEntry {
   /** Of the file, from 1. */
@@ -66,19 +66,14 @@ function entryOf(line: string, number: number): TokenEntry[] {
   if (line === '' || line.startsWith('#')) return [];
   // A subject may have spaces in it: `cert:CN=anna,O=Example Works`. In `anna read, produce` no name is `read,`.
   const [, token, name, list] = /^(cert:.+|\S+)\s+(\S*[^\s,])\s+(\S+)$/.exec(line) ?? [];
-  const given = new Set(list?.split(',') ?? []);
-  const isGood =
-    token !== undefined &&
-    name !== undefined &&
-    given.size > 0 &&
-    [...given].every((role) => roles.has(role));
-  if (!isGood) {
+  const roles = list?.split(',').map(roleOf);
+  if (token === undefined || name === undefined || !roles?.every((role) => role !== undefined)) {
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `tokens file, line ${number}: expected "token principal role,role" with roles ${[...roles].join(', ')}`,
+      `tokens file, line ${number}: expected "token principal role,role" with the roles ${rolesExpected}`,
     );
   }
-  return [{ line: number, digest: digestOf(token), principal: { name, roles: given } }];
+  return [{ line: number, digest: digestOf(token), principal: { name, roles } }];
 }
 
 /** Of two lines with one token the later would decide, and might say more than the one that is looked at. */

@@ -34,7 +34,7 @@ it('streams that nobody reads hold little more than the bound together, and go o
       leaderFacts: () => ({}),
     },
     authorizer: openAuthorizer,
-    principal: { name: 'anybody', roles: new Set<string>() },
+    principal: { name: 'anybody', roles: [] },
     clock: bed.serverClock,
     traffic,
     proof: undefined as never,

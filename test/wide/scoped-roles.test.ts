@@ -1,0 +1,85 @@
+/** Two teams on one real node, each with roles for its own topics and groups. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { RunningNode } from '../../broker/main/running-node.ts';
+import { type Client, connect } from '../../client/index.ts';
+import { startLoneNode } from '../broker/main/lone-node.ts';
+
+const tokens = `root anna admin
+shop bert produce:topic:shop.*,consume:topic:shop.*,consume:group:shop-*
+`;
+const denied = { code: 'PERMISSION_DENIED' };
+let folder: string;
+let node: RunningNode;
+let admin: Client;
+let shop: Client;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'highwater-scoped-'));
+  writeFileSync(join(folder, 'tokens'), tokens);
+  node = await startLoneNode(join(folder, 'data'), { 'tokens-file': join(folder, 'tokens') });
+  admin = await connect({ brokers: [node.addresses.grpc], token: 'root' });
+  shop = await connect({ brokers: [node.addresses.grpc], token: 'shop' });
+  for (const topic of ['shop.orders', 'shop.returns', 'wages']) {
+    await admin.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 1 });
+    await admin.producer().send({ topic, value: `first of ${topic}` });
+  }
+});
+
+afterAll(async () => {
+  await Promise.all([admin.close(), shop.close()]);
+  await node.abandon();
+  rmSync(folder, { recursive: true });
+});
+
+async function firstOf(records: AsyncIterable<{ readonly value: unknown }>): Promise<string> {
+  for await (const { value } of records) return String(value);
+  return 'nothing';
+}
+
+it('a send to a foreign topic is not written, and those in the same message are', async () => {
+  const producer = shop.producer();
+  const topics = ['shop.orders', 'wages', 'shop.orders'];
+  const sent = await Promise.allSettled(
+    topics.map((topic) => producer.send({ topic, value: 'x' })),
+  );
+  expect(sent).toMatchObject([
+    { status: 'fulfilled' },
+    { reason: { ...denied, outcome: 'not-written' } },
+    { status: 'fulfilled' },
+  ]);
+  expect((await admin.producer().send({ topic: 'wages', value: 'second' })).offset).toBe(1n);
+});
+
+it('a reader of a foreign topic is refused, and the others of its client read on', async () => {
+  const own = shop.reader({ topic: 'shop.returns', from: 'earliest' })[Symbol.asyncIterator]();
+  await own.next();
+  await expect(firstOf(shop.reader({ topic: 'wages', from: 'earliest' }))).rejects.toMatchObject(
+    denied,
+  );
+  await shop.producer().send({ topic: 'shop.returns', value: 'later' });
+  expect(await own.next()).toMatchObject({ value: { offset: 1n } });
+});
+
+it('a consumer needs a role for its group, and one for its topics', async () => {
+  const consume = async (group: string, topic: string): Promise<string> => {
+    await using consumer = shop.consumer({ group, topics: [topic], from: 'earliest' });
+    return await firstOf(consumer);
+  };
+  expect(await consume('shop-billing', 'shop.orders')).toBe('first of shop.orders');
+  await expect(consume('payroll', 'shop.orders')).rejects.toMatchObject(denied);
+  await expect(consume('shop-curious', 'wages')).rejects.toMatchObject(denied);
+  await expect(shop.groups.delete('payroll')).rejects.toMatchObject(denied);
+});
+
+it('the dashboard shows no records of a foreign topic', async () => {
+  const browse = (topic: string, token: string) =>
+    fetch(`http://${node.addresses.http}/api/records?topic=${topic}&partition=0`, {
+      headers: { authorization: `Bearer ${token}` },
+    });
+  expect((await browse('wages', 'root')).status).toBe(200);
+  expect((await browse('wages', 'shop')).status).toBe(403);
+  expect((await browse('shop.orders', 'shop')).status).toBe(200);
+});
