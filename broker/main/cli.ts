@@ -18,6 +18,8 @@ process.noDeprecation = true;
 /** A terminal, and npm between, may give one Ctrl-C twice. */
 const againAfterMs = 500;
 const interrupted = 130;
+/** After an interrupt, whoever reads the output has this long to take what is left of it. */
+const unreadMs = 1_000;
 
 const { runCommandLine } = await import('../../client/cli/command-line.ts');
 const stop = new AbortController();
@@ -47,3 +49,14 @@ process.exitCode = await runCommandLine(process.argv.slice(2), verbs, {
   environment: process.env,
   version: () => `${packageVersion()}, Node ${process.version}`,
 });
+
+// Output that nobody reads would keep the process, also where the signal comes after the verb has ended.
+if (stop.signal.aborted) leaveUnread();
+else stop.signal.addEventListener('abort', leaveUnread);
+
+function leaveUnread(): void {
+  setTimeout(() => {
+    if (process.stdout.writableLength + process.stderr.writableLength > 0)
+      process.exit(interrupted);
+  }, unreadMs).unref();
+}

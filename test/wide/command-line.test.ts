@@ -1,6 +1,8 @@
 /** The command as it is typed: processes, pipes, exit codes, JSON for programs. */
 import { spawn } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { text as textOf } from 'node:stream/consumers';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Cluster, startCluster } from '../../broker/main/cluster.ts';
 import { builtCommand } from '../support/built-command.ts';
 
@@ -209,5 +211,33 @@ describe('exit codes', () => {
     const { child, ended } = start(['consume', 'endless']);
     child.stdout?.once('data', () => child.stdout?.destroy());
     expect((await ended).code).toBe(0);
+  });
+});
+
+describe('standard input and output that lead nowhere', () => {
+  /** A line of the shell, in which `highwater` takes the shell's place. */
+  function inShell(line: string) {
+    const env = { ...process.env, HIGHWATER_BROKERS: cluster.brokers.join(','), NODE_OPTIONS: '' };
+    const words = ['-c', `exec "$0" "$1" ${line}`, process.execPath, builtCommand];
+    const child = spawn('sh', words, { env });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    return child;
+  }
+
+  it('one SIGTERM ends a verb whose results nobody reads', async () => {
+    await json('topic create unread --partitions 1');
+    await json('produce unread', `${'x'.repeat(1_000)}\n`.repeat(5_000));
+    const child = inShell('consume unread');
+    await once(child.stdout, 'readable');
+    child.kill('SIGTERM');
+    expect(await once(child, 'exit', { signal: AbortSignal.timeout(10_000) })).toEqual([130, null]);
+  });
+
+  it('a directory is not taken for an empty input', async () => {
+    await json('topic create folder --partitions 1');
+    const child = inShell('produce folder < .');
+    const [err] = await Promise.all([textOf(child.stderr), once(child, 'exit')]);
+    expect(err).toContain('standard input is a directory');
+    expect(child.exitCode).toBe(2);
   });
 });

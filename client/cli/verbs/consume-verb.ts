@@ -1,5 +1,6 @@
 /** `highwater consume`: records to standard output, at the speed of a pipe. */
 import type { Client } from '../../client.ts';
+import { orAborted } from '../../connection/waiting.ts';
 import type { ReadRecord } from '../../reader/read-record.ts';
 import type { ReaderOptions } from '../../reader/reader-options.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
@@ -58,15 +59,16 @@ async function printAll(client: Client, input: VerbInput): Promise<void> {
   const format = choiceOf(input, 'format', formats) ?? 'value';
   const print = printerOf(input.output.isJson ? 'json' : format);
   let count = 0;
-  if (max === 0) return;
-  const reader = client.reader(readerOptions(input));
+  // Who wants no record still hears of a topic or partition that is not there.
+  const end = max === 0 ? { to: { offset: 0n } } : {};
+  const reader = client.reader({ ...readerOptions(input), ...end });
   for await (const batch of reader.batches()) {
     const lines: (string | Buffer)[] = [];
     for (const record of batch) {
       print(record, lines);
       if (++count >= max) break;
     }
-    await input.output.write(joined(lines));
+    await orAborted(input.output.write(joined(lines)), input.signal);
     if (count >= max) return;
   }
 }

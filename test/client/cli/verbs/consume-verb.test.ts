@@ -43,3 +43,34 @@ it.each([
     expect(left).toMatchObject({ code: 0, err: '' });
   },
 );
+
+it('an interrupt ends it while nobody reads what it prints', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  await runTyped(cluster, produceVerb, 'orders', 'a\n');
+  const stop = new AbortController();
+  cluster.clientClock.after(1_000, () => stop.abort());
+  const given = {
+    out: new Writable({ highWaterMark: 1, write: () => undefined }),
+    signal: stop.signal,
+  };
+  expect(await runTyped(cluster, consumeVerb, 'orders', given)).toMatchObject({
+    code: 130,
+    err: '',
+  });
+});
+
+it.each([
+  ['nosuch', 1, 'UNKNOWN_TOPIC'],
+  ['orders --partition 7', 1, 'UNKNOWN_PARTITION'],
+  ['orders --from never', 2, '--from "never"'],
+  ['orders', 0, ''],
+  ['orders --follow', 0, ''],
+])('%s --max 0 prints no record, and ends with %i', async (line, code, said) => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  await runTyped(cluster, produceVerb, 'orders', 'a\n');
+  const typed = await runTyped(cluster, consumeVerb, `${line} --max 0`);
+  expect(typed).toMatchObject({ code, out: '' });
+  expect(typed.err).toContain(said);
+});
