@@ -27,6 +27,7 @@ import { readRange } from './read-range.ts';
 import { ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, readerSettings } from './reader-options.ts';
 import { RecordIterator } from './record-iterator.ts';
+import { leaderless } from './replica-candidates.ts';
 import { numbersOf, type ReadStart, resolveStart, type StartPlace } from './start-offsets.ts';
 
 export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
@@ -79,6 +80,11 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   /** True while everything below the watermarks of a moment ago was consumed. */
   get isCaughtUp(): boolean {
     return this.#cursors.length > 0 && this.#behind.size === 0;
+  }
+
+  /** The partitions that are still to be read and have no leader at present: why nothing new comes of them. */
+  get withoutLeader(): readonly number[] {
+    return leaderless(this.#parts.metadata.view, this.#options, this.#cursors);
   }
 
   /**

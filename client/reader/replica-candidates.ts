@@ -6,6 +6,7 @@ import type { ClusterView } from '../metadata/cluster-view.ts';
 import { chooseReplica, type ReadFrom, type ReplicaCandidate } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
+import type { ReaderOptions } from './reader-options.ts';
 
 type AddressedReplica = ReplicaCandidate & { readonly address: string };
 
@@ -92,4 +93,17 @@ export function knownOf(cursor: PartitionCursor, view: ClusterView): string {
     return `${nodeId} ${addressOf(broker)} ${broker.brokerEpoch} ${broker.fenced}`;
   });
   return [found?.leader, found?.leaderEpoch, found?.partitionEpoch, ...brokers].join();
+}
+
+/** Those of a reader's partitions that have no leader and are not received to their end; some may have no cursor yet. */
+export function leaderless(
+  view: ClusterView,
+  { topic, partition: only }: ReaderOptions,
+  cursors: readonly PartitionCursor[],
+): number[] {
+  const done = new Set(cursors.filter(({ isDone }) => isDone).map(({ partition }) => partition));
+  return (view.topicsByName.get(topic)?.partitions ?? [])
+    .filter(({ leader, partition }) => leader === undefined && !done.has(partition))
+    .map(({ partition }) => partition)
+    .filter((partition) => only === undefined || partition === only);
 }

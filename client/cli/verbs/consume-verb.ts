@@ -5,6 +5,7 @@ import type { ReadRecord } from '../../reader/read-record.ts';
 import type { ReaderOptions } from '../../reader/reader-options.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
 import { choiceOf, clusterOptions, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
+import { leaderNotes } from '../leader-notes.ts';
 import { jsonOfRecord } from '../record-json.ts';
 import { typedTime } from '../typed-time.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
@@ -61,7 +62,9 @@ async function printAll(client: Client, input: VerbInput): Promise<void> {
   let count = 0;
   // Who wants no record still hears of a topic or partition that is not there.
   const end = max === 0 ? { to: { offset: 0n } } : {};
-  const reader = client.reader({ ...readerOptions(input), ...end });
+  const options = { ...readerOptions(input), ...end };
+  const reader = client.reader(options);
+  using _notes = leaderNotes(input, options.topic, reader);
   for await (const batch of reader.batches()) {
     const lines: (string | Buffer)[] = [];
     for (const record of batch) {

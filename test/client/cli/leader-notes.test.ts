@@ -1,0 +1,52 @@
+/** What `consume` says while a partition has no leader. */
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
+import { produceVerb } from '../../../client/cli/verbs/produce-verb.ts';
+import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
+import { runTyped } from '../support/run-typed.ts';
+
+let cluster: FakeCluster;
+let topic: FakeTopic;
+beforeEach(async () => {
+  cluster = new FakeCluster();
+  topic = cluster.createTopic('orders', 3);
+  await runTyped(cluster, produceVerb, 'orders --partition 0', 'a\n');
+});
+afterEach(() => cluster.close());
+
+function withoutLeader(partition: number, fromMs: number, toMs: number): void {
+  cluster.clientClock.after(fromMs, () => cluster.elect(topic, partition, undefined));
+  cluster.clientClock.after(toMs, () => cluster.elect(topic, partition, 1));
+}
+
+it('partitions that keep it from beginning are told once, in one line', async () => {
+  withoutLeader(1, 0, 20_000);
+  withoutLeader(2, 0, 20_000);
+  expect(await runTyped(cluster, consumeVerb, 'orders')).toEqual({
+    code: 0,
+    out: 'a\n',
+    err: 'orders/1 and 1 more wait: the partitions have no leader [LEADER_NOT_AVAILABLE]; trying again\n',
+  });
+});
+
+it('who follows is told each time that a leader is missed, and only of what is read', async () => {
+  withoutLeader(0, 2_500, 10_000);
+  withoutLeader(0, 15_500, 25_000);
+  withoutLeader(1, 0, 25_000);
+  const stop = new AbortController();
+  cluster.clientClock.after(30_000, () => stop.abort());
+  const line = 'orders --partition 0 --follow';
+  const { err } = await runTyped(cluster, consumeVerb, line, { signal: stop.signal });
+  expect(err).toBe(
+    'orders/0 waits: the partition has no leader [LEADER_NOT_AVAILABLE]; trying again\n'.repeat(2),
+  );
+});
+
+it('a partition that was read to its end is not waited for', async () => {
+  const hw = await cluster.connect();
+  const reader = hw.reader({ topic: 'orders', follow: false });
+  await cluster.run(reader.batches().next());
+  cluster.elect(topic, 1, undefined);
+  await cluster.time.advance(100);
+  expect(reader.withoutLeader).toEqual([]);
+});
