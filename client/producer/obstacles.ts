@@ -4,10 +4,21 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 
+/** Each is made when it is first met: an error takes its stack, and most producers meet none. */
 export class Obstacles {
-  readonly noLeader = new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader');
-  readonly noIdentity = new HighwaterError(
-    'CONTROLLER_NOT_AVAILABLE',
-    'there is no producer id yet, which the active controller gives',
-  );
+  #noLeader: HighwaterError | undefined;
+  #noIdentity: HighwaterError | undefined;
+
+  get noLeader(): HighwaterError {
+    this.#noLeader ??= new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader');
+    return this.#noLeader;
+  }
+
+  get noIdentity(): HighwaterError {
+    this.#noIdentity ??= new HighwaterError(
+      'CONTROLLER_NOT_AVAILABLE',
+      'there is no producer id yet, which the active controller gives',
+    );
+    return this.#noIdentity;
+  }
 }

@@ -43,6 +43,8 @@ export interface PartitionHost {
   retried(partition: PartitionProducer, error: HighwaterError): void;
   /** The epochs of this partition's producer id are used up. */
   identityWanted(partition: PartitionProducer): void;
+  /** The producer id has taken long enough to be worth telling. */
+  isIdentityLate(): boolean;
 }
 
 export type WaitedBatch = QueuedBatch<BatchWaiters>;
@@ -187,7 +189,7 @@ export class PartitionProducer {
     const error = this.#obstacle(obstacles);
     if (error === undefined) return;
     for (const batch of this.queue.batches()) batch.failure ??= error;
-    this.#host.retried(this, error);
+    if (this.sender === undefined || this.#host.isIdentityLate()) this.#host.retried(this, error);
   }
 
   /** Fails what is past its deadline. */
@@ -214,9 +216,9 @@ export class PartitionProducer {
     this.wake();
   }
 
-  #obstacle({ noLeader, noIdentity }: Obstacles): HighwaterError | undefined {
-    if (this.sender === undefined) return noLeader;
-    return this.queue.waitsForIdentity ? noIdentity : undefined;
+  #obstacle(obstacles: Obstacles): HighwaterError | undefined {
+    if (this.sender === undefined) return obstacles.noLeader;
+    return this.queue.waitsForIdentity ? obstacles.noIdentity : undefined;
   }
 
   #noteEnd(end: SessionPosition): void {

@@ -1,23 +1,24 @@
 /** The producer id of one producer: asked for once, before the first write that needs it. */
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { AdminCalls } from '../admin/admin-calls.ts';
+import type { ClientParts } from '../client-parts.ts';
 import type { ProducerIdentity } from './core/producer-sequence.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 
 export class ProducerIdentities {
-  readonly #calls: AdminCalls;
+  readonly #parts: ClientParts;
   readonly #onRefused: (error: HighwaterError) => void;
   readonly #stop = new AbortController();
   readonly #waiting = new Set<PartitionProducer>();
   /** Partitions whose epochs of the present id are used up must not get it again. */
   readonly #usedUp = new WeakSet<PartitionProducer>();
   #identity: ProducerIdentity | undefined;
-  #isAsking = false;
+  /** When the question was asked that is under way. */
+  #askedMs: number | undefined;
 
   /** `onRefused` is called when the cluster gives out no ids: nothing that waits can be sent. */
-  constructor(calls: AdminCalls, onRefused: (error: HighwaterError) => void) {
-    this.#calls = calls;
+  constructor(parts: ClientParts, onRefused: (error: HighwaterError) => void) {
+    this.#parts = parts;
     this.#onRefused = onRefused;
   }
 
@@ -28,7 +29,12 @@ export class ProducerIdentities {
       return;
     }
     this.#waiting.add(partition);
-    if (!this.#isAsking) void this.#ask();
+    if (this.#askedMs === undefined) void this.#ask();
+  }
+
+  /** For how long the cluster has been asked without giving an id; 0 while it is not asked. */
+  get waitedMs(): number {
+    return this.#askedMs === undefined ? 0 : this.#parts.machine.clock.now() - this.#askedMs;
   }
 
   close(): void {
@@ -37,10 +43,10 @@ export class ProducerIdentities {
   }
 
   async #ask(): Promise<void> {
-    this.#isAsking = true;
+    this.#askedMs = this.#parts.machine.clock.now();
     let given: ProducerIdentity | undefined;
     try {
-      const { producerId, producerEpoch } = await this.#calls.call(
+      const { producerId, producerEpoch } = await this.#parts.calls.call(
         produceService.initProducer,
         {},
         { signal: this.#stop.signal },
@@ -51,7 +57,7 @@ export class ProducerIdentities {
       const error = HighwaterError.from(caught);
       if (!error.retriable && !this.#stop.signal.aborted) this.#onRefused(refusalOf(error));
     }
-    this.#isAsking = false;
+    this.#askedMs = undefined;
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const partition of waiting) {

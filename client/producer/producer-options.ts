@@ -21,7 +21,7 @@ export interface ProducerOptions {
   readonly deliveryTimeoutMs?: number;
   /** How long a leader may wait for the level in one attempt; 30 s by default. */
   readonly requestTimeoutMs?: number;
-  /** Silence after which a leader that owes answers is examined; 2 s by default. */
+  /** Silence after which a leader that owes answers is examined, and a missing producer id is told; 2 s by default. */
   readonly silenceMs?: number;
   /** How long `close` waits for what is under way; 10 s by default. */
   readonly closeTimeoutMs?: number;
@@ -85,4 +85,9 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
 /** How often deadlines and silence are looked at. */
 export function sweepMsOf({ deliveryTimeoutMs, silenceMs }: ProducerSettings): number {
   return Math.max(1, Math.min(sweepMsMax, deliveryTimeoutMs / 4, silenceMs / 4));
+}
+
+/** How long a producer id may take before that is told: a busy cluster takes its time, and has a controller. */
+export function identityMsOf({ deliveryTimeoutMs, silenceMs }: ProducerSettings): number {
+  return Math.min(silenceMs, deliveryTimeoutMs / 2);
 }

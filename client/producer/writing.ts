@@ -10,6 +10,7 @@ import { Leaders } from './leaders.ts';
 import type { PartitionHost } from './partition-producer.ts';
 import { ProducerIdentities } from './producer-identity.ts';
 import {
+  identityMsOf,
   type ProducerOptions,
   type ProducerRetry,
   type ProducerSettings,
@@ -49,7 +50,7 @@ export function createWriting(
   const settings = producerSettings(options);
   const { machine, metadata } = parts;
   const tellRetry = retryTeller(options);
-  const identities = new ProducerIdentities(parts.calls, hooks.refused);
+  const identities = new ProducerIdentities(parts, hooks.refused);
   const line = new WaitingLine();
   const { batchBytesTarget, bufferBytesMax } = settings;
   const bytesLeft = (): number => bufferBytesMax - buffer.bytesHeld;
@@ -76,6 +77,7 @@ export function createWriting(
       machine.clock.soon(() => void tellRetry({ topic: topic.name, partition, error }));
     },
     identityWanted: (partition) => identities.provide(partition),
+    isIdentityLate: () => identities.waitedMs >= identityMsOf(settings),
   };
   const topics = new WrittenTopics(metadata, {
     host,

@@ -133,6 +133,16 @@ it('what is never sent for want of a controller says so, and those who wait are 
   expect(retries[0]?.error.code).toBe('CONTROLLER_NOT_AVAILABLE');
 });
 
+it('a producer id that takes a second to come is no news of a missing controller', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  const hw = await cluster.connect();
+  cluster.latencyMs = 500;
+  const codes: string[] = [];
+  await cluster.run(hw.producer({ onRetry: ({ error }) => codes.push(error.code) }).send(record));
+  expect(codes).toEqual([]);
+});
+
 it('a writer says not written only if that is so of all records that failed', async () => {
   cluster = new FakeCluster();
   const [refusing, slow] = cluster.createTopic('orders', 2).partitions;

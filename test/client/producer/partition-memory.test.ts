@@ -39,6 +39,7 @@ function writeWith(
       batchOver() {},
       retried() {},
       identityWanted() {},
+      isIdentityLate: () => false,
     },
     orders,
     partitionNumber(0),
