@@ -110,9 +110,14 @@ export function wholeText(text: string, what: string, min: number): number {
 
 /** A node's id. Of a larger number a request would carry the last 32 bits, which may be those of a node. */
 export function nodeText(text: string, what: string): number {
-  const node = wholeText(text, what, 1);
-  if (node <= limits.nodeIdMax) return node;
-  throw new UsageError(`${what} "${text}": expected a whole number from 1 to ${limits.nodeIdMax}`);
+  return boundedText(text, what, limits.nodeIdMax);
+}
+
+/** A whole number from 1 to `max`. */
+export function boundedText(text: string, what: string, max: number): number {
+  const value = wholeText(text, what, 1);
+  if (value <= max) return value;
+  throw new UsageError(`${what} "${text}": expected a whole number from 1 to ${max}`);
 }
 
 /** One of several words. */

@@ -1,11 +1,18 @@
 /** `highwater bench produce|consume|latency`: what a cluster of one's own can do, from this machine. */
 import { acksLevels } from '../../../proto/model/acks.ts';
+import { limits } from '../../../proto/model/limits.ts';
 import { compressionNames } from '../../../proto/wire/compression-id.ts';
 import type { Client } from '../../client.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import type { SentBatch } from '../../producer/send-group.ts';
-import { choiceOf, clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
+import {
+  boundedText,
+  choiceOf,
+  clusterOptions,
+  wholeNumber,
+  withClient,
+} from '../cluster-option.ts';
 import { LoadProgress } from '../load/load-progress.ts';
 import { LoadValues } from '../load/load-values.ts';
 import { sendSteadily } from '../load/steady-sends.ts';
@@ -148,7 +155,9 @@ interface LoadWriter {
 function writerOf(input: VerbInput, client: Client): LoadWriter {
   const acks = choiceOf(input, 'acks', acksLevels) ?? 'all';
   const compression = choiceOf(input, 'compression', compressionNames) ?? 'none';
-  const valueBytes = wholeNumber(input, 'record-bytes', 1) ?? 1;
+  // The payload is random, so that no topic takes more, whatever the codec.
+  const size = input.option('record-bytes') ?? '';
+  const valueBytes = boundedText(size, '--record-bytes', limits.batchBytesMax);
   const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
   input.signal.addEventListener('abort', () => void producer.close({ timeoutMs: interruptedMs }));
   return { producer, values: new LoadValues(valueBytes), valueBytes };

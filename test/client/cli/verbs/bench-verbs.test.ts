@@ -56,6 +56,12 @@ test('where all calls under way fail, the first failure is told as any other', a
   expect(err).toContain('RECORD_TOO_LARGE');
 });
 
+test('a size that no record can have is a mistake', async () => {
+  const { code, err } = await run(benchProduceVerb, 'load', '--record-bytes', '99999999999');
+  expect(err).toContain('--record-bytes "99999999999": expected a whole number from 1 to 8388608');
+  expect(code).toBe(2);
+});
+
 test.each([
   ['produce', benchProduceVerb, 'load --records 10'],
   ['latency', benchLatencyVerb, 'load'],
