@@ -84,8 +84,12 @@ async function answer(
     return serveJson(response, 200, { nodes: control.nodes() } satisfies ControlsAnswer);
   if (relayed.includes(pathname)) {
     const via = searchParams.get('via');
-    // The path that was checked, not the one that was sent: behind a node's address that may name another host.
-    const question = { path: pathname + search, authorization: headers.authorization };
+    const question = {
+      method: method === 'HEAD' ? method : 'GET',
+      // The path that was checked, not the one that was sent: behind a node's address that may name another host.
+      path: pathname + search,
+      authorization: headers.authorization,
+    } as const;
     return relay.pass(via === null ? undefined : Number(via), question, response);
   }
   serveFile(pathname === '/' ? '/dashboard/index.html' : pathname, request, response);

@@ -4,6 +4,8 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ClusterControl } from './cluster-control.ts';
 
 interface Question {
+  /** A head is sent when its answer ends, and the live feed ends only for who asks for its head alone. */
+  readonly method: 'GET' | 'HEAD';
   /** With its query. */
   readonly path: string;
   readonly authorization: string | undefined;
@@ -58,12 +60,13 @@ export class NodeRelay {
 
   #ask(
     id: number,
-    { path, authorization }: Question,
+    { method, path, authorization }: Question,
     signal: AbortSignal,
   ): Promise<IncomingMessage | undefined> {
     const isLive = path.startsWith('/api/live');
     return new Promise((resolve) => {
       const upstream = openRequest(`http://${this.#control.http(id)}${path}`, {
+        method,
         headers: authorization === undefined ? {} : { authorization },
         signal,
       });

@@ -60,3 +60,12 @@ it('a question goes to a node, whatever address is written into it', async () =>
     { statusCode: 200, headers: { 'content-type': '/api/records?topic=orders' } },
   ]);
 });
+
+it('who asks for the head of the live feed gets it', async () => {
+  const { node, address } = await frontOfOne();
+  node.on('request', ({ method }, response) =>
+    method === 'HEAD' ? response.end() : response.write('data: {}\n\n'),
+  );
+  const signal = AbortSignal.timeout(3_000);
+  expect((await fetch(`${address}/api/live`, { method: 'HEAD', signal })).status).toBe(200);
+});
