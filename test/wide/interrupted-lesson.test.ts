@@ -7,16 +7,26 @@ import { expect, it, onTestFinished } from 'vitest';
 import { scratch } from '../proto/ports/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
-it('a lesson that sends all it can ends at Ctrl-C, and leaves nothing', async () => {
-  const { root, dispose } = await scratch();
-  onTestFinished(dispose);
-  const env = { ...process.env, TMPDIR: root };
-  const demo = spawn(process.execPath, [builtCommand, 'demo', 'scale'], { env });
-  onTestFinished(() => void demo.kill('SIGKILL'));
-  const ended = once(demo, 'exit');
-  createInterface(demo.stdout).on('line', (line) => {
-    if (line.includes('Each node takes')) demo.kill('SIGINT');
-  });
-  expect(await ended).toEqual([130, null]);
-  expect(await readdir(root)).toEqual([]);
-}, 30_000);
+it.each([
+  ['sends all it can', 'scale', 'Each node takes'],
+  ['has records that nobody acknowledges', 'async-loss', 'One record is sent'],
+])(
+  'a lesson that %s ends at Ctrl-C, and leaves nothing',
+  async (_, lesson, said) => {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    const env = { ...process.env, TMPDIR: root };
+    const demo = spawn(process.execPath, [builtCommand, 'demo', lesson], { env });
+    onTestFinished(() => void demo.kill('SIGKILL'));
+    await new Promise<void>((resolve) => {
+      createInterface(demo.stdout).on('line', (line) => {
+        if (line.includes(said)) resolve();
+      });
+    });
+    demo.kill('SIGINT');
+    // Sooner than a producer gives up by default.
+    expect(await once(demo, 'exit', { signal: AbortSignal.timeout(9_000) })).toEqual([130, null]);
+    expect(await readdir(root)).toEqual([]);
+  },
+  90_000,
+);
