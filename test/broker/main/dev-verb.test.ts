@@ -1,5 +1,5 @@
 /** `highwater dev` with its nodes in this process, where something goes wrong. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { devLayout } from '../../../broker/main/dev-layout.ts';
 import { devVerb } from '../../../broker/main/dev-verb.ts';
 import { runVerb } from '../../../client/cli/run-verb.ts';
 import { connect } from '../../../client/connect.ts';
+import { failDisk } from './failing-disk.ts';
 
 async function oneNode() {
   const data = await mkdtemp(join(tmpdir(), 'highwater-dev-'));
@@ -47,15 +48,7 @@ it('a node whose disk fails ends as its process would, says why, and is offered 
   const patient = { timeout: 10_000 };
   await expect.poll(() => text.out, patient).toContain('Dashboard');
   await using client = await connect({ brokers: nodes.map(({ grpc }) => grpc) });
-  await client.admin.createTopic({ name: 'orders', config: { 'segment.bytes': 4_096 } });
-  const producer = client.producer({ closeTimeoutMs: 1 });
-  const record = { topic: 'orders', value: Buffer.alloc(4_000) };
-  await producer.send(record);
-  // The next segment cannot be made.
-  const logs = join(data, 'node-1', 'logs');
-  await rm(logs, { recursive: true });
-  await writeFile(logs, '');
-  void producer.send(record).catch(() => undefined);
+  await failDisk(client, data);
   await expect.poll(() => text.err, patient).toMatch(/^node 1 has failed and ends: .*ENOTDIR/);
   const controls = await fetch(`http://127.0.0.1:${front}/api/controls`);
   expect(await controls.json()).toEqual({
