@@ -12,12 +12,13 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { errorOfFailure } from '../connection/failure.ts';
+import { partitionKeyOf } from '../metadata/partition-names.ts';
 import { commitNote } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
 import type { ReadEpochs } from './core/read-epochs.ts';
 import type { GroupLine } from './group-line.ts';
-import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts';
+import type { OwnedPartition } from './owned-partition.ts';
 
 interface Pending {
   readonly owned: OwnedPartition;

@@ -11,6 +11,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientParts } from '../client-parts.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
+import { partitionKeyOf } from '../metadata/partition-names.ts';
 import { placeAt, resolveStart, type StartPlace } from '../reader/start-offsets.ts';
 import { partitionsThen, stretchOf } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
@@ -18,7 +19,7 @@ import type { ConsumerSettings } from './consumer-options.ts';
 import { ReadEpochs, type Stretch } from './core/read-epochs.ts';
 import type { GroupLine } from './group-line.ts';
 import type { OffsetCommitter } from './offset-committer.ts';
-import { OwnedPartition, partitionKeyOf } from './owned-partition.ts';
+import { OwnedPartition } from './owned-partition.ts';
 
 /** A partition of an assignment. */
 export interface Given {

@@ -1,7 +1,8 @@
 /** One partition that this member holds: where it is read, what was handled, what is committed. */
-import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
+import { partitionKeyOf } from '../metadata/partition-names.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { StartPlace } from '../reader/start-offsets.ts';
 import type { TopicPartition } from './consumer-options.ts';
@@ -173,9 +174,4 @@ export class OwnedPartition {
     if (this.#idle.length === 0 || !this.#isIdle) return;
     for (const resolve of this.#idle.splice(0)) resolve();
   }
-}
-
-/** The name of a partition in this client. */
-export function partitionKeyOf(topicId: TopicId, partition: number): string {
-  return `${topicId}/${partition}`;
 }

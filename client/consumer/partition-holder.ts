@@ -12,6 +12,7 @@ import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { pause } from '../connection/waiting.ts';
 import { type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
+import { nameOf, partitionKeyOf } from '../metadata/partition-names.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { PartitionReads } from '../reader/partition-reads.ts';
 import type { ConsumerEvent, ConsumerSettings, TopicPartition } from './consumer-options.ts';
@@ -19,7 +20,7 @@ import { assignmentChange } from './core/assignment-change.ts';
 import type { GroupLine } from './group-line.ts';
 import type { OffsetCommitter } from './offset-committer.ts';
 import { type Given, openPartitions } from './open-partitions.ts';
-import { type OwnedPartition, partitionKeyOf } from './owned-partition.ts';
+import type { OwnedPartition } from './owned-partition.ts';
 
 export interface PartitionHolderOptions {
   readonly parts: ClientParts;
@@ -276,10 +277,6 @@ export class PartitionHolder {
     const event: ConsumerEvent = { kind, partitions: partitions.map((owned) => owned.place) };
     this.#options.settings.onEvent(event);
   }
-}
-
-function nameOf({ topic, partition }: TopicPartition): string {
-  return `${topic}/${partition}`;
 }
 
 /** What another attempt may mend, or what the next assignment will have settled. */

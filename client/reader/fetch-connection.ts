@@ -15,6 +15,7 @@ import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { RpcChannel, RpcStream } from '../../proto/ports/rpc.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
+import { partitionKeyOf } from '../metadata/partition-names.ts';
 import type { CreditLine } from './core/credit.ts';
 
 export interface FetchConnectionOptions {
@@ -72,13 +73,13 @@ export class FetchConnection implements CreditLine {
   }
 
   start(read: PartitionRead): void {
-    this.#start.set(keyOf(read), read);
+    this.#start.set(partitionKeyOf(read.topicId, read.partition), read);
     this.#schedule();
   }
 
   /** What begins in the same message is not begun: the broker stops first, and then begins. */
   stop(partition: PartitionStop): void {
-    this.#start.delete(keyOf(partition));
+    this.#start.delete(partitionKeyOf(partition.topicId, partition.partition));
     this.#stop.push(partition);
     this.#schedule();
   }
@@ -121,8 +122,4 @@ export class FetchConnection implements CreditLine {
     this.close();
     this.#options.onClose(this, error);
   }
-}
-
-function keyOf({ topicId, partition }: PartitionStop): string {
-  return `${topicId}/${partition}`;
 }

@@ -1,10 +1,10 @@
 /** Planned moves, some at a time: begins them, follows them, and tells what becomes of each. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Admin } from '../../admin/admin.ts';
-import type { PartitionRef } from '../../admin/cluster-admin.ts';
 import { isCopy, type PlannedMove } from '../../admin/core/spread-plan.ts';
 import { isHeldUp, type ReassignmentInfo } from '../../admin/reassignments.ts';
 import type { TopicInfo } from '../../admin/topic-admin.ts';
+import { nameOf } from '../../metadata/partition-names.ts';
 import type { Output } from '../output.ts';
 
 /** Of one move, and no reason to leave the others: its topic is gone, or its broker has died since. */
@@ -159,8 +159,4 @@ export class MovesUnderWay {
     const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
     return `${names.slice(0, namedMax).join(', ')}${more} on the way, ${this.#planned.length} to begin`;
   }
-}
-
-function nameOf({ topic, partition }: PartitionRef): string {
-  return `${topic}/${partition}`;
 }

@@ -1,0 +1,12 @@
+/** A partition as one text, for maps and for people. */
+import type { TopicId } from '../../proto/model/ids.ts';
+
+/** By the id of its topic: one of the same name that is made again has other keys. */
+export function partitionKeyOf(topicId: TopicId, partition: number): string {
+  return `${topicId}/${partition}`;
+}
+
+/** As users name it: `orders/3`. */
+export function nameOf(place: { readonly topic: string; readonly partition: number }): string {
+  return `${place.topic}/${place.partition}`;
+}
