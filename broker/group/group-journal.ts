@@ -11,6 +11,7 @@ import { limits } from '../../proto/model/limits.ts';
 import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { BatchBuilder } from '../../proto/wire/batch-builder.ts';
+import { defaultLogLimits } from '../log/log-config.ts';
 import type { GroupRecord } from './core/group-state.ts';
 import type { GroupLog, LogRefusal } from './group-log.ts';
 import { encodeGroupRecord, type StoredRecord } from './record-codec.ts';
@@ -26,8 +27,13 @@ interface Entry {
 
 /** Room that a record takes beside key and value, at most. */
 const recordOverhead = 64;
-/** Bytes that wait for their commitment; beyond it decisions are OVERLOADED. */
-const pendingBytesMax = 32 * 1024 * 1024;
+/**
+ * Bytes that wait for their commitment; beyond it decisions are OVERLOADED. With the decision that crosses it they
+ * stay within what a log keeps unstored: an append that is refused would end the shard.
+ */
+const pendingBytesMax = defaultLogLimits.unstoredBytesPerLogMax - limits.batchBytesMax;
+/** About the members of a group of 3,000 partitions. */
+const busyBytes = 256 * 1024;
 /** Offsets of one part: with the longest notes they fit into one batch. */
 const partMax = 500;
 /** Facts that mean the same if what was decided with them is not there yet; the head of a group goes last. */
@@ -54,24 +60,24 @@ export class GroupJournal {
     this.#onFailure = onFailure;
   }
 
-  /** Too much waits for its commitment: nothing more is to be decided. */
-  get isFull(): boolean {
-    return this.#pendingBytes > pendingBytesMax;
+  /** So much waits for its commitment that what can be put off is better decided together. */
+  get isBusy(): boolean {
+    return this.#pendingBytes > busyBytes;
   }
 
-  /** Throws if so. */
+  /** Throws while too much waits for its commitment: nothing more is to be decided. */
   checkRoom(): void {
-    if (!this.isFull) return;
+    if (this.#pendingBytes <= pendingBytesMax) return;
     const text = 'too many changes of groups wait for their commitment';
     throw new HighwaterError('OVERLOADED', text);
   }
 
-  /** False while the log would refuse a change. */
+  /** False while there is no room for a change, or the log would refuse it. */
   get isTaking(): boolean {
-    return this.#log.refusal === undefined;
+    return this.#pendingBytes <= pendingBytesMax && this.#log.refusal === undefined;
   }
 
-  /** Throws unless so. */
+  /** Throws while the log would refuse a change. */
   checkTaking(): void {
     const { refusal } = this.#log;
     if (refusal !== undefined) throw errorOf(refusal);

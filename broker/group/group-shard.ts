@@ -29,6 +29,7 @@ import {
   replaced,
 } from './core/membership.ts';
 import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
+import type { GroupEvent } from './group-event.ts';
 import { type Committed, GroupJournal } from './group-journal.ts';
 import type { GroupLog } from './group-log.ts';
 import { type MemberLine, MemberSessions } from './member-sessions.ts';
@@ -45,27 +46,14 @@ export interface GroupShardOptions {
   onFailed(code: ErrorCode): void;
 }
 
-/** What happened to a group. */
-export interface GroupEvent {
-  readonly event:
-    | 'member-joined'
-    | 'member-left'
-    | 'member-expired'
-    | 'offsets-expired'
-    | 'group-deleted';
-  readonly group: string;
-  readonly members: readonly string[];
-  readonly generation: number;
-}
-
 export class GroupShard {
   readonly #options: GroupShardOptions;
   readonly #groups: Groups = new Map();
   readonly #sessions = new MemberSessions();
   readonly #journal: GroupJournal;
   #phase: 'loading' | 'ready' | 'closed' = 'loading';
-  /** Topics have changed while the log took nothing. */
-  #isBehindTopics = false;
+  /** Groups whose partitions are still to be spread anew. A failover loses none: it spreads all. */
+  readonly #unspread = new Set<string>();
 
   constructor(options: GroupShardOptions) {
     this.#options = options;
@@ -111,11 +99,13 @@ export class GroupShard {
     checkRoomFor(group, this.#groups);
     const state = this.#groups.get(group) ?? emptyGroup(group);
     const isMember = state.members.has(joining.member);
-    const records = recordsOf(decideJoin(state, joining, this.#options.image()));
+    const manner = { spreadsLater: this.#spreadsLater(group) };
+    const records = recordsOf(decideJoin(state, joining, this.#options.image(), manner));
     // Without the lease it could not be told what it holds either, and nobody would tell it later.
     if (records.length > 0 || !this.#options.log.isLeaseHeld) this.#journal.checkTaking();
     this.#sessions.connect(group, joining.member, line, this.#options.clock.now());
     if (!isMember) this.#tell('member-joined', state, [joining.member]);
+    if (records.length > 0 && manner.spreadsLater) this.#unspread.add(group);
     if (records.length > 0) this.#commit(group, records);
     else this.#journal.append([], this.#assignment(group, joining.member));
   }
@@ -144,35 +134,34 @@ export class GroupShard {
     if (!this.#journal.isTaking) return this.#sessions.finish(group, member);
     this.#tell('member-left', state, [member]);
     const line = this.#sessions.remove(group, member);
-    const { records } = decideRemoval(state, [member], this.#options.image());
-    this.#commit(group, records, (error) => line?.end(error));
+    this.#remove(state, [member], (error) => line?.end(error));
   }
 
   disconnected(group: string, member: string, line: MemberLine): void {
     this.#sessions.disconnect(group, member, line, this.#options.clock.now());
   }
 
-  /** Ends the sessions that are over. */
+  /** Ends the sessions that are over, and makes up for the spreads that were put off. */
   tick(): void {
     if (!this.isReady) return;
     const expired = this.#sessions.expired(this.#groups, this.#options.clock.now());
-    if (this.#isBehindTopics) this.topicsChanged();
-    if (expired.size === 0 || !this.#journal.isTaking) return;
-    const error = new HighwaterError('UNKNOWN_MEMBER', 'the session of this member has ended');
     for (const [group, members] of expired) {
       const state = this.#groups.get(group);
-      if (state === undefined) continue;
+      if (state === undefined || !this.#journal.isTaking) continue;
       this.#tell('member-expired', state, members);
+      const error = new HighwaterError('UNKNOWN_MEMBER', 'the session of this member has ended');
       for (const member of members) this.#sessions.remove(group, member)?.end(error);
-      this.#commit(group, decideRemoval(state, members, this.#options.image()).records);
+      this.#remove(state, members);
     }
+    this.#spread();
   }
 
   /** Lets go of offsets that nobody came back for. */
   expire(retentionMs: number): void {
-    if (!this.isReady || this.#journal.isFull || !this.#journal.isTaking) return;
+    if (!this.isReady) return;
     const times = { nowMs: this.#options.clock.wall(), retentionMs };
     for (const state of this.#groups.values()) {
+      if (!this.#journal.isTaking) return;
       const records = decideExpiry(state, this.#options.image().topics, times);
       if (records.length > 0) this.#tell('offsets-expired', state, []);
       this.#commit(state.group, records);
@@ -182,10 +171,8 @@ export class GroupShard {
   /** Topics came, went or grew. */
   topicsChanged(): void {
     if (!this.isReady) return;
-    this.#isBehindTopics = !this.#journal.isTaking;
-    if (this.#isBehindTopics) return;
-    for (const state of this.#groups.values())
-      this.#commit(state.group, decideTopicsChanged(state, this.#options.image()).records);
+    for (const group of this.#groups.keys()) this.#unspread.add(group);
+    this.#spread();
   }
 
   /** Resolves to what became of each offset, once the good ones are committed. */
@@ -226,6 +213,27 @@ export class GroupShard {
     this.#journal.checkTaking();
     this.#tell('group-deleted', state, []);
     await this.#committed(group, records);
+  }
+
+  /** A spread may write every member anew: those who come and go in a crowd share one. */
+  #spreadsLater(group: string): boolean {
+    return this.#journal.isBusy || this.#unspread.has(group);
+  }
+
+  #spread(): void {
+    for (const group of this.#unspread) {
+      if (!this.#journal.isTaking) return;
+      this.#unspread.delete(group);
+      const state = this.#groups.get(group) ?? emptyGroup(group);
+      this.#commit(group, decideTopicsChanged(state, this.#options.image()).records);
+    }
+  }
+
+  #remove(state: GroupState, members: readonly string[], done?: Committed): void {
+    const spreadsLater = this.#spreadsLater(state.group);
+    if (spreadsLater) this.#unspread.add(state.group);
+    const { records } = decideRemoval(state, members, this.#options.image(), { spreadsLater });
+    this.#commit(state.group, records, done);
   }
 
   #committed(group: string, records: readonly GroupRecord[]): Promise<void> {

@@ -16,7 +16,7 @@ import type {
   Subscription,
 } from './group-state.ts';
 import { partitionsMax, wantedPartitions } from './partition-bound.ts';
-import { draftOf, handOn, reconcile, topicsIn } from './reconcile.ts';
+import { difference, draftOf, handOn, reconcile, topicsIn } from './reconcile.ts';
 import { everyGroupRule, type GroupRules } from './rules.ts';
 import { compilePattern } from './topic-pattern.ts';
 
@@ -44,6 +44,13 @@ export interface Joining {
   readonly assignor: string;
   /** The latest that it was told of; 0 for a member that is new. */
   readonly generation: number;
+}
+
+/** How a member's coming or going is decided. */
+export interface Manner {
+  /** The others stay as they are until `decideTopicsChanged`, which serves any number of such changes with one write. */
+  readonly spreadsLater?: boolean;
+  readonly rules?: GroupRules;
 }
 
 /** Each change of a group costs work in the number of its members. */
@@ -75,7 +82,7 @@ export function decideJoin(
   current: GroupState,
   joining: Joining,
   image: MetadataImage,
-  rules: GroupRules = everyGroupRule,
+  { spreadsLater = false, rules }: Manner = {},
 ): Decided | Refusal {
   const fault = faultOf(current, joining);
   if (fault !== undefined) return refused('INVALID_REQUEST', fault);
@@ -99,9 +106,9 @@ export function decideJoin(
   });
   draft.retargets = before === undefined || !isSameSubscription(before, joining);
   if (group.members.size === 0) draft.assignor = assignorNamed(joining.assignor) ?? group.assignor;
-  const records = reconcile(group, draft, image);
-  const isFull = draft.retargets && targeted(draft.members.values()) >= partitionsMax;
-  const partitions = isFull ? wantedBy(draft.members, image) : 0;
+  const records = spreadsLater ? difference(group, draft) : reconcile(group, draft, image);
+  const mayBeFull = spreadsLater || targeted(draft.members.values()) >= partitionsMax;
+  const partitions = draft.retargets && mayBeFull ? wantedBy(draft.members, image) : 0;
   // Topics may have grown under the group: it goes on with what it takes of them, whoever comes and goes.
   if (partitions <= partitionsMax || partitions <= wantedBy(group.members, image))
     return decided(records);
@@ -114,11 +121,12 @@ export function decideRemoval(
   group: GroupState,
   members: readonly string[],
   image: MetadataImage,
-  rules: GroupRules = everyGroupRule,
+  { spreadsLater = false, rules }: Manner = {},
 ): Decided {
   const draft = draftOf(group, rules);
   for (const member of members) draft.retargets = draft.members.delete(member) || draft.retargets;
-  return decided(draft.retargets ? reconcile(group, draft, image) : []);
+  if (!draft.retargets) return decided([]);
+  return decided(spreadsLater ? difference(group, draft) : reconcile(group, draft, image));
 }
 
 /**
@@ -151,7 +159,7 @@ export function decideOwned(
   return decided(handOn(group, draft, released));
 }
 
-/** Topics came, went or grew, or this coordinator has just begun. */
+/** Topics came, went or grew, members did so without a spread, or this coordinator has just begun. */
 export function decideTopicsChanged(group: GroupState, image: MetadataImage): Decided {
   if (group.members.size === 0) return decided([]);
   return decided(reconcile(group, { ...draftOf(group), retargets: true }, image));

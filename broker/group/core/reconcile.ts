@@ -37,7 +37,7 @@ export function reconcile(group: GroupState, draft: Draft, image: MetadataImage)
   if (draft.retargets) retarget(draft, image);
   takeBack(draft, generation);
   giveOut(draft, generation, takenIn(draft), ({ target }) => target);
-  return difference(group, draft, generation);
+  return difference(group, draft);
 }
 
 /**
@@ -51,7 +51,7 @@ export function handOn(
 ): GroupRecord[] {
   const generation = group.generation + 1;
   giveOut(draft, generation, new Set(), ({ target }) => released.filter((key) => target.has(key)));
-  return difference(group, draft, generation);
+  return difference(group, draft);
 }
 
 /**
@@ -136,7 +136,9 @@ function giveOut(
   }
 }
 
-function difference(group: GroupState, draft: Draft, generation: number): GroupRecord[] {
+/** The draft as it is, as records of the next generation; none if nothing changes. */
+export function difference(group: GroupState, draft: Draft): GroupRecord[] {
+  const generation = group.generation + 1;
   const records: GroupRecord[] = [];
   const name = group.group;
   for (const member of group.members.keys())

@@ -102,6 +102,20 @@ it('writes to other topics that the disk is behind with put a commit off, and di
   expect([failures, line.ended]).toEqual([[], undefined]);
 });
 
+it('more commits at once than the log keeps unstored are put off, and disturb no member', async () => {
+  const { world, failures, coordinate } = await replica();
+  const shard = await coordinate(1, [1]);
+  const line = new Line();
+  shard.join('g', joining('m1', ['a']), line);
+  const commit = commitOf('m1', 1, 7);
+  const note = 'x'.repeat(7 * 2 ** 20);
+  const long = { ...commit, offsets: commit.offsets.map((one) => ({ ...one, note })) };
+  const commits = Array.from({ length: 5 }, () => shard.commit('g', long));
+  const outcomes = await world.run(Promise.allSettled(commits));
+  expect([failures, line.ended]).toEqual([[], undefined]);
+  expect(outcomes.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED' } });
+});
+
 it('commits at the tail of the log keep little more memory than their bytes', async () => {
   const { world, driver, coordinate } = await replica();
   const shard = await coordinate(1, [1]);

@@ -87,7 +87,7 @@ class CommitWalk {
     const sent = this.#underWay.get(name) ?? [];
     this.#actors.set(name, { told: [], sent, generation: 0, places: new Map() });
     const topics = this.#random.below(2) === 0 ? ['a'] : ['a', 'b'];
-    const decision = decideJoin(this.#group, joining(name, topics), image, this.#rules);
+    const decision = decideJoin(this.#group, joining(name, topics), image, { rules: this.#rules });
     if (decision.kind === 'decided') this.#take(decision.records);
   }
 
@@ -97,7 +97,7 @@ class CommitWalk {
     const commits = sent.filter(({ kind }) => kind === 'commit');
     this.#underWay.set(name, commits);
     this.#actors.delete(name);
-    this.#take(decideRemoval(this.#group, [name], image, this.#rules).records);
+    this.#take(decideRemoval(this.#group, [name], image, { rules: this.#rules }).records);
   }
 
   /** Somebody sets the offsets to the beginning, as for a group that is empty. */

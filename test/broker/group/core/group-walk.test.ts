@@ -37,6 +37,8 @@ class Walk {
   image = imageWithTopics({ a: 5, b: 3 });
   /** The highest offset committed by partition: the group's own must be the same. */
   readonly committed = new Map<PartitionKey, number>();
+  /** Members come and go without a spread, until the next failover. */
+  spreadsLater = false;
 
   take(decision: Decided | Refusal): void {
     if (decision.kind === 'refused') throw new Error(decision.message);
@@ -74,7 +76,7 @@ class Walk {
     const actor = this.actors.get(name);
     if (actor?.isAlive !== true)
       this.actors.set(name, { told: [], generation: 0, held: new Map(), isAlive: true });
-    this.take(decideJoin(this.group, joining(name, topics), this.image));
+    this.take(decideJoin(this.group, joining(name, topics), this.image, this));
   }
 
   /** Hears one message and lets go of what is not in it; takes what is. */
@@ -93,6 +95,7 @@ class Walk {
     };
     this.take(decideOwned(this.group, owned));
     // It looks only at what was released: a look at everything finds nothing more to do.
+    if (this.spreadsLater) return;
     expect(reconcile(this.group, draftOf(this.group), this.image)).toEqual([]);
   }
 
@@ -131,6 +134,7 @@ class Walk {
   /** A failover: the state is what the records say, and nothing else. */
   failOver(): void {
     this.group = structuredClone(this.group);
+    this.spreadsLater = false;
     this.take(decideTopicsChanged(this.group, this.image));
   }
 }
@@ -144,6 +148,7 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant('hear' as const), name }),
   fc.record({ kind: fc.constant('own' as const), name }),
   fc.record({ kind: fc.constant('commit' as const), name }),
+  fc.record({ kind: fc.constant('crowd' as const), name }),
   fc.record({ kind: fc.constant('grow' as const), name }),
   fc.record({ kind: fc.constant('fail-over' as const), name }),
 );
@@ -160,12 +165,13 @@ it('no partition is held twice, commits are fenced, and all are assigned once me
           walk.image = imageWithTopics({ a: 7, b: 3 });
           walk.take(decideTopicsChanged(walk.group, walk.image));
         }
+        if (one.kind === 'crowd') walk.spreadsLater = true;
         if (one.kind === 'fail-over') walk.failOver();
         if (actor === undefined) continue;
         if (one.kind === 'leave' || one.kind === 'expire') {
           // Who leaves knows it; whose session ends does not hear of it at once.
           if (one.kind === 'leave') Object.assign(actor, { isAlive: false, held: new Map() });
-          walk.take(decideRemoval(walk.group, [one.name], walk.image));
+          walk.take(decideRemoval(walk.group, [one.name], walk.image, walk));
           if (one.kind === 'expire') actor.isAlive = false;
         }
         if (one.kind === 'hear' && isMember) walk.hear(actor);
@@ -173,6 +179,7 @@ it('no partition is held twice, commits are fenced, and all are assigned once me
         if (one.kind === 'commit') walk.commit(one.name, actor);
         walk.check();
       }
+      if (walk.spreadsLater) walk.failOver();
       walk.settle();
       expectAllAssigned(walk);
     }),
