@@ -54,7 +54,8 @@ export class GroupCoordinator {
   readonly #led = new Map<PartitionDriver, Led>();
   readonly #watched = new Set<PartitionDriver>();
   readonly #stopWatching: () => void;
-  #topics: MetadataImage['topics'] | undefined;
+  /** The last one whose topics were looked at. */
+  #seen: MetadataImage | undefined;
   #creating: Promise<void> | undefined;
   #isTicking = false;
   #expiredMs = 0;
@@ -163,16 +164,16 @@ export class GroupCoordinator {
   #onImage(): void {
     const { image, table } = this.#options;
     const { topics } = image();
-    if (this.#isClosed || topics === this.#topics) return;
-    const before = this.#topics;
-    this.#topics = topics;
+    if (this.#isClosed || topics === this.#seen?.topics) return;
+    const before = this.#seen;
+    this.#seen = image();
     // Replicas are opened behind the image.
     void table()
       ?.settled()
       .then(() => this.#scan());
     this.#scan();
-    if (before === undefined || !hasOtherTopics(before, topics)) return;
-    for (const { shard } of this.#led.values()) shard.topicsChanged();
+    if (before === undefined || !hasOtherTopics(before.topics, topics)) return;
+    for (const { shard } of this.#led.values()) shard.topicsChanged(before);
   }
 
   #scan(): void {

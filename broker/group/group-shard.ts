@@ -29,6 +29,7 @@ import {
   replaced,
 } from './core/membership.ts';
 import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
+import { concernedBy } from './core/reconcile.ts';
 import type { GroupEvent } from './group-event.ts';
 import { type Committed, GroupJournal } from './group-journal.ts';
 import type { GroupLog } from './group-log.ts';
@@ -168,10 +169,11 @@ export class GroupShard {
     }
   }
 
-  /** Topics came, went or grew. */
-  topicsChanged(): void {
+  /** Topics came, went or grew since that image; without one, any may have. */
+  topicsChanged(before?: MetadataImage): void {
     if (!this.isReady) return;
-    for (const group of this.#groups.keys()) this.#unspread.add(group);
+    const isConcerned = before ? concernedBy(before, this.#options.image()) : () => true;
+    for (const [group, state] of this.#groups) if (isConcerned(state)) this.#unspread.add(group);
     this.#spread();
   }
 

@@ -68,6 +68,22 @@ export function topicsIn(image: MetadataImage): (member: Member) => readonly Ass
   };
 }
 
+/** Whether a member of a group reads a topic that came, went or grew between the two images. */
+export function concernedBy(
+  before: MetadataImage,
+  after: MetadataImage,
+): (group: GroupState) => boolean {
+  const [then, now] = [topicsIn(before), topicsIn(after)];
+  return ({ members }) => [...members.values()].some((one) => !isSameList(then(one), now(one)));
+}
+
+function isSameList(a: readonly AssignableTopic[], b: readonly AssignableTopic[]): boolean {
+  if (a.length !== b.length) return false;
+  return a.every(
+    (one, at) => one.topicId === b[at]?.topicId && one.partitions === b[at].partitions,
+  );
+}
+
 function topicsOf(subscription: Subscription, image: MetadataImage): AssignableTopic[] {
   const found = new Map<string, AssignableTopic>();
   const take = (topic: ReturnType<typeof topicNamed>): void => {
