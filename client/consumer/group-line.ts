@@ -6,7 +6,7 @@ import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/ports/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
-import { drawBackoff } from '../connection/backoff.ts';
+import { type BackoffBounds, drawBackoff } from '../connection/backoff.ts';
 import { endOfAttempts } from '../connection/failure.ts';
 import { pause } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
@@ -14,6 +14,7 @@ import { addressOf } from '../metadata/broker-rotation.ts';
 const findMs = 10_000;
 const attemptMs = 10_000;
 const backoff = { minMs: 20, maxMs: 500 };
+const busyPause = { msPerPartition: 2, msMax: 4_000 };
 /** A coordinator that says so is the right one. Who left it would close the stream of his membership too. */
 const busy: ReadonlySet<string> = new Set([
   'COORDINATOR_LOADING',
@@ -53,11 +54,15 @@ export class GroupLine {
     this.#parts.metadata.suspect();
   }
 
-  /** Asks the coordinator, whoever that is by then, until it answers or time is up. */
+  /**
+   * Asks the coordinator, whoever that is by then, until it answers or time is up. One that is busy keeps nothing of
+   * what it refuses and has to read it all again: the more partitions a request names, the longer it is left alone.
+   */
   async call<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     timeoutMs: number,
+    partitions = 0,
   ): Promise<Response> {
     const { clock, random } = this.#parts.machine;
     const deadlineMs = clock.now() + timeoutMs;
@@ -67,6 +72,7 @@ export class GroupLine {
       for (let failures = 1; ; failures++) {
         this.#parts.channels.checkOpen();
         let channel: RpcChannel | undefined;
+        let bounds = backoff;
         try {
           channel = await this.coordinator(leftMs());
           return await channel.unary(method, request, {
@@ -81,8 +87,9 @@ export class GroupLine {
           const isPassing = error.retriable || error.code === 'CLOSED';
           if (!isPassing || clock.now() >= deadlineMs || this.#signal.aborted) throw error;
           if (channel !== undefined) this.lost(channel, error);
+          if (busy.has(error.code)) bounds = busyBackoff(partitions);
         }
-        await pause(clock, drawBackoff(random, failures, backoff), this.#signal);
+        await pause(clock, Math.min(drawBackoff(random, failures, bounds), leftMs()), this.#signal);
       }
     } catch (caught) {
       throw endOfAttempts(isUnsure, caught);
@@ -104,4 +111,9 @@ export class GroupLine {
     this.#channel = channels.open(addressOf(found), 'control');
     return this.#channel;
   }
+}
+
+function busyBackoff(partitions: number): BackoffBounds {
+  const ms = Math.min(partitions * busyPause.msPerPartition, busyPause.msMax);
+  return { ...backoff, maxMs: Math.max(backoff.maxMs, ms) };
 }

@@ -144,6 +144,7 @@ export class OffsetCommitter {
         groupService.commitOffsets,
         { ...identity, offsets },
         commitMsMax,
+        offsets.length,
       );
       batch.forEach((pending, index) => {
         const failure = results[index]?.failure;

@@ -18,3 +18,17 @@ it('one member holds, reads and commits more partitions than other lists may nam
   expect(cluster.commits).toEqual([1]);
   await cluster.run(consumer.close());
 });
+
+it('a commit of many partitions is sent again seldom while the coordinator is busy, and then taken', async () => {
+  cluster = new FakeCluster(1);
+  cluster.createTopic('orders', 1_000);
+  cluster.takesCommits = false;
+  const hw = await cluster.connect();
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'latest' });
+  await cluster.time.advance(10_000);
+  expect(cluster.commitsAsked).toBeLessThan(25);
+  cluster.takesCommits = true;
+  await cluster.time.advance(2_100);
+  expect(cluster.commits).toHaveLength(1_000);
+  await cluster.run(consumer.close());
+});

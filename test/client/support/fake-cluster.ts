@@ -63,6 +63,7 @@ export class FakeCluster {
   takesCommits = true;
   /** With this. */
   commitRefusal: ErrorCode = 'COORDINATOR_LOADING';
+  commitsAsked = 0;
   readonly clientClock: VirtualClock;
   clusterId = '11111111-1111-4111-8111-111111111111';
   revision = 1;

@@ -69,6 +69,7 @@ export function coordinateGroups(server: RpcServer, cluster: FakeCluster, id: nu
     onClose: () => stream.end(),
   }));
   server.unary(groupService.commitOffsets, async ({ offsets }) => {
+    cluster.commitsAsked++;
     if (!cluster.takesCommits) throw new HighwaterError(cluster.commitRefusal, 'not yet');
     for (const one of offsets) {
       cluster.committed.set(`${one.topicId}/${one.partition}`, one);
