@@ -14,6 +14,7 @@ export type {
   ElectOptions,
   LossPreviewInfo,
   PartitionRef,
+  ReassignOptions,
   RemovalProgress,
   VoterInfo,
 } from './admin/cluster-admin.ts';

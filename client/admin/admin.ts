@@ -10,6 +10,7 @@ import {
   type ElectionInfo,
   type ElectOptions,
   type PartitionRef,
+  type ReassignOptions,
   type RemovalProgress,
 } from './cluster-admin.ts';
 import { type ClusterEvent, clusterEvents, type EventsOptions } from './cluster-events.ts';
@@ -52,12 +53,16 @@ export interface Admin {
   leaving(node: number, limits?: CallLimits): Promise<LeavingProgress>;
   elect(target: PartitionRef, options?: ElectOptions): Promise<ElectionInfo>;
   /** Replicas in preference order; an empty list cancels a running move. */
-  reassign(target: PartitionRef, replicas: readonly number[], limits?: CallLimits): Promise<void>;
+  reassign(
+    target: PartitionRef,
+    replicas: readonly number[],
+    options?: ReassignOptions,
+  ): Promise<void>;
   /** The moves that run. */
   reassignments(limits?: CallLimits): Promise<readonly ReassignmentInfo[]>;
   /**
-   * The moves after which each serving broker holds its share, to be begun with `reassign`. What runs already
-   * counts as done.
+   * The moves after which each serving broker holds its share, to be begun with `reassign` and their `from`
+   * as `expectedReplicas`. What runs already counts as done.
    */
   planSpread(limits?: CallLimits): Promise<SpreadPlan>;
   /** Resolves once the node has caught up and votes. */
@@ -89,7 +94,7 @@ export function createAdmin(parts: ClientParts): Admin {
     remove: (node, limits) => cluster.remove(node, limits),
     leaving: (node, limits) => leavingProgress(parts, node, limits),
     elect: (target, options) => cluster.elect(target, options),
-    reassign: (target, replicas, limits) => cluster.reassign(target, replicas, limits),
+    reassign: (target, replicas, options) => cluster.reassign(target, replicas, options),
     reassignments: (limits) => runningReassignments(parts, limits),
     planSpread: (limits) => plannedSpread(parts, limits),
     addVoter: (node, options) => cluster.addVoter(node, options),

@@ -87,6 +87,14 @@ export interface ElectOptions extends CallLimits {
   readonly dryRun?: boolean;
 }
 
+export interface ReassignOptions extends CallLimits {
+  /**
+   * Refused with `INVALID_REASSIGNMENT` unless these are the replicas, in this order; while a move runs, its target.
+   * Absent or empty: whatever they are.
+   */
+  readonly expectedReplicas?: readonly number[];
+}
+
 const electNames: Readonly<Record<keyof ElectOptions, true>> = {
   leader: true,
   unclean: true,
@@ -207,8 +215,9 @@ export class ClusterAdmin {
   async reassign(
     target: PartitionRef,
     replicas: readonly number[],
-    limits?: CallLimits,
+    options: ReassignOptions = {},
   ): Promise<void> {
+    checkNames(options, { expectedReplicas: true, timeoutMs: true, signal: true }, 'reassign');
     await this.#calls.change(
       adminService.reassignPartition,
       {
@@ -216,8 +225,9 @@ export class ClusterAdmin {
         topic: target.topic,
         partition: checkedPartition(target.partition),
         replicas: replicas.map(checkedNode),
+        expectedReplicas: (options.expectedReplicas ?? []).map(checkedNode),
       },
-      limits,
+      options,
     );
   }
 

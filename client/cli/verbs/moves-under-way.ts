@@ -3,11 +3,10 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Admin } from '../../admin/admin.ts';
 import { isCopy, type PlannedMove } from '../../admin/core/spread-plan.ts';
 import { isHeldUp, type ReassignmentInfo } from '../../admin/reassignments.ts';
-import type { TopicInfo } from '../../admin/topic-admin.ts';
 import { nameOf } from '../../metadata/partition-names.ts';
 import type { Output } from '../output.ts';
 
-/** Of one move, and no reason to leave the others: its topic is gone, or its broker has died since. */
+/** Of one move, and no reason to leave the others: it was placed anew, its topic is gone, or its broker has died. */
 const refusals = ['INVALID_REASSIGNMENT', 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'];
 /** Partitions that the line of a terminal names. */
 const namedMax = 5;
@@ -21,8 +20,6 @@ export class MovesUnderWay {
   #planned: PlannedMove[] = [];
   /** By partition, those included that others have begun. */
   #running = new Map<string, ReassignmentInfo>();
-  /** As they were described since the last look. */
-  readonly #topics = new Map<string, TopicInfo>();
   #begun = 0;
   #isStuck = false;
   #quietLooks = 0;
@@ -50,7 +47,6 @@ export class MovesUnderWay {
   async goOn(signal: AbortSignal): Promise<boolean> {
     const begunBefore = this.#begun;
     this.#follow(await this.#admin.reassignments({ signal }));
-    this.#topics.clear();
     for (;;) {
       const [next] = this.#planned;
       // Another order of the same replicas copies nothing, and is done at once.
@@ -113,40 +109,23 @@ export class MovesUnderWay {
     }
   }
 
-  async #begin(move: PlannedMove, signal: AbortSignal): Promise<void> {
+  async #begin({ topic, partition, from, to }: PlannedMove, signal: AbortSignal): Promise<void> {
+    const name = nameOf({ topic, partition });
+    const move = { topic, partition, replicas: to, waitsFor: [], isGrowing: true };
+    const wasRunning = this.#running.has(name);
+    // Known before it is asked for: who gives up during the call is told of it as well.
+    if (isCopy({ from, to }) && !wasRunning) this.#running.set(name, move);
     try {
-      if (await this.#isAsPlanned(move, signal)) await this.#reassign(move, signal);
-      else this.#tell(`not begun: ${nameOf(move)} was placed anew since the plan was made`);
+      // A plan may be hours old, and a move names all replicas: it would drop those that somebody has added since.
+      await this.#admin.reassign({ topic, partition }, to, { expectedReplicas: from, signal });
+      this.#begun++;
+      this.#tell(`${name}: ${from.join(',')} → ${to.join(',')}`);
     } catch (caught) {
-      const { code, message } = HighwaterError.from(caught);
+      const { code, message, mayHaveBeenApplied } = HighwaterError.from(caught);
+      if (!mayHaveBeenApplied && !wasRunning) this.#running.delete(name);
       if (!refusals.includes(code)) throw caught;
       this.#tell(`not begun: ${message}`);
     }
-  }
-
-  /** A plan may be hours old, and a move names all replicas: it would drop those that somebody has added since. */
-  async #isAsPlanned(move: PlannedMove, signal: AbortSignal): Promise<boolean> {
-    if (this.#running.has(nameOf(move))) return false;
-    const { topic: name, partition, from } = move;
-    const topic = this.#topics.get(name) ?? (await this.#admin.describeTopic(name, { signal }));
-    this.#topics.set(name, topic);
-    const found = topic.partitions.find((one) => one.partition === partition);
-    return found?.replicas.join() === from.join();
-  }
-
-  async #reassign({ topic, partition, from, to }: PlannedMove, signal: AbortSignal): Promise<void> {
-    const name = nameOf({ topic, partition });
-    const move = { topic, partition, replicas: to, waitsFor: [], isGrowing: true };
-    // Known before it is asked for: who gives up during the call is told of it as well.
-    if (isCopy({ from, to })) this.#running.set(name, move);
-    try {
-      await this.#admin.reassign({ topic, partition }, to, { signal });
-    } catch (caught) {
-      if (!HighwaterError.from(caught).mayHaveBeenApplied) this.#running.delete(name);
-      throw caught;
-    }
-    this.#begun++;
-    this.#tell(`${name}: ${from.join(',')} → ${to.join(',')}`);
   }
 
   #tell(line: string): void {

@@ -26,6 +26,8 @@ export interface Reassignment {
   readonly partition: PartitionNumber;
   /** The target in preference order; empty cancels. */
   readonly replicas: readonly NodeId[];
+  /** What the request was planned from: the replicas, or the target of a running move. Empty: anything. */
+  readonly expectedReplicas?: readonly NodeId[];
 }
 
 /** Begins or cancels a reassignment of one partition. */
@@ -36,6 +38,12 @@ export function decideReassignment(
 ): Outcome<undefined> {
   const hosted = findPartition(image, request.topic, request.partition);
   if ('code' in hosted) return hosted;
+  const expected = request.expectedReplicas?.join(',') ?? '';
+  const found = stayingReplicas(hosted.partition).join(',');
+  if (expected !== '' && expected !== found) {
+    const message = `${subjectOf(hosted)} was placed anew: on ${found}; expected ${expected}`;
+    return refused('INVALID_REASSIGNMENT', message);
+  }
   if (request.replicas.length === 0) return cancel(image, hosted, rules);
   const fault = targetFault(image, hosted, request.replicas);
   return fault ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, rules));

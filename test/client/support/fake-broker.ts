@@ -134,9 +134,15 @@ export class FakeBroker {
       return { logStartOffset: beforeOffset };
     });
     this.#server.unary(adminService.reassignPartition, async (request) => {
+      const { partition } = this.find({ topicId: '', ...request });
+      const expected = request.expectedReplicas.join();
+      const found = partition.target ?? partition.replicas ?? [...cluster.brokers.keys()];
+      if (expected !== '' && expected !== found.join()) {
+        const message = `${request.topic}/${request.partition} was placed anew`;
+        throw new HighwaterError('INVALID_REASSIGNMENT', message);
+      }
       if (request.replicas.some((id) => cluster.fenced.has(id)))
         throw new HighwaterError('INVALID_REASSIGNMENT', 'a broker is fenced');
-      const { partition } = this.find({ topicId: '', ...request });
       if (partition.replicas?.join() === request.replicas.join())
         throw new HighwaterError('INVALID_REASSIGNMENT', 'replicas are there already');
       cluster.reassign(request.topic, request.partition, request.replicas);

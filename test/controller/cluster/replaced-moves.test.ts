@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
 import { decideAlterTopic } from '../../../controller/cluster/core/topic-config.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { DecisionWorld } from './decision-world.ts';
+import { DecisionWorld, refusal } from './decision-world.ts';
 
 function worldWith(...replicas: number[]): DecisionWorld {
   const world = new DecisionWorld([1, 2, 3, 4, 5, 6]);
@@ -24,6 +24,38 @@ function handingOver(): DecisionWorld {
   expect(world.partition('orders')).toMatchObject({ adding: [], removing: [1] });
   return world;
 }
+
+describe('a reassignment that says which replicas it expects', () => {
+  const ask = ({ image }: DecisionWorld, expected: number[], replicas: number[]) =>
+    decideReassignment(image, {
+      topic: 'orders',
+      partition: partitionNumber(0),
+      replicas: replicas.map(nodeId),
+      expectedReplicas: expected.map(nodeId),
+    });
+
+  it.each([[[1, 2]], [[2, 1, 3]], [[1, 2, 4]]])('is refused where they are not %j', (expected) => {
+    const world = worldWith(1, 2, 3);
+    expect(refusal(ask(world, expected, [1, 5])).code).toBe('INVALID_REASSIGNMENT');
+    expect(ask(world, [1, 2, 3], [1, 5]).kind).toBe('decided');
+  });
+
+  it('does not take the place of one that it did not know of', () => {
+    const world = worldWith(1, 2, 3);
+    move(world, 2, 3);
+    expect(refusal(ask(world, [1, 2, 3], [1, 2, 5])).message).toBe(
+      'orders/0 was placed anew: on 2,3; expected 1,2,3',
+    );
+    expect(ask(world, [2, 3], [2, 5]).kind).toBe('decided');
+  });
+
+  it('cancels only the move that it means', () => {
+    const world = worldWith(1, 2, 3);
+    move(world, 1, 2, 4);
+    expect(ask(world, [1, 2, 5], []).kind).toBe('refused');
+    expect(ask(world, [1, 2, 4], []).kind).toBe('decided');
+  });
+});
 
 describe('a reassignment that took the place of another one and is cancelled', () => {
   it.each([[[5, 2, 3]], [[1, 2, 5]], [[5, 6]]])(

@@ -97,6 +97,17 @@ it('a move that is cancelled is not said to have begun', async () => {
   );
 });
 
+it('the controller refuses a move that expects other replicas than there are', async () => {
+  const { admin, run } = await clusterWith([2, 3]);
+  const from = (expectedReplicas: number[]) =>
+    run(admin.reassign({ topic: 't', partition: 0 }, [2, 4], { expectedReplicas }));
+  await expect(from([2])).rejects.toMatchObject({
+    code: 'INVALID_REASSIGNMENT',
+    message: 't/0 was placed anew: on 2,3; expected 2',
+  });
+  await from([2, 3]);
+});
+
 it('a drain ends where only a replica that is being dropped is in sync beside the leader', async () => {
   const { time, cluster, admin, run, type } = await clusterWith([2, 3, 4]);
   cluster.node(3)?.kill();

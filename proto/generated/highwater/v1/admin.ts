@@ -1128,6 +1128,9 @@ export interface ReassignPartitionRequest {
   readonly partition: PartitionNumber;
   /** The target in preference order; empty cancels a running reassignment. */
   readonly replicas: readonly NodeId[];
+  /** Refused with INVALID_REASSIGNMENT unless these are the replicas, in this order; while a reassignment runs, its
+   * target. Empty: whatever they are. */
+  readonly expectedReplicas: readonly NodeId[];
 }
 
 export const ReassignPartitionRequest = {
@@ -1136,6 +1139,7 @@ export const ReassignPartitionRequest = {
     if (message.topic.length > 0) writer.uint32(18).string(message.topic);
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
     if (message.replicas.length > 0) { writer.uint32(34).fork(); for (const item of message.replicas) writer.uint32(item); writer.ldelim(); }
+    if (message.expectedReplicas.length > 0) { writer.uint32(42).fork(); for (const item of message.expectedReplicas) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: ReassignPartitionRequest): readonly Uint8Array[] {
@@ -1146,6 +1150,7 @@ export const ReassignPartitionRequest = {
     let topic_: string = '';
     let partition_: PartitionNumber = 0 as PartitionNumber;
     const replicas_: NodeId[] = [];
+    const expectedReplicas_: NodeId[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1154,11 +1159,13 @@ export const ReassignPartitionRequest = {
         case 24: partition_ = branded(makePartitionNumber, reader.uint32(), 'partition'); break;
         case 34: { const stop = nested(reader); while (reader.pos < stop) { bounded(replicas_.length, 'replicas'); replicas_.push(counted(branded(makeNodeId, reader.uint32(), 'replicas'))); } arrived(reader, stop); break; }
         case 32: bounded(replicas_.length, 'replicas'); replicas_.push(counted(branded(makeNodeId, reader.uint32(), 'replicas'))); break;
+        case 42: { const stop = nested(reader); while (reader.pos < stop) { bounded(expectedReplicas_.length, 'expected_replicas'); expectedReplicas_.push(counted(branded(makeNodeId, reader.uint32(), 'expected_replicas'))); } arrived(reader, stop); break; }
+        case 40: bounded(expectedReplicas_.length, 'expected_replicas'); expectedReplicas_.push(counted(branded(makeNodeId, reader.uint32(), 'expected_replicas'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { requestId: requestId_, topic: topic_, partition: partition_, replicas: replicas_ };
+    return { requestId: requestId_, topic: topic_, partition: partition_, replicas: replicas_, expectedReplicas: expectedReplicas_ };
   },
   decode(bytes: Uint8Array): ReassignPartitionRequest {
     return guarded('ReassignPartitionRequest', bytes, (reader) => ReassignPartitionRequest.read(reader, reader.len));

@@ -132,6 +132,26 @@ it('takes no replica from a partition that somebody gave more since the plan was
   expect(code).toBe(0);
 });
 
+it('nor from one that got more just as its move was to begin', async () => {
+  const reassign = cluster.reassign.bind(cluster);
+  // Right behind the first move of the verb.
+  cluster.reassign = () => {
+    cluster.reassign = reassign;
+    for (const at of partitions().keys()) reassign('orders', at, [1, 2, 3].map(nodeId));
+  };
+  const { code } = await spread('');
+  expect(partitions().map(({ replicas }) => replicas?.length)).toEqual([3, 3, 3, 3, 3, 3]);
+  expect(code).toBe(0);
+});
+
+it('tells why a move is refused, and goes on with the others', async () => {
+  whileItWaits(() => cluster.fence(3));
+  const { code, err } = await spread('--moves 1');
+  expect(err).toContain('\nnot begun: a broker is fenced\n');
+  expect(places().filter((place) => place === '2,1')).toHaveLength(3);
+  expect(code).toBe(0);
+});
+
 it('nothing is moved where a broker of an earlier version does not tell what moves', async () => {
   cluster.tellsMoves = false;
   const client = await cluster.connect();
