@@ -81,12 +81,17 @@ function index(
   if (after === undefined) draft.partitionCount--;
   if (before !== undefined && before.leader === undefined) draft.leaderlessCount--;
   if (after !== undefined && after.leader === undefined) draft.leaderlessCount++;
+  const hasSameDeputy =
+    before?.replicas[0] === after?.replicas[0] && before?.replicas[1] === after?.replicas[1];
+  // A broker is in the index only while it holds something: hence before the replicas go, and after they came.
+  if (!hasSameDeputy) countDeputy(draft, before, -1);
   for (const node of before?.replicas ?? []) {
     if (after?.replicas.includes(node) !== true) host(draft, node, { topicId, replicas: -1 });
   }
   for (const node of after?.replicas ?? []) {
     if (before?.replicas.includes(node) !== true) host(draft, node, { topicId, replicas: 1 });
   }
+  if (!hasSameDeputy) countDeputy(draft, after, 1);
   if (before?.leader === after?.leader) return;
   if (before?.leader !== undefined) host(draft, before.leader, { topicId, leaders: -1 });
   if (after?.leader !== undefined) host(draft, after.leader, { topicId, leaders: 1 });
@@ -102,24 +107,44 @@ function host(draft: ImageDraft, node: NodeId, shift: Shift): void {
   const hosting = draft.hosting.get(node) ?? hostsNothing;
   const replicas = hosting.replicas + (shift.replicas ?? 0);
   const leaders = hosting.leaders + (shift.leaders ?? 0);
+  const { deputies } = hosting;
   let { topics } = hosting;
-  if (shift.replicas !== undefined) {
-    const here = (topics.get(shift.topicId) ?? 0) + shift.replicas;
-    topics =
-      here === 0
-        ? topics.delete(shift.topicId, draft.owner)
-        : topics.set(shift.topicId, here, draft.owner);
-  }
+  if (shift.replicas !== undefined) topics = counted(draft, topics, shift.topicId, shift.replicas);
   draft.hosting =
     replicas === 0 && leaders === 0
       ? draft.hosting.delete(node, draft.owner)
-      : draft.hosting.set(node, { replicas, leaders, topics }, draft.owner);
+      : draft.hosting.set(node, { replicas, leaders, topics, deputies }, draft.owner);
+}
+
+function countDeputy(draft: ImageDraft, state: PartitionState | undefined, by: 1 | -1): void {
+  const preferred = state?.replicas[0];
+  const deputy = state?.replicas[1];
+  if (preferred === undefined || deputy === undefined) return;
+  const hosting = draft.hosting.get(preferred) ?? hostsNothing;
+  const { replicas, leaders, topics } = hosting;
+  const deputies = counted(draft, hosting.deputies, deputy, by);
+  draft.hosting = draft.hosting.set(
+    preferred,
+    { replicas, leaders, topics, deputies },
+    draft.owner,
+  );
+}
+
+function counted<Key extends TopicId | NodeId>(
+  { owner }: ImageDraft,
+  counts: PersistentMap<Key, number>,
+  key: Key,
+  by: number,
+): PersistentMap<Key, number> {
+  const count = (counts.get(key) ?? 0) + by;
+  return count === 0 ? counts.delete(key, owner) : counts.set(key, count, owner);
 }
 
 const hostsNothing: Hosting = {
   replicas: 0,
   leaders: 0,
   topics: PersistentMap.empty<TopicId, number>(),
+  deputies: PersistentMap.empty<NodeId, number>(),
 };
 
 /**

@@ -77,6 +77,8 @@ export interface Hosting {
   readonly leaders: number;
   /** Partitions with a replica here, for each topic. */
   readonly topics: PersistentMap<TopicId, number>;
+  /** Of the partitions that prefer this broker as leader: how many have each other broker as second replica. */
+  readonly deputies: PersistentMap<NodeId, number>;
 }
 
 /** Answers of applied changes, so that a retry is answered as the first time (rule 6.13). */

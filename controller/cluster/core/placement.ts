@@ -4,8 +4,13 @@
  *
  * Evenness inside the topic comes first, that of the whole cluster decides between equals: a broker that
  * has just joined gets its share of a new topic, not all of it. Deterministic: chance arrives as a number.
+ *
+ * Of equal logs an election takes the first in the order of the replicas, so the second replica, the deputy,
+ * leads when the first is lost. Where evenness leaves a choice, a broker gets the followers that are its deputy
+ * least often: what it leads then falls to all others, and not to one.
  */
 import type { BrokerImage, MetadataImage } from '../../../proto/metadata/image.ts';
+import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { without } from './partition-step.ts';
@@ -30,6 +35,8 @@ interface Candidate {
   replicas: number;
   clusterLeaders: number;
   clusterReplicas: number;
+  /** In the whole cluster. */
+  deputies: PersistentMap<NodeId, number>;
 }
 
 /** Replicas of a topic for which no number was said, if there are as many brokers. */
@@ -53,9 +60,12 @@ export function placeReplicas(
   const candidates = candidatesOf(image, request);
   const placed: NodeId[][] = [];
   for (let partition = 0; partition < request.partitions; partition++) {
+    // The last partitions settle who has one more of the topic. Before them the load of the cluster would only
+    // bring the same brokers together again and again.
+    const isNearEnd = request.partitions - partition <= candidates.length;
     const chosen: Candidate[] = [];
     while (chosen.length < request.replicationFactor) {
-      const next = least(candidates, chosen);
+      const next = least(candidates, chosen, isNearEnd);
       if (next === undefined) break;
       if (chosen.length === 0) {
         next.leaders++;
@@ -65,7 +75,7 @@ export function placeReplicas(
       next.clusterReplicas++;
       chosen.push(next);
     }
-    placed.push(chosen.map(({ nodeId }) => nodeId));
+    placed.push(withDeputy(chosen).map(({ nodeId }) => nodeId));
   }
   return placed;
 }
@@ -115,6 +125,7 @@ function candidatesOf(
       replicas: 0,
       clusterLeaders: hosting?.leaders ?? 0,
       clusterReplicas: hosting?.replicas ?? 0,
+      deputies: hosting?.deputies ?? PersistentMap.empty(),
     };
   });
   const byId = new Map(candidates.map((candidate) => [candidate.nodeId, candidate]));
@@ -133,12 +144,12 @@ function candidatesOf(
 function least(
   candidates: readonly Candidate[],
   chosen: readonly Candidate[],
+  isNearEnd: boolean,
 ): Candidate | undefined {
-  const isLeader = chosen.length === 0;
   let best: Candidate | undefined;
   for (const candidate of candidates) {
     if (chosen.includes(candidate)) continue;
-    if (best === undefined || compare(candidate, best, chosen, isLeader) < 0) best = candidate;
+    if (best === undefined || compare(candidate, best, chosen, isNearEnd) < 0) best = candidate;
   }
   return best;
 }
@@ -147,18 +158,40 @@ function compare(
   a: Candidate,
   b: Candidate,
   chosen: readonly Candidate[],
-  isLeader: boolean,
+  isNearEnd: boolean,
 ): number {
   const byReserve = a.reserve - b.reserve;
   if (byReserve !== 0) return byReserve;
-  if (isLeader) {
-    const byLeaders = a.leaders - b.leaders || a.clusterLeaders - b.clusterLeaders;
-    if (byLeaders !== 0) return byLeaders;
-  } else {
-    const byRack = rackShares(a, chosen) - rackShares(b, chosen);
-    if (byRack !== 0) return byRack;
-  }
-  return a.replicas - b.replicas || a.clusterReplicas - b.clusterReplicas || a.rank - b.rank;
+  const leader = chosen[0];
+  const byRole =
+    leader === undefined
+      ? a.leaders - b.leaders || a.clusterLeaders - b.clusterLeaders
+      : rackShares(a, chosen) - rackShares(b, chosen);
+  // Who is still to lead gets a replica with that: as a follower too, it would end with one too many.
+  const byEnd = isNearEnd ? a.clusterReplicas - b.clusterReplicas || b.leaders - a.leaders : 0;
+  return (
+    byRole ||
+    a.replicas - b.replicas ||
+    byEnd ||
+    (leader === undefined ? 0 : timesDeputy(a, leader) - timesDeputy(b, leader)) ||
+    a.rank - b.rank
+  );
+}
+
+/** The chosen in their order of preference; counts the deputy. */
+function withDeputy([leader, ...followers]: readonly Candidate[]): Candidate[] {
+  if (leader === undefined) return [];
+  followers.sort(
+    (a, b) => a.reserve - b.reserve || timesDeputy(a, leader) - timesDeputy(b, leader),
+  );
+  const [deputy] = followers;
+  if (deputy !== undefined)
+    leader.deputies = leader.deputies.set(deputy.nodeId, timesDeputy(deputy, leader) + 1);
+  return [leader, ...followers];
+}
+
+function timesDeputy({ nodeId }: Candidate, leader: Candidate): number {
+  return leader.deputies.get(nodeId) ?? 0;
 }
 
 /** How many of the chosen are in the same rack. */

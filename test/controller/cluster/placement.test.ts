@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { placeReplicas } from '../../../controller/cluster/core/placement.ts';
+import { takeAnswers } from '../../../controller/cluster/core/rounds.ts';
 import type { BrokerImage, MetadataImage } from '../../../proto/metadata/image.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { DecisionWorld } from './decision-world.ts';
 
 /** A cluster whose brokers are in these racks. */
@@ -47,7 +49,7 @@ describe('placement', () => {
             return Math.max(...all) - Math.min(...all);
           };
           expect(spread(leaders)).toBeLessThanOrEqual(1);
-          expect(spread(replicas)).toBeLessThanOrEqual(2);
+          expect(spread(replicas)).toBeLessThanOrEqual(1);
         },
       ),
       { numRuns: 100 },
@@ -92,5 +94,93 @@ describe('placement', () => {
     const at = (random: number) => placeReplicas(image, { ...request, random });
     expect(at(0.1)).toEqual(at(0.1));
     expect(new Set([0, 0.25, 0.5, 0.75].map((random) => at(random)[0]?.[0])).size).toBe(4);
+  });
+});
+
+/** Brokers that are dealt out to so many racks, with topics of these sizes and three replicas. */
+function filled(brokers: number, rackCount: number, sizes: readonly number[]): DecisionWorld {
+  const world = new DecisionWorld(Array.from({ length: brokers }, (_, i) => i + 1));
+  world.image = racks(Array.from({ length: brokers }, (_, i) => `rack-${i % rackCount}`));
+  for (const [i, partitions] of sizes.entries()) world.createTopic(`t${i}`, { partitions });
+  return world;
+}
+
+/** How many leaderships of a lost broker each one gets that gets any, where all logs are equal. */
+function takenOver(world: DecisionWorld, lost: number): number[] {
+  const { hosting, brokers } = world.image;
+  const { rounds } = world.upkeep;
+  world.heartbeat(lost, { diskFailing: true });
+  const log = { verifiedEpoch: leaderEpoch(0), storedEnd: offset(0), suspect: false };
+  const answers = [...rounds.open.values()].map((round) => ({ ...round, ...log }));
+  for (const broker of brokers.values()) takeAnswers(rounds, world.image, broker, answers);
+  world.passGrace();
+  expect(world.image.leaderlessCount).toBe(0);
+  return world.image.hosting
+    .entries()
+    .map(([node, { leaders }]) => leaders - (hosting.get(node)?.leaders ?? 0))
+    .filter((count) => count > 0);
+}
+
+describe('the leaderships of a lost broker', () => {
+  const each = 24;
+  const shapes = {
+    'one topic': (all: number) => [all],
+    'one topic in a cluster that was uneven': (all: number) => [1, all - 1],
+    'topics of one partition': (all: number) => Array.from({ length: all }, () => 1),
+  };
+
+  it.each(Object.entries(shapes))('fall to all that the racks allow: %s', (_, sizesOf) => {
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 3, max: 12 }),
+        fc.constantFrom(1, 2, 3, 12),
+        fc.nat(),
+        (brokers, rackCount, pick) => {
+          const world = filled(brokers, rackCount, sizesOf(brokers * each));
+          const lost = world.broker(1 + (pick % brokers));
+          // With fewer racks than replicas, followers are in the rack of their leader as well.
+          const others = world.image.brokers
+            .values()
+            .filter((one) => (rackCount < 3 ? one !== lost : one.rack !== lost.rack)).length;
+          const counts = takenOver(world, lost.nodeId);
+          expect(Math.max(...counts)).toBeLessThanOrEqual((1.5 * each) / others + 2);
+        },
+      ),
+      { numRuns: 5 },
+    );
+  });
+
+  it('fall to both others of three in halves', () => {
+    for (const sizesOf of Object.values(shapes))
+      expect(takenOver(filled(3, 1, sizesOf(12)), 1)).toEqual([2, 2]);
+  });
+
+  it('are spread at no cost to the evenness of the cluster', () => {
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 3, max: 12 }),
+        fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 12, maxLength: 20 }),
+        (brokers, sizes) => {
+          const held = filled(brokers, 1, sizes).image.hosting.values();
+          const gap = (counts: number[]) => Math.max(...counts) - Math.min(...counts);
+          expect(gap(held.map(({ leaders }) => leaders))).toBeLessThanOrEqual(1);
+          expect(gap(held.map(({ replicas }) => replicas))).toBeLessThanOrEqual(3);
+        },
+      ),
+      { numRuns: 20 },
+    );
+  });
+
+  it('are not meant for a drained broker while another can take them', () => {
+    const image = racks(['a', 'b', 'c']);
+    const drained: BrokerImage = {
+      ...(image.brokers.get(nodeId(2)) as BrokerImage),
+      intent: 'drain',
+    };
+    const placed = placeReplicas(
+      { ...image, brokers: image.brokers.set(nodeId(2), drained) },
+      { partitions: 6, replicationFactor: 3, existing: [], random: 0 },
+    );
+    expect(placed.map((list) => list[2])).toEqual([2, 2, 2, 2, 2, 2]);
   });
 });

@@ -50,7 +50,7 @@ function plain(image: MetadataImage) {
     topicIds: [...image.topicIds.entries()],
     hosting: [...hosting.entries()].map(([node, one]) => [
       node,
-      { ...one, topics: [...one.topics.entries()] },
+      { ...one, topics: [...one.topics.entries()], deputies: one.deputies.entries() },
     ]),
     requests: [...requests.order.values()].map((id) => [id, requests.byId.get(id)]),
   };
