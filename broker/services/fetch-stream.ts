@@ -24,10 +24,11 @@ import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import { bookedFor, diskBytesMax } from './disk-reads.ts';
+import { failureFrom } from './failure.ts';
 import { checkFollowed } from './followed-bound.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
-import { openReader, PartitionReader, partBytesMax } from './partition-reader.ts';
+import { openReader, PartitionReader, partBytesMax, unreadPart } from './partition-reader.ts';
 import type { UnsentReads, UnsentShare } from './unsent-reads.ts';
 
 export interface FetchStreamOptions {
@@ -121,19 +122,20 @@ export class FetchStream {
   }
 
   #start(read: PartitionRead): void {
-    const reader = openReader(this.#options.partitions, read, {
-      level: this.#level,
-      proof: this.#options.proof,
-    });
+    const { partitions, proof, authorizer, principal } = this.#options;
+    const reader = openReader(partitions, read, { level: this.#level, proof });
     if (!(reader instanceof PartitionReader)) {
       this.#notices.push(reader);
       return;
     }
     const { topic, replica } = reader;
-    this.#options.authorizer.authorize(this.#options.principal, 'consume', {
-      kind: 'topic',
-      name: topic.name,
-    });
+    try {
+      authorizer.authorize(principal, 'consume', { kind: 'topic', name: topic.name });
+    } catch (caught) {
+      // The end of the stream would refuse the partitions that the reader may have, too.
+      this.#notices.push(unreadPart(read, failureFrom(caught)));
+      return;
+    }
     const key = `${topic.topicId}/${replica.partition}`;
     this.#stop(key);
     if (reader.isDone) {

@@ -2,6 +2,7 @@
  * One partition of one reader: where it is, what it may see, and what it gets next. Used by the unary
  * fetch once and by a fetch stream until the reader goes away.
  */
+import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
 import type {
   PartitionBatches,
   PartitionRead,
@@ -247,6 +248,11 @@ export function openReader(
 ): PartitionReader | PartitionBatches {
   const found = partitions.find(read);
   if (found.kind === 'hosted') return new PartitionReader(found, read, freshness);
+  return unreadPart(read, found.failure);
+}
+
+/** Tells why a partition is not read at all. */
+export function unreadPart(read: PartitionRead, failure: Failure): PartitionBatches {
   const { topicId, partition, offset: at } = read;
   return {
     topicId,
@@ -257,7 +263,7 @@ export function openReader(
     nextOffset: at,
     nextEpoch: leaderEpoch(0),
     caughtUp: false,
-    failure: found.failure,
+    failure,
     tag: read.tag,
   };
 }

@@ -74,6 +74,12 @@ it('a consumer needs a role for its group, and one for its topics', async () => 
   await expect(shop.groups.delete('payroll')).rejects.toMatchObject(denied);
 });
 
+it('a consumer is refused the foreign one of its topics, not the other', async () => {
+  const topics = ['shop.returns', 'wages'];
+  await using consumer = shop.consumer({ group: 'shop-mixed', topics, from: 'latest' });
+  await expect(firstOf(consumer)).rejects.toMatchObject({ ...denied, facts: { topic: 'wages' } });
+});
+
 it('the dashboard shows no records of a foreign topic', async () => {
   const browse = (topic: string, token: string) =>
     fetch(`http://${node.addresses.http}/api/records?topic=${topic}&partition=0`, {

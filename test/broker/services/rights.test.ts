@@ -7,7 +7,7 @@ import { registerFetch } from '../../../broker/services/fetch-service.ts';
 import { registerGroups } from '../../../broker/services/group-service.ts';
 import { registerProduce } from '../../../broker/services/produce-service.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
+import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
@@ -72,7 +72,8 @@ const calls: readonly (readonly [name: string, wrongRole: string, ask: Ask])[] =
     'produce,read',
     (channel, headers) =>
       new Promise((resolve) => {
-        const handlers = { onMessage: resolve, onClose: resolve };
+        const onMessage = ({ partitions }: FetchResponse) => resolve(partitions[0]?.failure);
+        const handlers = { onMessage, onClose: resolve };
         const stream = channel.stream(fetchService.fetchStream, handlers, { headers });
         const asked = { creditBytes: 1_000, level: 'leader', maxMessageBytes: 0 } as const;
         stream.send({ ...asked, start: [read], stop: [] });
