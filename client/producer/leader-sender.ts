@@ -46,6 +46,8 @@ export interface LeaderSenderOptions {
   readonly silenceMs: number;
   /** The broker did not behave as the metadata says: look for news. */
   readonly suspect: () => void;
+  /** An answer that no send waits for: a failure at level `none`. */
+  readonly unawaited: (response: ProduceResponse) => void;
 }
 
 /** The id of requests at level `none`: nobody looks for them when an answer comes. */
@@ -250,7 +252,7 @@ export class LeaderSender {
   #onResponse(response: ProduceResponse): void {
     this.#silence.heard();
     const request = this.#requests.take(response.requestId);
-    if (request === undefined) return;
+    if (request === undefined) return this.#options.unawaited(response);
     this.#bytesInFlight -= request.bytes;
     this.#batchesInFlight -= request.batches.length;
     request.batches.forEach(({ partition, batch, attempt }, index) => {

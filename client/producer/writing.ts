@@ -1,6 +1,8 @@
 /** The parts of one producer, put together: each knows the others only by what it is given here. */
 
+import type { ProduceResponse } from '../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicId } from '../../proto/model/ids.ts';
 import { findCodec } from '../../proto/wire/compression/codecs.ts';
 import { compressionId } from '../../proto/wire/compression-id.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -128,6 +130,21 @@ function retryTeller({ onRetry }: ProducerOptions): (retry: ProducerRetry) => Pr
   };
 }
 
+/** A send at level `none` has resolved before it is refused, and without a role all that follow are lost as well. */
+function denialTeller(): (response: ProduceResponse) => void {
+  const warnedOf = new Set<TopicId>();
+  return ({ partitions }) => {
+    for (const { topicId, outcome } of partitions) {
+      const isDenied = outcome?.kind === 'failure' && outcome.value.code === 'PERMISSION_DENIED';
+      if (!isDenied || warnedOf.has(topicId)) continue;
+      warnedOf.add(topicId);
+      process.emitWarning(`Records sent at acks none are not written: ${outcome.value.message}`, {
+        code: 'HIGHWATER_WRITE_DENIED',
+      });
+    }
+  };
+}
+
 function createLeaders(
   { machine, channels, metadata }: ClientParts,
   settings: ProducerSettings,
@@ -138,6 +155,7 @@ function createLeaders(
   }: WritingHooks & { readonly line: WaitingLine; readonly calm: () => void },
 ): Leaders {
   const { requestTimeoutMs, silenceMs, compression } = settings;
+  const unawaited = denialTeller();
   const leaders: Leaders = new Leaders({
     clock: machine.clock,
     metadata,
@@ -156,6 +174,7 @@ function createLeaders(
         areAllIdle: () => leaders.areIdle,
         idle: () => leaders.becameIdle(),
         suspect: () => metadata.suspect(),
+        unawaited,
       }),
   });
   return leaders;

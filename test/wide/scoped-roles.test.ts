@@ -1,4 +1,5 @@
 /** Two teams on one real node, each with roles for its own topics and groups. */
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -51,6 +52,18 @@ it('a send to a foreign topic is not written, and those in the same message are'
     { status: 'fulfilled' },
   ]);
   expect((await admin.producer().send({ topic: 'wages', value: 'second' })).offset).toBe(1n);
+});
+
+it('a send at none to a foreign topic, which has no outcome to tell it, is warned of', async () => {
+  const warned = once(process, 'warning');
+  await using producer = shop.producer({ acks: 'none' });
+  await producer.send({ topic: 'wages', value: 'x' });
+  expect(await warned).toMatchObject([
+    {
+      code: 'HIGHWATER_WRITE_DENIED',
+      message: expect.stringContaining('on topic wages') as unknown,
+    },
+  ]);
 });
 
 it('a reader of a foreign topic is refused, and the others of its client read on', async () => {
