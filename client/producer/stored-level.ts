@@ -86,7 +86,7 @@ export async function awaitStoredLevel(
       failures = 0;
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      if (!error.retriable || error.code === 'LEADERSHIP_LOST') throw error;
+      if (!error.retriable || error.code === 'LEADERSHIP_LOST') throw ofRecords(error);
       parts.metadata.suspect();
     }
     if (last.isReached || clock.now() >= deadlineMs) return last;
@@ -94,6 +94,17 @@ export async function awaitStoredLevel(
     const waitMs = Math.min(drawBackoff(random, failures, backoff), deadlineMs - clock.now());
     await pause(clock, Math.max(0, waitMs), limits.signal);
   }
+}
+
+/** Who has lost the right to ask has not lost the records: told `not-written`, it would send them again. */
+function ofRecords(error: HighwaterError): HighwaterError {
+  const { code, message, facts } = error;
+  if (code !== 'PERMISSION_DENIED' && code !== 'UNAUTHENTICATED') return error;
+  return new HighwaterError(code, `${message}: how far the records are stored cannot be asked`, {
+    cause: error,
+    outcome: 'maybe-written',
+    facts,
+  });
 }
 
 function askLeader(

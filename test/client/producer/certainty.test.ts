@@ -31,6 +31,20 @@ describe('certainty in stages', () => {
     expect(error.code).toBe('LEADERSHIP_LOST');
   });
 
+  it.each(['PERMISSION_DENIED', 'UNAUTHENTICATED'] as const)(
+    'that is refused with %s does not call the acknowledged records not written',
+    async (code) => {
+      const { producer } = await open();
+      const receipt = await cluster.run(producer.send({ topic: 'orders', value: 'v' }));
+      cluster.broker(1).refusal = code;
+      const refused = { code, outcome: 'maybe-written' };
+      expect(await cluster.run(rejection(receipt.reached('all')))).toMatchObject(refused);
+      expect(await cluster.run(rejection(producer.barrier({ replicas: 2 })))).toMatchObject(
+        refused,
+      );
+    },
+  );
+
   it('is not waited for in a topic that is deleted', async () => {
     const { producer } = await open();
     const receipt = await cluster.run(producer.send({ topic: 'orders', value: 'v' }));
