@@ -1,6 +1,6 @@
 /**
- * Who may do what: one question asked by every RPC and by the HTTP side. A refusal does not tell a
- * hidden topic from a missing one (row F24).
+ * Who may do what: one question asked by every RPC and by the HTTP side. A stranger is not told whether
+ * there is a topic (row F24); from whoever has a role no name is hidden.
  */
 import type { RpcCallContext } from '../../proto/ports/rpc.ts';
 
