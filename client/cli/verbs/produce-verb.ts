@@ -89,8 +89,9 @@ export const produceVerb: Verb = {
       const { written, degraded } = await writer.flush();
       // Nobody was asked about the topic yet: an empty file is to tell of a mistyped name as well.
       if (written === 0) await client.admin.describeTopic(topic, { signal: input.signal });
+      const how = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
       if (input.output.isJson) input.output.value({ topic, written, degraded });
-      else input.output.note(`${written} records written to ${topic}`);
+      else input.output.note(`${written} records ${how}`);
       return input.signal.aborted ? exitCodes.interrupted : exitCodes.done;
     }),
 };

@@ -40,6 +40,11 @@ it('records that were written behind one that failed are not counted as before i
   expect(err).toMatch(/^2 records were written, not always the first ones, and 1 not acknowledged/);
 });
 
+it('at acks none it does not end by saying that records are written', async () => {
+  const { err } = await runTyped(cluster, produceVerb, 'copy --acks none', 'a\nb\n');
+  expect(err).toBe('2 records sent to copy, unacknowledged\n');
+});
+
 it('a header that is given twice is written twice', async () => {
   await runTyped(cluster, produceVerb, 'copy --headers a=1 --headers a=2', 'v\n');
   const { out } = await runTyped(cluster, consumeVerb, 'copy --json');
