@@ -5,6 +5,9 @@
  * alone.
  *
  * No partition is in fewer racks than before. Where racks differ in size this keeps their brokers apart.
+ *
+ * Between equal choices a lot decides. In a fixed order the same brokers would come together in all partitions
+ * that move, and what one of them leads could fall only to those few.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Counts, type Layout, type PartitionDraft, place, type TopicDraft } from './layout.ts';
@@ -30,8 +33,8 @@ function evenAll(layout: Layout): boolean {
     for (let tried = 0; tried < topics.length; tried++) {
       const topic = topics[at];
       const isHeavier = topic !== undefined && topic.replicas.of(from) > topic.replicas.of(to);
-      if (isHeavier && moveOne(layout, topic, from, to)) return true;
       at = (at + 1) % topics.length;
+      if (isHeavier && moveOne(layout, topic, from, to)) return true;
     }
     return false;
   });
@@ -39,16 +42,20 @@ function evenAll(layout: Layout): boolean {
 
 /** Calls `step` with brokers that are at least two apart, until there are none with a step between them. */
 function evenOut(
-  { serving, replicas }: Layout,
+  layout: Layout,
   counts: Counts,
   step: (from: NodeId, to: NodeId) => boolean,
 ): boolean {
+  const { serving, replicas } = layout;
   let hasMoved = false;
   const inVain = new Map(serving.map((node) => [node, new Set<NodeId>()]));
   for (;;) {
     // Of equals the one that has most in all gives, and the one that has least gets.
     const brokers = serving.toSorted(
-      (a, b) => counts.of(b) - counts.of(a) || replicas.of(b) - replicas.of(a) || a - b,
+      (a, b) =>
+        counts.of(b) - counts.of(a) ||
+        replicas.of(b) - replicas.of(a) ||
+        lotOf(layout, a) - lotOf(layout, b),
     );
     const pair = firstApart(brokers, counts, inVain);
     if (pair === undefined) return hasMoved;
@@ -74,8 +81,11 @@ function firstApart(
 function moveOne(layout: Layout, topic: TopicDraft, from: NodeId, to: NodeId): boolean {
   const isLeaderWanted = topic.leaders.of(from) > topic.leaders.of(to);
   let found: PartitionDraft | undefined;
-  for (const partition of topic.partitions) {
-    if (!mayMove(layout, partition, from, to)) continue;
+  const { partitions } = topic;
+  const start = lotOf(layout, to);
+  for (let tried = 0; tried < partitions.length; tried++) {
+    const partition = partitions[(start + tried) % partitions.length];
+    if (partition === undefined || !mayMove(layout, partition, from, to)) continue;
     found = partition;
     if ((partition.replicas[0] === from) === isLeaderWanted) break;
   }
@@ -95,4 +105,10 @@ function mayMove(
   const shares = (rack: string | undefined): number =>
     replicas.filter((node) => node !== from && racks.get(node) === rack).length;
   return shares(racks.get(to)) <= shares(racks.get(from));
+}
+
+/** A number that looks like chance, and is another after each replica that the broker gives or gets. */
+function lotOf({ replicas }: Layout, node: NodeId): number {
+  const mixed = Math.imul(Math.imul(node, 0x9e3779b1) + replicas.of(node), 0x85ebca6b);
+  return Math.imul(mixed ^ (mixed >>> 15), 0xc2b2ae35) >>> 8;
 }

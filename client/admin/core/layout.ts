@@ -94,6 +94,11 @@ export function place(
   partition.replicas = replicas;
 }
 
+/** Whether the draft has other replicas than the cluster, or has them in another order. */
+export function isMoved({ described, replicas }: PartitionDraft): boolean {
+  return replicas.some((node, i) => node !== described.replicas[i]);
+}
+
 function noHoldings(): Holdings {
   return { replicas: new Counts(), leaders: new Counts() };
 }

@@ -4,9 +4,10 @@
  * made, the next plan is empty.
  */
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
+import { evenDeputies } from './even-deputies.ts';
 import { evenLeaders } from './even-leaders.ts';
 import { evenReplicas } from './even-replicas.ts';
-import { type DescribedCluster, type Layout, layoutOf } from './layout.ts';
+import { type DescribedCluster, isMoved, type Layout, layoutOf } from './layout.ts';
 
 export interface PlannedMove {
   readonly topic: string;
@@ -40,6 +41,7 @@ export function planSpread(cluster: DescribedCluster): SpreadPlan {
   const after = layoutOf(cluster);
   evenReplicas(after);
   evenLeaders(after);
+  evenDeputies(after);
   const moves = movesOf(after);
   return {
     moves: [...moves.filter(isCopy), ...moves.filter((move) => !isCopy(move))],
@@ -62,7 +64,7 @@ export function isCopy({ from, to }: Pick<PlannedMove, 'from' | 'to'>): boolean 
 function movesOf({ topics }: Layout): PlannedMove[] {
   return topics
     .flatMap(({ partitions }) => partitions)
-    .filter(({ described, replicas }) => replicas.some((node, i) => node !== described.replicas[i]))
+    .filter(isMoved)
     .map(({ described: { topic, partition, replicas: from }, replicas: to }) => ({
       topic,
       partition,

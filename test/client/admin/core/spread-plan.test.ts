@@ -78,6 +78,11 @@ function places(rack: fc.Arbitrary<string>, factorOfAll?: number): fc.Arbitrary<
 
 const anyPlaces = places(fc.constantFrom('a', 'b', 'c'));
 const oneRack = fc.constant('');
+const turns = [
+  [1, 2, 3],
+  [2, 3, 1],
+  [3, 1, 2],
+];
 
 describe('a plan to spread', () => {
   it('keeps the number of replicas, on distinct brokers and in as many racks, and gives to serving ones alone', () => {
@@ -144,11 +149,6 @@ describe('a plan to spread', () => {
   });
 
   it('copies to a new broker its share of each topic, to no other, and lets it lead as much as they do', () => {
-    const turns = [
-      [1, 2, 3],
-      [2, 3, 1],
-      [3, 1, 2],
-    ];
     const four = { racks: ['', '', '', ''], topics: [[...turns, ...turns], turns, turns] };
     const { moves, brokers } = planSpread(clusterOf(four));
     const copies = moves.filter(isCopy);
@@ -163,5 +163,57 @@ describe('a plan to spread', () => {
     const place = { racks: ['a', 'b', 'b'], topics: [Array.from({ length: 4 }, () => [1, 2])] };
     const { brokers } = planSpread(clusterOf(place));
     expect(brokers.map((one) => one.replicasAfter)).toEqual([4, 2, 2]);
+  });
+});
+
+/** Partitions on a multiple of three brokers that lead equally many; deputies are even over the other two of three racks. */
+function evenOn(brokers: number, partitions: number): number[][] {
+  return Array.from({ length: partitions }, (_, i) => {
+    const round = Math.floor(i / brokers);
+    const steps = [1, 2].map((step) => step + 3 * (Math.floor(round / 2) % (brokers / 3)));
+    if (round % 2 === 1) steps.reverse();
+    return [0, ...steps].map((step) => 1 + ((i + step) % brokers));
+  });
+}
+
+describe('what a lost broker led, after a plan to spread', () => {
+  const each = 60;
+  const growths = [1, 3].flatMap((racks) => [
+    { before: 3, after: 4, racks, copies: racks === 1 ? 180 : 120 },
+    { before: 3, after: 6, racks, copies: 540 },
+    { before: 6, after: 12, racks, copies: 1080 },
+  ]);
+
+  it.each(growths)(
+    'gives none twice its share, for no more copies: $before to $after brokers in $racks racks',
+    ({ before, after, racks, copies }) => {
+      const all = evenOn(before, after * each);
+      for (const topics of [[all], all.map((replicas) => [replicas])]) {
+        const names = Array.from({ length: after }, (_, i) => `rack-${i % racks}`);
+        const cluster = clusterOf({ racks: names, topics });
+        const { moves } = planSpread(cluster);
+        const copied = moves.flatMap(({ from, to }) => to.filter((node) => !from.includes(node)));
+        expect(copied).toHaveLength(copies);
+        const partitions = moved(cluster, moves).topics.flat();
+        for (const lost of cluster.brokers) {
+          const led = partitions.filter(({ replicas }) => replicas[0] === lost.node);
+          const counts = cluster.brokers
+            .filter((one) => (racks === 1 ? one !== lost : one.rack !== lost.rack))
+            .map(({ node }) => led.filter(({ replicas }) => replicas[1] === node).length);
+          expect(Math.max(...counts)).toBeLessThan((2 * each) / counts.length);
+        }
+      }
+    },
+  );
+
+  it('is not meant for a broker that does not serve, where the partition moves', () => {
+    const topics = [Array.from({ length: 6 }, () => [1, 2, 3])];
+    const { moves } = planSpread(clusterOf({ racks: ['', '', '', ''], away: [2], topics }));
+    expect(new Set(moves.map(({ to }) => to[2]))).toEqual(new Set([2]));
+  });
+
+  it('is no reason to move anything in a cluster that is even', () => {
+    const even = clusterOf({ racks: ['', '', ''], topics: [[...turns, ...turns]] });
+    expect(planSpread(even).moves).toEqual([]);
   });
 });
