@@ -106,8 +106,10 @@ export function decideJoin(
   });
   draft.retargets = before === undefined || !isSameSubscription(before, joining);
   if (group.members.size === 0) draft.assignor = assignorNamed(joining.assignor) ?? group.assignor;
-  const records = spreadsLater ? difference(group, draft) : reconcile(group, draft, image);
-  const mayBeFull = spreadsLater || targeted(draft.members.values()) >= partitionsMax;
+  // Who takes over a place with other topics is not to be told, even for a moment, to read the old ones.
+  const isPutOff = spreadsLater && (before === undefined || !draft.retargets);
+  const records = isPutOff ? difference(group, draft) : reconcile(group, draft, image);
+  const mayBeFull = isPutOff || targeted(draft.members.values()) >= partitionsMax;
   const partitions = draft.retargets && mayBeFull ? wantedBy(draft.members, image) : 0;
   // Topics may have grown under the group: it goes on with what it takes of them, whoever comes and goes.
   if (partitions <= partitionsMax || partitions <= wantedBy(group.members, image))

@@ -51,3 +51,17 @@ it('who comes in a crowd with more partitions than the group takes is refused al
   shard.join('g', joining('m0', ['a']), new Line());
   expect(() => shard.join('g', joining('m1', ['b']), new Line())).toThrow('at most 40000');
 });
+
+it.each([
+  ['a static member that is started again', 'second'],
+  ['a member that comes back', 'first'],
+])('%s in a crowd, with other topics, is given nothing of its old ones', async (_, name) => {
+  const both = imageWithTopics({ a: 3_200, b: 2 });
+  const { time, log, shard } = await world([], () => both);
+  shard.join('g', joining('first', ['a'], { instance: 'one' }), new Line());
+  const line = new Line();
+  shard.join('g', joining(name, ['b'], { instance: 'one' }), line);
+  await time.advance(1);
+  log.acknowledge();
+  expect(line.told.map(([, held]) => held)).toEqual([2]);
+});
