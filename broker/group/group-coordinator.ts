@@ -28,6 +28,8 @@ export interface GroupCoordinatorOptions {
   readonly createTopic: () => Promise<void>;
   /** How long the offsets of a group without members are kept; negative: for ever. */
   readonly offsetsRetentionMs: number;
+  /** Of the journal of each shard. */
+  readonly busyBytes?: number | undefined;
 }
 
 /** A node that coordinates a group, and where clients reach it. */
@@ -213,11 +215,12 @@ export class GroupCoordinator {
   }
 
   #begin(replica: PartitionDriver, epoch: LeaderEpoch): void {
-    const { clock, logger, image } = this.#options;
+    const { clock, logger, image, busyBytes } = this.#options;
     const shard = new GroupShard({
       log: replicaGroupLog(replica, epoch, clock),
       clock,
       image,
+      busyBytes,
       onEvent: ({ event, ...fields }) =>
         logger.info(event, 'The members of a group have changed.', fields),
       onFailed: (code) => this.#restart(replica, shard, code),

@@ -4,6 +4,7 @@ export interface GroupEvent {
     | 'member-joined'
     | 'member-left'
     | 'member-expired'
+    | 'spread-put-off'
     | 'offsets-expired'
     | 'group-deleted';
   readonly group: string;

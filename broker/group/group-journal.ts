@@ -19,6 +19,13 @@ import { encodeGroupRecord, type StoredRecord } from './record-codec.ts';
 /** Called once: without an error when everything decided so far is committed. */
 export type Committed = (error: HighwaterError | undefined) => void;
 
+export interface GroupJournalOptions {
+  readonly log: GroupLog;
+  readonly clock: Clock;
+  /** The journal is busy while more than this waits for its commitment. */
+  readonly busyBytes?: number | undefined;
+}
+
 interface Entry {
   readonly records: readonly StoredRecord[];
   readonly bytes: number;
@@ -33,7 +40,7 @@ const recordOverhead = 64;
  */
 const pendingBytesMax = defaultLogLimits.unstoredBytesPerLogMax - limits.batchBytesMax;
 /** About the members of a group of 3,000 partitions. */
-const busyBytes = 256 * 1024;
+const busyBytesDefault = 256 * 1024;
 /** Offsets of one part: with the longest notes they fit into one batch. */
 const partMax = 500;
 /** Facts that mean the same if what was decided with them is not there yet; the head of a group goes last. */
@@ -48,21 +55,23 @@ const proof: readonly GroupRecord[] = [{ kind: 'head-removed', group: '' }];
 export class GroupJournal {
   readonly #log: GroupLog;
   readonly #clock: Clock;
+  readonly #busyBytes: number;
   readonly #onFailure: (code: ErrorCode) => void;
   #collected: Entry[] = [];
   readonly #flights: Committed[][] = [];
   #pendingBytes = 0;
   #failure: HighwaterError | undefined;
 
-  constructor(log: GroupLog, clock: Clock, onFailure: (code: ErrorCode) => void) {
-    this.#log = log;
-    this.#clock = clock;
+  constructor(options: GroupJournalOptions, onFailure: (code: ErrorCode) => void) {
+    this.#log = options.log;
+    this.#clock = options.clock;
+    this.#busyBytes = options.busyBytes ?? busyBytesDefault;
     this.#onFailure = onFailure;
   }
 
   /** So much waits for its commitment that what can be put off is better decided together. */
   get isBusy(): boolean {
-    return this.#pendingBytes > busyBytes;
+    return this.#pendingBytes > this.#busyBytes;
   }
 
   /** Throws while too much waits for its commitment: nothing more is to be decided. */

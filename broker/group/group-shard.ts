@@ -10,7 +10,6 @@
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { ErrorCode } from '../../proto/model/errors.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
 import { decideExpiry } from './core/expiry.ts';
 import {
   emptyGroup,
@@ -31,15 +30,12 @@ import {
 import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
 import { concernedBy } from './core/reconcile.ts';
 import type { GroupEvent } from './group-event.ts';
-import { type Committed, GroupJournal } from './group-journal.ts';
-import type { GroupLog } from './group-log.ts';
+import { type Committed, GroupJournal, type GroupJournalOptions } from './group-journal.ts';
 import { type MemberLine, MemberSessions } from './member-sessions.ts';
 import { decodeGroupRecord } from './record-codec.ts';
 import { checkRoomFor, errorOf, recordsOf } from './refusals.ts';
 
-export interface GroupShardOptions {
-  readonly log: GroupLog;
-  readonly clock: Clock;
+export interface GroupShardOptions extends GroupJournalOptions {
   readonly image: () => MetadataImage;
   /** Members came, went, or fell silent: for the node's log. */
   onEvent(event: GroupEvent): void;
@@ -58,7 +54,7 @@ export class GroupShard {
 
   constructor(options: GroupShardOptions) {
     this.#options = options;
-    this.#journal = new GroupJournal(options.log, options.clock, (code) => {
+    this.#journal = new GroupJournal(options, (code) => {
       this.close();
       options.onFailed(code);
     });
@@ -106,7 +102,7 @@ export class GroupShard {
     if (records.length > 0 || !this.#options.log.isLeaseHeld) this.#journal.checkTaking();
     this.#sessions.connect(group, joining.member, line, this.#options.clock.now());
     if (!isMember) this.#tell('member-joined', state, [joining.member]);
-    if (records.length > 0 && manner.spreadsLater) this.#unspread.add(group);
+    if (records.length > 0 && manner.spreadsLater) this.#putOff(state);
     if (records.length > 0) this.#commit(group, records);
     else this.#journal.append([], this.#assignment(group, joining.member));
   }
@@ -222,6 +218,11 @@ export class GroupShard {
     return this.#journal.isBusy || this.#unspread.has(group);
   }
 
+  #putOff(state: GroupState): void {
+    if (!this.#unspread.has(state.group)) this.#tell('spread-put-off', state, []);
+    this.#unspread.add(state.group);
+  }
+
   #spread(): void {
     for (const group of this.#unspread) {
       if (!this.#journal.isTaking) return;
@@ -233,7 +234,7 @@ export class GroupShard {
 
   #remove(state: GroupState, members: readonly string[], done?: Committed): void {
     const spreadsLater = this.#spreadsLater(state.group);
-    if (spreadsLater) this.#unspread.add(state.group);
+    if (spreadsLater) this.#putOff(state);
     const { records } = decideRemoval(state, members, this.#options.image(), { spreadsLater });
     this.#commit(state.group, records, done);
   }

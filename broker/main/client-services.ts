@@ -60,6 +60,7 @@ export function serveClients(
     watchImage: (callback) => source.watch(callback),
     createTopic: () => createGroupsTopic(forward),
     offsetsRetentionMs: options.offsetsRetentionMs,
+    busyBytes: machine.groupBusyBytes,
   });
   registerProduce(registry, { partitions, authorizer, clock, producerIds, traffic });
   const committed = async (deadlineMs: number) =>

@@ -76,6 +76,8 @@ export interface Machine {
   readonly logLimits?: Partial<LogLimits>;
   /** Of the controllers' metadata, where a simulation makes them so small that they are reached. */
   readonly snapshots?: SnapshotSizes;
+  /** Beyond which a log of groups is busy, where a simulation makes it so small that it is reached. */
+  readonly groupBusyBytes?: number | undefined;
   /** Writes out what was logged. */
   flushLog(): void;
 }

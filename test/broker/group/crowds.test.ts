@@ -56,8 +56,8 @@ it.each([
   ['a static member that is started again', 'second'],
   ['a member that comes back', 'first'],
 ])('%s in a crowd, with other topics, is given nothing of its old ones', async (_, name) => {
-  const both = imageWithTopics({ a: 3_200, b: 2 });
-  const { time, log, shard } = await world([], () => both);
+  const both = imageWithTopics({ a: 4, b: 2 });
+  const { time, log, shard } = await world([], () => both, 0);
   shard.join('g', joining('first', ['a'], { instance: 'one' }), new Line());
   const line = new Line();
   shard.join('g', joining(name, ['b'], { instance: 'one' }), line);

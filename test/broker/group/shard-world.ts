@@ -68,7 +68,7 @@ export class Line implements MemberLine {
 const image = imageWithTopics({ a: 4 });
 export const key = partitionKey(topicNumber('a'), 0);
 
-export async function world(batches: readonly Buffer[] = [], imageNow = () => image) {
+export async function world(batches: readonly Buffer[] = [], imageNow = () => image, busyBytes?: number) {
   const time = new VirtualTime();
   const clock = time.clockFor('node');
   const log = new HeldLog(batches);
@@ -77,6 +77,7 @@ export async function world(batches: readonly Buffer[] = [], imageNow = () => im
     log,
     clock,
     image: imageNow,
+    busyBytes,
     onEvent: () => undefined,
     onFailed: (code) => failures.push(code),
   });

@@ -56,6 +56,8 @@ export interface ExtraPlans {
   readonly compacted?: CompactedPlan | undefined;
   readonly bounds?: BoundsPlan | undefined;
   readonly snapshots?: SnapshotSizes | undefined;
+  /** Small groups have their spreads put off as large ones do. */
+  readonly groupBusyBytes?: number | undefined;
   readonly reshaping?: ReshapingPlan | undefined;
   readonly moving?: MovingPlan | undefined;
 }
@@ -72,6 +74,7 @@ export function drawExtraPlans(random: SeededRandom, roles: Roles): ExtraPlans {
     compacted: drawCompacted(random.fork('compacted'), brokers),
     bounds: drawBounds(random.fork('bounds')),
     snapshots: drawSnapshots(random.fork('snapshots')),
+    groupBusyBytes: random.fork('busy groups').below(2) === 0 ? 0 : undefined,
     reshaping: drawReshaping(random.fork('reshaping')),
     moving: brokers < 2 ? undefined : drawMoving(random.fork('moving')),
   };

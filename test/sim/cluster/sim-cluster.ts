@@ -49,7 +49,11 @@ export class SimCluster {
         flushMs: swarm.flushMs,
         crashMode: swarm.crashMode,
         rules,
-        bounds: { logLimits: swarm.bounds ?? {}, snapshots: swarm.snapshots ?? snapshotSizes },
+        bounds: {
+          logLimits: swarm.bounds ?? {},
+          snapshots: swarm.snapshots ?? snapshotSizes,
+          groupBusyBytes: swarm.groupBusyBytes,
+        },
         clockRate: rate,
         wallSkewMs,
         settings: new Map([
