@@ -6,6 +6,7 @@
  * nothing; (2) once the coordinator may have given the member up, which is a session after the last
  * heartbeat that it is known to have heard, the member holds nothing any more and joins again. Such a
  * coordinator may have kept it all the same, if it stood still itself, and then would tell it nothing anew.
+ * One that saw the stream close gives a member that is not static up sooner: only its commits are fenced then.
  */
 import {
   type Assignment,
