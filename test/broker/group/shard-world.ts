@@ -68,7 +68,11 @@ export class Line implements MemberLine {
 const image = imageWithTopics({ a: 4 });
 export const key = partitionKey(topicNumber('a'), 0);
 
-export async function world(batches: readonly Buffer[] = [], imageNow = () => image, busyBytes?: number) {
+export async function world(
+  batches: readonly Buffer[] = [],
+  imageNow = () => image,
+  busyBytes?: number,
+) {
   const time = new VirtualTime();
   const clock = time.clockFor('node');
   const log = new HeldLog(batches);
