@@ -17,6 +17,7 @@ export interface Scene {
 }
 
 export const place: PartitionPlace = { topic: 'failover', partition: 0 };
+const moveAttemptsMax = 3;
 
 /** Kills the leader's process, if asked for the one that is also the active controller. */
 export async function killTrial(scene: Scene, isController: boolean): Promise<number> {
@@ -82,15 +83,22 @@ async function steadyLeader({ cluster, client, writer }: Scene): Promise<Process
   return cluster.node(leader);
 }
 
-async function moveTo({ client }: Scene, node: number): Promise<void> {
-  await leaderWithIsr(client, place, 3);
-  if ((await partitionInfo(client, place)).leader === node) return;
-  await client.admin.elect(place, { leader: node });
-  await until(
-    () => partitionInfo(client, place),
-    ({ leader }) => leader === node,
-    `node ${node} leads`,
-  );
+/** A successor that answers after the round's grace loses to another replica: then it is asked for again. */
+async function moveTo({ client, progress }: Scene, node: number): Promise<void> {
+  for (let attempt = 0; attempt < moveAttemptsMax; attempt++) {
+    await leaderWithIsr(client, place, 3);
+    const before = await partitionInfo(client, place);
+    if (before.leader === node) return;
+    await client.admin.elect(place, { leader: node });
+    const after = await until(
+      () => partitionInfo(client, place),
+      ({ leader, leaderEpoch }) => leader !== undefined && leaderEpoch > before.leaderEpoch,
+      `the move to node ${node} is decided`,
+    );
+    if (after.leader === node) return;
+    progress(`the move to node ${node} ended at node ${after.leader}`);
+  }
+  throw new Error(`node ${node} does not lead after ${moveAttemptsMax} moves to it`);
 }
 
 async function activeController({ client }: Scene): Promise<number> {
