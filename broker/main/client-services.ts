@@ -76,6 +76,7 @@ export function serveClients(
     authorizer,
     clock,
     image,
+    isStale: () => source.isStale,
     caughtUp: async (deadlineMs) => {
       const giveUpMs = clock.now() + deadlineMs * 0.9;
       await awaitRevision({ source, clock }, await committed(deadlineMs), giveUpMs);

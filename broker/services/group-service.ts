@@ -32,6 +32,8 @@ export interface GroupServiceOptions {
   readonly authorizer: Authorizer;
   readonly clock: Clock;
   readonly image: () => MetadataImage;
+  /** True while this broker is without its lease. */
+  readonly isStale: () => boolean;
   /** Resolves once the image has everything that was committed before the call. */
   readonly caughtUp: (deadlineMs: number) => Promise<void>;
   /** The replica of a partition, if it is here: lags are measured on it. */

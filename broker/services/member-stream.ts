@@ -26,6 +26,8 @@ import { checkClientName } from './client-name.ts';
 export interface MemberStreamOptions {
   readonly coordinator: GroupCoordinator;
   readonly image: () => MetadataImage;
+  /** True without the lease: another broker may coordinate by now, and this one has not heard of it. */
+  readonly isStale: () => boolean;
   /** Throws unless the caller may consume with this group. */
   allow(group: string): void;
 }
@@ -140,8 +142,15 @@ export class MemberStream {
       shard.join(group, joining, this.#line);
       this.#joined = { shard, group, member, owned: undefined };
     } catch (error) {
-      this.#stream.cancel(HighwaterError.from(error));
+      this.#stream.cancel(this.#refusalOf(HighwaterError.from(error)));
     }
+  }
+
+  /** A member waits at a coordinator that is busy or reads its log: one that is cut off would keep it for ever. */
+  #refusalOf(error: HighwaterError): HighwaterError {
+    if (!error.retriable || !this.#options.isStale()) return error;
+    const text = `this broker is out of touch with the controllers, and ${error.message}`;
+    return new HighwaterError('NOT_COORDINATOR', text, { cause: error });
   }
 }
 

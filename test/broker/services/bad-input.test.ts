@@ -53,6 +53,7 @@ describe('a broker', () => {
       // Nothing that is refused comes so far.
       coordinator: undefined as never,
       image: () => emptyImage,
+      isStale: () => false,
       caughtUp: () => Promise.resolve(),
       find: () => undefined,
     });

@@ -21,6 +21,7 @@ it('a partition that is named again and again is answered once', async () => {
     authorizer: openAuthorizer,
     clock: bed.serverClock,
     image: () => emptyImage,
+    isStale: () => false,
     caughtUp: () => Promise.resolve(),
     find: () => undefined,
   });

@@ -35,6 +35,7 @@ function joined(image: MetadataImage = emptyImage) {
   const { handlers } = new MemberStream(stream, {
     coordinator,
     image: () => image,
+    isStale: () => false,
     allow: () => undefined,
   });
   handlers.onMessage({ message: { kind: 'hello', value: hello } });

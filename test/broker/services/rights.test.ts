@@ -137,6 +137,7 @@ it.each(calls)('%s is refused to who has every other role', async (_, wrongRole,
   registerGroups(bed.server, {
     ...services,
     ...{ coordinator: undefined as never, image: () => emptyImage, find: () => driver },
+    isStale: () => false,
     caughtUp: () => Promise.resolve(),
   });
   const channel = await bed.start();

@@ -1,0 +1,38 @@
+/** A coordinator that clients reach and no other node does never hears that another one has taken its place. */
+import { expect, it } from 'vitest';
+import { groupPartitionOf, groupsTopicOf } from '../../broker/group/internal-topic.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
+import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import type { SimNode } from '../sim/cluster/sim-node.ts';
+
+/** The log of the group, as the node knows it. */
+function groupLogAt({ running }: SimNode) {
+  const topic = running?.broker && groupsTopicOf(running.broker.image);
+  return topic?.partitions.get(partitionNumber(groupPartitionOf('g', topic)));
+}
+
+it('a member leaves a coordinator that is cut off and has too few replicas in sync', async () => {
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
+  const { time, network } = world;
+  await time.complete(client.admin.createTopic({ name: 't', partitions: 2 }), 30_000);
+  const consumer = client.consumer({ group: 'g', topics: ['t'], sessionTimeoutMs: 2_000 });
+  await time.advance(3_000);
+  expect(consumer.assignment).toHaveLength(2);
+  const coordinator = cluster.brokers.find((node) => groupLogAt(node)?.leader === node.id);
+  if (coordinator === undefined) throw new Error('the group has a coordinator');
+  const others = cluster.brokers.filter((node) => node !== coordinator);
+
+  for (const node of others) node.kill();
+  await time.runUntil(() => groupLogAt(coordinator)?.isr.length === 1, 10_000);
+  for (const { id } of cluster.nodes.filter((node) => node !== coordinator)) {
+    network.cut(coordinator.id, id);
+    network.cut(id, coordinator.id);
+  }
+  await time.advance(5_000);
+  for (const node of others) node.start();
+  await time.advance(10_000);
+  expect(consumer.assignment).toHaveLength(2);
+});
