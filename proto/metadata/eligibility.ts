@@ -8,6 +8,12 @@ export function isServing(image: Pick<MetadataImage, 'brokers'>, node: NodeId): 
   return image.brokers.get(node)?.state === 'active';
 }
 
+/** True if the broker serves, and is neither drained nor to be removed. */
+export function isStaying(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
+  const broker = image.brokers.get(node);
+  return broker?.state === 'active' && broker.intent === 'serve';
+}
+
 /**
  * True if the replica may be added to the in-sync set (rule B3.3). A reassignment that has caught up
  * lets those that it removes no longer in.
@@ -34,6 +40,5 @@ export function mayBePlannedLeader(
   state: PartitionState,
   node: NodeId,
 ): boolean {
-  const isWanted = image.brokers.get(node)?.intent === 'serve';
-  return isWanted && isServing(image, node) && !isLeaving(state, node);
+  return isStaying(image, node) && !isLeaving(state, node);
 }

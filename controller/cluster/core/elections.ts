@@ -5,6 +5,7 @@ import {
   type PartitionState,
   record,
 } from '../../../proto/metadata/records.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from './decision.ts';
 import type { RoundVerdict } from './election-round.ts';
 import { stepped, subjectOf, without } from './partition-step.ts';
@@ -81,10 +82,12 @@ function electionEvent(
   nowMs: number,
 ): EventDraft {
   const { partition } = hosted;
+  const { successor, roundPurpose } = partition;
+  const isPassedOver = successor !== undefined && successor !== verdict.leader;
   return {
     kind: verdict.isUnclean ? 'unclean-election' : 'leader-elected',
     subject: subjectOf(hosted),
-    reason: partition.roundPurpose,
+    reason: isPassedOver ? whyPassedOver(round, successor) : roundPurpose,
     evidence: {
       leader: verdict.leader,
       leaderEpoch: partition.leaderEpoch,
@@ -94,6 +97,12 @@ function electionEvent(
       elapsedMs: nowMs - round.openedMs,
     },
   };
+}
+
+/** Whoever asked for a move has to learn that it ended elsewhere. */
+function whyPassedOver({ answers }: OpenRound, successor: NodeId): string {
+  const why = answers.has(successor) ? 'was not the best that answered' : 'did not answer in time';
+  return `planned for broker ${successor}, which ${why}`;
 }
 
 function waitingEvent(

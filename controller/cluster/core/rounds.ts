@@ -6,7 +6,8 @@
  * given once can be told again.
  * Nothing here elects by time: the grace only waits for better answers than those that suffice.
  */
-import type { ImageDelta } from '../../../proto/metadata/delta.ts';
+import type { ImageDelta, PartitionChange } from '../../../proto/metadata/delta.ts';
+import { isStaying } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -25,6 +26,11 @@ import {
 const judgeEveryMs = 1_000;
 /** How long a round of a recovered quorum waits for replicas that may have been in sync in what was forgotten. */
 const recoveryGraceMs = 30_000;
+/**
+ * How long a round waits for the successor that a move is made for: as long as a stall that is to move nothing
+ * (rule 6.8). Not for its session: if it hangs, nothing is written meanwhile at any level.
+ */
+export const successorGraceMs = 500;
 
 /** Lives in memory: lost with the process, rebuilt from the image and by asking again. */
 export interface RoundsState {
@@ -45,6 +51,8 @@ export interface OpenRound {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly leaderEpoch: LeaderEpoch;
+  /** Who led before it, if this controller saw that. */
+  readonly formerLeader: NodeId | undefined;
   /** When this controller learned of it. */
   readonly openedMs: number;
   /** The latest answer of each replica; at most one for each. */
@@ -87,7 +95,7 @@ export function followRounds(rounds: RoundsState, delta: ImageDelta, nowMs: numb
       const round = rounds.open.get(key);
       if (after.leader !== undefined) rounds.open.delete(key);
       else if (round?.leaderEpoch !== after.leaderEpoch) {
-        rounds.open.set(key, begin(topic.topicId, after, nowMs));
+        rounds.open.set(key, begin(topic.topicId, { before, after }, nowMs));
       }
     }
   }
@@ -180,6 +188,15 @@ export function electionOf(
   }
   const minInsyncReplicas = minimumOf(topic, partition);
   const mayLackHolders = lacksHolders(partition, answers, minInsyncReplicas);
+  const { successor } = partition;
+  const awaitsSuccessor =
+    successor !== undefined &&
+    able.includes(successor) &&
+    !answers.some(({ nodeId }) => nodeId === successor) &&
+    // For a leader that stops or is drained any replica will do, and the first is the best.
+    round.formerLeader !== undefined &&
+    isStaying(image, round.formerLeader);
+  const graceMs = awaitsSuccessor ? successorGraceMs : rounds.graceMs;
   return {
     replicas: preference(image, partition, rounds.missed),
     isr: partition.isr,
@@ -191,7 +208,7 @@ export function electionOf(
     answers,
     reachable: mayLackHolders ? partition.replicas : able,
     decidableSinceMs: round.decidableSinceMs,
-    graceMs: mayLackHolders ? recoveryGraceMs : rounds.graceMs,
+    graceMs: mayLackHolders ? recoveryGraceMs : graceMs,
     mayLackHolders,
     uncleanRecovery: topic.settings.uncleanRecovery,
   };
@@ -217,31 +234,24 @@ function preference(
   partition: PartitionState,
   missed: ReadonlySet<NodeId>,
 ): readonly NodeId[] {
-  const { successor, replicas } = partition;
+  const { successor, replicas, removing } = partition;
   const first = successor === undefined ? [] : [successor];
   const staying: NodeId[] = [];
   const last: NodeId[] = [];
   for (const node of replicas) {
     if (node === successor) continue;
-    (missed.has(node) || isGoing(image, partition, node) ? last : staying).push(node);
+    const isLast = missed.has(node) || removing.includes(node) || !isStaying(image, node);
+    (isLast ? last : staying).push(node);
   }
   return successor === undefined && last.length === 0 ? replicas : [...first, ...staying, ...last];
 }
 
-function isGoing(
-  image: Pick<MetadataImage, 'brokers'>,
-  { removing }: PartitionState,
-  node: NodeId,
-): boolean {
-  const broker = image.brokers.get(node);
-  return broker?.state !== 'active' || broker.intent !== 'serve' || removing.includes(node);
-}
-
-function begin(topicId: TopicId, state: PartitionState, nowMs: number): OpenRound {
+function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: number): OpenRound {
   return {
     topicId,
-    partition: state.partition,
-    leaderEpoch: state.leaderEpoch,
+    partition: after.partition,
+    leaderEpoch: after.leaderEpoch,
+    formerLeader: before?.leader,
     openedMs: nowMs,
     answers: new Map(),
     decidableSinceMs: undefined,

@@ -289,3 +289,10 @@ export function leaderless(config: [string, string][] = []): DecisionWorld {
   world.heartbeat(1, { diskFailing: true });
   return world;
 }
+
+/** Who leads after so much time, with nothing but upkeep in it. */
+export function leaderAfter(world: DecisionWorld, ms: number): number | undefined {
+  world.nowMs += ms;
+  world.settle();
+  return world.partition('orders').leader;
+}

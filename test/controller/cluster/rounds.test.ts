@@ -8,16 +8,9 @@ import { decideDeleteTopic } from '../../../controller/cluster/core/topics.ts';
 import { defaultUpkeep, isUpkeepDue } from '../../../controller/cluster/core/upkeep.ts';
 import { nodeId, partitionNumber, storageId } from '../../../proto/model/ids.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
-import { type DecisionWorld, fourBrokers, leaderless } from './decision-world.ts';
+import { type DecisionWorld, fourBrokers, leaderAfter, leaderless } from './decision-world.ts';
 
 const { graceMs } = defaultUpkeep;
-
-/** Who leads after so much time, with nothing but upkeep in it. */
-function leaderAfter(world: DecisionWorld, ms: number): number | undefined {
-  world.nowMs += ms;
-  world.settle();
-  return world.partition('orders').leader;
-}
 
 describe('a round in which nobody answers any more', () => {
   it('is decided when its grace ends, for which the controller is woken', () => {

@@ -1,0 +1,101 @@
+/** The round of a planned move whose successor is not among the first to answer. */
+import { describe, expect, it } from 'vitest';
+import { decideIntent } from '../../../controller/cluster/core/intents.ts';
+import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
+import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
+import { successorGraceMs } from '../../../controller/cluster/core/rounds.ts';
+import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
+import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
+import { type DecisionWorld, fourBrokers, leaderAfter } from './decision-world.ts';
+
+type Ask = (world: DecisionWorld) => void;
+
+const { graceMs } = defaultUpkeep;
+const place = { topic: 'orders', partition: partitionNumber(0) };
+
+const elect: Ask = (world) => {
+  const request = { ...place, leader: nodeId(2), unclean: false, dryRun: false };
+  world.commit(decideElectLeader(world.image, world.upkeep.rounds, request));
+};
+
+function reassign(world: DecisionWorld, ...replicas: number[]): void {
+  world.commit(decideReassignment(world.image, { ...place, replicas: replicas.map(nodeId) }));
+}
+
+/** Broker 1 has handed over to 2, and these have answered the round alike. */
+function handedOver(ask: Ask, answering = [1, 3]): DecisionWorld {
+  const world = fourBrokers();
+  ask(world);
+  world.settle();
+  const isr = [...world.partition('orders').isr];
+  world.propose(world.proposal('orders', isr, { handedOverTo: nodeId(2) }));
+  expect(world.partition('orders')).toMatchObject({ leader: undefined, successor: 2 });
+  for (const id of answering) world.answer('orders', id, 1, 10);
+  return world;
+}
+
+describe('a successor that answers late', () => {
+  it.each<[string, Ask]>([
+    ['an operator named it', elect],
+    [
+      'it is the preferred leader',
+      (world) => {
+        reassign(world, 2, 1, 3);
+        world.nowMs += defaultUpkeep.balanceMs;
+      },
+    ],
+    ['a reassignment drops the leader for it', (world) => reassign(world, 2, 3)],
+    [
+      'it was named, and a follower is drained',
+      (world) => {
+        world.commit(decideIntent(world.image, nodeId(3), 'drain'));
+        elect(world);
+      },
+    ],
+  ])('leads where %s', (_, ask) => {
+    const world = handedOver(ask);
+    expect(leaderAfter(world, successorGraceMs - 1)).toBeUndefined();
+    world.answer('orders', 2, 1, 10);
+    expect(world.partition('orders').leader).toBe(2);
+    expect(world.events.find(({ kind }) => kind === 'leader-elected')?.reason).toBe('planned');
+  });
+
+  it.each<[string, Ask]>([
+    ['stops', (world) => world.heartbeat(1, { wantsShutdown: true })],
+    ['is drained', (world) => world.commit(decideIntent(world.image, nodeId(1), 'drain'))],
+  ])('is waited for no longer than others where the leader %s', (_, ask) => {
+    expect(leaderAfter(handedOver(ask), graceMs)).toBe(3);
+  });
+
+  it('is given up after its grace, and the event says so', () => {
+    const world = handedOver(elect);
+    expect(world.upkeep.rounds.graceEndsMs).toBe(successorGraceMs);
+    expect(leaderAfter(world, successorGraceMs)).toBe(1);
+    expect(world.events.at(-1)).toMatchObject({
+      kind: 'leader-elected',
+      reason: 'planned for broker 2, which did not answer in time',
+    });
+  });
+
+  it('is given up when it is fenced', () => {
+    const world = handedOver(elect, [1]);
+    world.heartbeat(2, { diskFailing: true });
+    expect(leaderAfter(world, graceMs)).toBe(1);
+  });
+
+  it('keeps nobody waiting for a third replica', () => {
+    const world = handedOver(elect, [1]);
+    leaderAfter(world, graceMs);
+    world.answer('orders', 2, 1, 10);
+    expect(world.partition('orders').leader).toBe(2);
+  });
+
+  it('loses to a replica that has more, and the event says so', () => {
+    const world = handedOver(elect);
+    world.answer('orders', 2, 1, 9);
+    expect(world.events.at(-1)).toMatchObject({
+      reason: 'planned for broker 2, which was not the best that answered',
+      evidence: { leader: 1 },
+    });
+  });
+});
