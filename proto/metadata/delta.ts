@@ -54,7 +54,5 @@ function partitionChanges(before: TopicImage | undefined, after: TopicImage): Pa
     return after.partitions.values().map((state) => ({ before: undefined, after: state }));
   return after.partitions
     .changesSince(before.partitions)
-    .flatMap((change) =>
-      change.after === undefined ? [] : [{ before: change.before, after: change.after }],
-    );
+    .filter((change): change is typeof change & PartitionChange => change.after !== undefined);
 }

@@ -277,6 +277,16 @@ function compare<K extends Key, V>(
     }
     return;
   }
+  if (before !== undefined && after !== undefined && 'keys' in before && 'keys' in after) {
+    const { keys, values } = after;
+    if (keys.length === before.keys.length && keys.every((key, i) => key === before.keys[i])) {
+      for (let i = 0; i < keys.length; i++) {
+        if (values[i] === before.values[i]) continue;
+        changes.push({ key: keys[i] as K, before: before.values[i], after: values[i] });
+      }
+      return;
+    }
+  }
   // Different shapes: at most one of the two is large, and then it was split or emptied just now.
   const old = new Map<K, V>();
   each(before, (key, value) => old.set(key, value));
