@@ -7,17 +7,19 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { Counts, isMoved, type Layout } from './layout.ts';
 
 export function evenDeputies({ serving, topics }: Layout): void {
-  const all = topics.flatMap(({ partitions }) => partitions);
   const deputiesOf = new Map<NodeId, Counts>();
   const isAway = (node: NodeId): number => (serving.includes(node) ? 0 : 1);
+  const all = topics.flatMap(({ partitions }) =>
+    partitions.map((partition) => ({ partition, moves: isMoved(partition) })),
+  );
   // Those that stay are counted first: the others make up for them.
-  const staying = all.filter((partition) => !isMoved(partition));
-  for (const partition of [...staying, ...all.filter(isMoved)]) {
+  all.sort((a, b) => Number(a.moves) - Number(b.moves));
+  for (const { partition, moves } of all) {
     const [leader, ...followers] = partition.replicas;
     if (leader === undefined) continue;
     const deputies = deputiesOf.get(leader) ?? new Counts();
     deputiesOf.set(leader, deputies);
-    if (isMoved(partition)) {
+    if (moves) {
       followers.sort((a, b) => isAway(a) - isAway(b) || deputies.of(a) - deputies.of(b));
       partition.replicas = [leader, ...followers];
     }
