@@ -4,7 +4,12 @@
  */
 
 import { openClient } from '../../../client/client.ts';
-import { type Client, connect } from '../../../client/index.ts';
+import {
+  type Client,
+  connect,
+  type Producer,
+  type ProducerOptions,
+} from '../../../client/index.ts';
 import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { nodeRandom } from '../../../proto/ports/node/node-random.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
@@ -30,6 +35,7 @@ export class LessonCluster {
   readonly client: Client;
   readonly place: PartitionPlace = { topic: 'orders', partition: 0 };
   readonly #clients: Client[] = [];
+  readonly #producers: Producer[] = [];
 
   private constructor(processes: ProcessCluster, client: Client) {
     this.processes = processes;
@@ -131,8 +137,18 @@ export class LessonCluster {
     return client;
   }
 
-  /** Closes the clients. */
+  /** A producer that stays open until the lesson ends. */
+  producer(options: ProducerOptions = {}, client = this.client): Producer {
+    const producer = client.producer(options);
+    this.#producers.push(producer);
+    return producer;
+  }
+
+  /** Closes producers and clients. The nodes go at the same time: nothing that is under way is waited for. */
   async close(): Promise<void> {
-    await Promise.all([this.client, ...this.#clients].map((client) => client.close()));
+    await Promise.all([
+      ...this.#producers.map((producer) => producer.close({ timeoutMs: 0 })),
+      ...[this.client, ...this.#clients].map((client) => client.close()),
+    ]);
   }
 }

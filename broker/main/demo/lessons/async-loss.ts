@@ -32,7 +32,7 @@ async function sameCrash({ story, claims }: Stage, cluster: LessonCluster): Prom
   const { client, processes } = cluster;
   const placement = [1, 2, 3];
   await client.admin.createTopic({ name: topic, assignment: levels.map(() => placement) });
-  const producer = client.producer({ closeTimeoutMs: 1 });
+  const producer = cluster.producer();
   const send = (value: string) =>
     levels.map((acks, partition) => producer.send({ topic, partition, value }, { acks }));
   for (const partition of levels.keys()) await leaderWithIsr(client, { topic, partition }, 3);
@@ -83,7 +83,7 @@ async function theBound({ story, claims }: Stage, cluster: LessonCluster): Promi
   const { client, processes } = cluster;
   await client.admin.createTopic({ name: bound.topic, assignment: [[2, 3, 1]] });
   await leaderWithIsr(client, bound, 3);
-  const producer = client.producer({ acks: 'semi-sync', closeTimeoutMs: 1 });
+  const producer = cluster.producer({ acks: 'semi-sync' });
   // At `semi-sync` two would be enough, and node 1 might be cut off before it has this one.
   await producer.send({ ...bound, value: 'on all three' }, { acks: 'all' });
 

@@ -50,7 +50,7 @@ async function shareReads(
     config: { flush: 'os' },
   });
   await leaderWithIsr(client, bulk, 3);
-  const producer = client.producer({ batchBytesTarget: 32_000, closeTimeoutMs: 1 });
+  const producer = cluster.producer({ batchBytesTarget: 32_000 });
   const value = Buffer.alloc(bulkValueBytes, 'x');
   await Promise.all(Array.from({ length: bulkRecords }, () => producer.send({ ...bulk, value })));
   story.chapter(

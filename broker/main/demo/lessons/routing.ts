@@ -31,7 +31,7 @@ export const routingLesson: Lesson = {
 
     story.chapter(`Node ${leader} leads. A client writes, and reads from node ${behind}.`);
     const session = new Session();
-    const producer = client.producer({ session, closeTimeoutMs: 1 });
+    const producer = cluster.producer({ session }, client);
     await producer.send({ ...place, value: 'old' });
     const fromFollower = await readNow(client, { ...place, readFrom: behind, session });
     story.look(`The client opened: ${[...new Set(dialled)].join(', ')}.`);
