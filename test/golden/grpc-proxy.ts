@@ -51,6 +51,7 @@ function pass(from: ServerHttp2Stream, to: ClientHttp2Stream, call: GrpcCall): v
   from.pipe(to);
   let trailers: IncomingHttpHeaders = {};
   to.on('response', (headers, flags) => {
+    if (from.closed) return;
     const isEnd = (flags & endOfStream) !== 0;
     if (isEnd) call.trailers = statusOf(headers);
     from.respond(headers, { waitForTrailers: !isEnd, endStream: isEnd });

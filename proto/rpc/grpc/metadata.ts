@@ -36,6 +36,13 @@ export function trailersOf(status: RpcStatus): Metadata {
   return metadata;
 }
 
+/**
+ * How the library tells of a stream that ended without a status: a proxy has reset it, or the socket has failed
+ * in a way that is not the usual one. It calls that CANCELLED or INTERNAL, after which nobody would try again.
+ */
+const resetWords =
+  /^(?:Call cancelled$|Received RST_STREAM |Write error: |Failed to start HTTP\/2 stream )/;
+
 /** A status as grpc-js reports it. */
 export function receivedStatus(received: {
   readonly code: number;
@@ -43,6 +50,10 @@ export function receivedStatus(received: {
   readonly metadata: Metadata;
 }): RpcStatus {
   const details = received.metadata.get(detailsKey)[0];
+  if (details === undefined && resetWords.test(received.details)) {
+    const message = `the call was cut off on its way: ${received.details}`;
+    return { code: GrpcStatus.UNAVAILABLE, message, details };
+  }
   return {
     code: received.code,
     message: plainReason(received.details),

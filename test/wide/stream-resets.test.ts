@@ -1,0 +1,56 @@
+/**
+ * Goal: a proxy that resets single streams, as one does at its timeouts and reloads, costs no record and ends no client.
+ * Method: a real node behind an HTTP/2 proxy, which resets calls of every method with every usual code.
+ */
+import { constants, type ServerHttp2Stream } from 'node:http2';
+import { expect, it, onTestFinished } from 'vitest';
+import { startCluster } from '../../broker/main/cluster.ts';
+import { freePorts } from '../../broker/main/free-ports.ts';
+import { connect } from '../../client/index.ts';
+import { grpcProxy } from '../golden/grpc-proxy.ts';
+
+const records = 200;
+
+it.each(['CANCEL', 'INTERNAL_ERROR', 'PROTOCOL_ERROR', 'NO_ERROR'] as const)(
+  'every record is written once and handled where streams are reset with %s',
+  async (name) => {
+    const [front = 0] = await freePorts(1);
+    const address = `127.0.0.1:${front}`;
+    const cluster = await startCluster({ nodes: 1, settings: { 'advertised-listen': address } });
+    onTestFinished(() => cluster.close());
+    const proxy = await grpcProxy(front, Number(cluster.brokers[0]?.split(':')[1]), []);
+    onTestFinished(() => void proxy.close());
+    const called = new Set<string | undefined>();
+    let parts = 0;
+    let resets = 0;
+    proxy.on('stream', (stream: ServerHttp2Stream, { ':path': path }) => {
+      const isFirst = !called.has(path);
+      called.add(path);
+      stream.on('data', () => {
+        if (!isFirst && ++parts % 11 !== 0) return;
+        resets++;
+        stream.close(constants[`NGHTTP2_${name}`]);
+      });
+    });
+
+    const client = await connect({ brokers: [address] });
+    onTestFinished(() => client.close());
+    await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+    const producer = client.producer();
+    for (let n = 0; n < records; n++) {
+      const { offset } = await producer.send({ topic: 'orders', value: `${n}` });
+      expect(Number(offset)).toBe(n);
+    }
+    await producer.close();
+
+    const consumer = client.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+    const handled = new Set<string>();
+    for await (const record of consumer) {
+      await consumer.commit(record);
+      if (handled.add(String(record.value)).size === records) break;
+    }
+    await consumer.close();
+    expect(resets).toBeGreaterThan(20);
+  },
+  60_000,
+);
