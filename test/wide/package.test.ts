@@ -110,7 +110,7 @@ it.each(['nodenext', 'bundler'])(
     const config = { compilerOptions, include: ['examples'] };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
     writeFileSync(join(folder, 'examples/package.json'), '{ "type": "module" }\n');
-    const compiler = join(root, 'node_modules/typescript/bin/tsc');
+    const compiler = join(root, 'node_modules/typescript/bin/tsc6');
     const { out, code } = await run(process.execPath, [compiler, '-p', '.']);
     expect(out).toBe('');
     expect(code).toBe(0);
