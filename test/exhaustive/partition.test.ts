@@ -3,9 +3,9 @@ import { breakRule } from '../scenario/replication/break-rule.ts';
 import { type Bounds, explore } from './explore.ts';
 
 /**
- * Goal: on a small partition every order of events is tried. The configurations of two replicas are
+ * Goal: on a small partition every order of events is tried. The configuration of two replicas is
  * complete; that of three is cut at a number of states (`STATES=1000000` goes further). The counts
- * are printed.
+ * are printed. The wide tests have larger ones.
  */
 const pair: Bounds = {
   options: { replicas: 2, minInsyncReplicas: 2, semiSyncReplicas: 2 },
@@ -34,7 +34,6 @@ const trio: Bounds = {
 describe('the partition core, breadth first', () => {
   test.each([
     ['2 replicas from their creation, 1 record, 2 epochs', pair, 7_000],
-    ['2 replicas of which 1 is enough, 1 record, 2 epochs, a fence', loosePair, 40_000],
     ['3 replicas, 2 records, 3 epochs, a crash, a fence', trio, trio.statesMax],
   ] as const)(
     '%s: no order of events breaks a promise',

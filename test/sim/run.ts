@@ -7,7 +7,6 @@ import { clusterGoals } from './cluster/goals.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
 import { runRange, workersFor } from './seed-pool.ts';
 import { replayCommand, runSeed, type SeedRun } from './seed-run.ts';
-import { serveSeeds } from './seed-worker.ts';
 import { expectedSituations } from './seeds.ts';
 import { shrink } from './shrink.ts';
 import type { RunResult } from './world.ts';
@@ -43,7 +42,6 @@ const { values } = toolOptions(usage, {
     faults: { type: 'string' },
     'leave-out': { type: 'string' },
     workers: { type: 'string' },
-    worker: { type: 'boolean', default: false },
     lines: { type: 'string', default: '400' },
   },
 });
@@ -53,8 +51,7 @@ const seedsForGoals = 300;
 /** Failures after which a range ends. */
 const failuresMax = 10;
 
-if (values.worker) serveSeeds();
-else await main();
+await main();
 
 async function main(): Promise<void> {
   const run = seedRun();

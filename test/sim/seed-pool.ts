@@ -5,25 +5,18 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { runSeed, type SeedRun } from './seed-run.ts';
-import type { RunResult } from './world.ts';
+import { plainCode } from '../support/plain-code.ts';
+import { runTimed, type SeedOrder, type SeedResult, type SeedRun } from './seed-run.ts';
 
 /** Seeds that may be run ahead of one that takes long. */
 const aheadMax = 200;
-/** For fewer seeds it is not worth making plain JavaScript of the simulator. */
-const seedsForPlainCode = 100;
-const workerModule = join(import.meta.dirname, 'run.ts');
+const workerModule = join(import.meta.dirname, 'seed-worker.ts');
 
 export interface SeedRange {
   readonly from: number;
   readonly to: number;
   /** Asked before each seed; false: no more of them. */
   goesOn(): boolean;
-}
-
-/** What a seed came to, and what it took. */
-export interface SeedResult extends RunResult {
-  readonly cpuMs: number;
 }
 
 /** As many as there are processors, and no more than seeds. */
@@ -43,20 +36,6 @@ export async function* runRange(
   }
   for (let seed = range.from; seed <= range.to && range.goesOn(); seed++)
     yield await runTimed(run, seed);
-}
-
-/** A seed that one process gives another. */
-export interface SeedOrder {
-  readonly run: SeedRun;
-  readonly seed: number;
-}
-
-/** Runs a seed in this process. */
-export async function runTimed(run: SeedRun, seed: number): Promise<SeedResult> {
-  const before = process.cpuUsage();
-  const result = await runSeed(run, seed);
-  const { user, system } = process.cpuUsage(before);
-  return { ...result, cpuMs: (user + system) / 1000 };
 }
 
 async function* runInProcesses(
@@ -81,8 +60,10 @@ async function* runInProcesses(
       idle.pop()?.send(next);
     }
   };
-  const module = await moduleFor(range);
-  const workers = Array.from({ length: count }, () => startWorker(module));
+  const module = await plainCode(workerModule);
+  // With maps and errors kept on the way.
+  const start = () => fork(module, { serialization: 'advanced', execArgv: [] });
+  const workers = Array.from({ length: count }, start);
   for (const worker of workers) {
     worker.on('message', (result: SeedResult) => {
       done.set(result.seed, result);
@@ -115,19 +96,4 @@ async function* runInProcesses(
       worker.disconnect();
     }
   }
-}
-
-async function moduleFor({ from, to }: SeedRange): Promise<string> {
-  if (to - from < seedsForPlainCode) return workerModule;
-  // The workers do without the translator.
-  const { plainCode } = await import('./plain-code.ts');
-  return plainCode(workerModule);
-}
-
-/** With maps and errors kept on the way. */
-function startWorker(module: string): ChildProcess {
-  return fork(module, ['--worker'], {
-    serialization: 'advanced',
-    execArgv: module.endsWith('.ts') ? ['--import', 'tsx'] : [],
-  });
 }

@@ -22,12 +22,31 @@ export interface SeedRun {
   readonly reduction: Reduction;
 }
 
+/** A seed that one process gives another. */
+export interface SeedOrder {
+  readonly run: SeedRun;
+  readonly seed: number;
+}
+
+/** What a seed came to, and what it took. */
+export interface SeedResult extends RunResult {
+  readonly cpuMs: number;
+}
+
 /** Runs a seed. */
 export function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
   const { without, isOverBudget, deletesRecords, goesBack, reduction } = run;
   if (run.of === 'quorum') return simulate(seed, brokenRules(without));
   const rules = without === undefined ? undefined : brokenNodeRules(without);
   return simulateCluster(seed, { rules, isOverBudget, deletesRecords, goesBack, reduction });
+}
+
+/** The same, with the processor time that it took. */
+export async function runTimed(run: SeedRun, seed: number): Promise<SeedResult> {
+  const before = process.cpuUsage();
+  const result = await runSeed(run, seed);
+  const { user, system } = process.cpuUsage(before);
+  return { ...result, cpuMs: (user + system) / 1000 };
 }
 
 /** The command that runs the seed again, in the same way. */

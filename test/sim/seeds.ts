@@ -1,24 +1,28 @@
 /** Runs a range of seeds; the first that fails is told with the command that replays it. */
-import { simulate } from './simulate.ts';
-import type { RunResult } from './world.ts';
+import { nothingLeftOut } from './cluster/reduction.ts';
+import { runRange } from './seed-pool.ts';
+import { replayCommand, type SeedRun } from './seed-run.ts';
 
-/** What all seeds of a range reached together. */
+const usual: SeedRun = {
+  of: 'cluster',
+  without: undefined,
+  isOverBudget: false,
+  deletesRecords: false,
+  goesBack: false,
+  reduction: nothingLeftOut,
+};
+
+/** What all seeds of a range reached together. Unless it is told otherwise it takes every processor. */
 export async function runSeeds(
   from: number,
   to: number,
-  of: { readonly name: string; simulate(seed: number): Promise<RunResult> } = {
-    name: 'quorum',
-    simulate,
-  },
+  { workers, ...special }: Partial<SeedRun> & { readonly workers?: number } = {},
 ): Promise<ReadonlyMap<string, number>> {
+  const run = { ...usual, ...special };
   const reached = new Map<string, number>();
-  for (let seed = from; seed <= to; seed++) {
-    const result = await of.simulate(seed);
-    if (result.violation !== undefined) {
-      throw new Error(
-        `${result.violation}\nreplay with: npm run sim -- --of ${of.name} --seed ${seed}`,
-      );
-    }
+  for await (const result of runRange(run, { from, to, goesOn: () => true }, workers)) {
+    if (result.violation !== undefined)
+      throw new Error(`${result.violation}\nreplay with: ${replayCommand(run, result.seed)}`);
     for (const [what, count] of result.reached) reached.set(what, (reached.get(what) ?? 0) + count);
   }
   return reached;

@@ -25,3 +25,19 @@ test('no order of events of three replicas with quick links breaks a promise', (
   expect(isComplete).toBe(false);
   expect(states).toBe(statesMax);
 }, 300_000);
+
+test('no order of events of two replicas of which one is enough, with a fence, breaks a promise', () => {
+  const found = explore({
+    options: { replicas: 2, minInsyncReplicas: 1, semiSyncReplicas: 2 },
+    records: 1,
+    epochs: 2,
+    crashes: 0,
+    fences: 1,
+    startsSettled: true,
+    statesMax: 200_000,
+  });
+  expect(found.violation).toBeUndefined();
+  expect(found.isComplete).toBe(true);
+  // Fails where actions silently stop being possible.
+  expect(found.states).toBeGreaterThanOrEqual(40_000);
+});

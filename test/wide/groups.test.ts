@@ -13,9 +13,10 @@ import { type Client, connect } from '../../client/index.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { plainCode } from '../support/plain-code.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 
-const program = fileURLToPath(new URL('./group-member.ts', import.meta.url));
+const program = await plainCode(fileURLToPath(new URL('./group-member.ts', import.meta.url)));
 const partitions = 12;
 const keys = 48;
 const backlogMax = 400;
@@ -42,7 +43,7 @@ class Members {
   /** Resolves once the process asks to be a member. */
   start(name: string): Promise<void> {
     const words = [program, this.#brokers.join(','), 'billing', 'orders', name];
-    const child = spawn(process.execPath, ['--import', 'tsx', ...words], {
+    const child = spawn(process.execPath, words, {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     this.running.set(name, child);

@@ -10,10 +10,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import { plainCode } from '../support/plain-code.ts';
 
 const kills = Number(process.env['KILLS'] ?? 100);
 const seed = process.env['SEED'] ?? '1';
-const writer = fileURLToPath(new URL('./log-crash-writer.ts', import.meta.url));
+const writer = await plainCode(fileURLToPath(new URL('./log-crash-writer.ts', import.meta.url)));
 let root = '';
 
 beforeAll(() => {
@@ -31,7 +32,7 @@ interface Known {
 /** One life of the writer; resolves to what it printed. */
 function live(words: readonly string[], ms: number): Promise<string[]> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, ['--import', 'tsx', writer, ...words], {
+    const child = spawn(process.execPath, [writer, ...words], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let text = '';

@@ -5,35 +5,23 @@ import { simulateCluster } from '../sim/cluster/simulate-cluster.ts';
 import { runSeeds } from '../sim/seeds.ts';
 
 it('300 clusters under faults keep every promise, come to rest and get everywhere', async () => {
-  const reached = await runSeeds(1, 300, {
-    name: 'cluster',
-    simulate: (seed) => simulateCluster(seed),
-  });
+  const reached = await runSeeds(1, 300);
   const missing = clusterGoals.filter((goal) => !reached.has(goal));
   expect(missing, 'the seeds have to get everywhere').toEqual([]);
 }, 1_200_000);
 
 it('partitions wait, loudly, where more disks are lost than the promises cover', async () => {
-  const reached = await runSeeds(1, 8, {
-    name: 'cluster --over-budget',
-    simulate: (seed) => simulateCluster(seed, { isOverBudget: true }),
-  });
+  const reached = await runSeeds(1, 8, { isOverBudget: true });
   expect(reached.get('halted: only suspects are left')).toBeGreaterThan(0);
 }, 300_000);
 
 it('records are deleted all the time, and none behind them is lost', async () => {
-  const reached = await runSeeds(1, 60, {
-    name: 'cluster --deleting',
-    simulate: (seed) => simulateCluster(seed, { deletesRecords: true }),
-  });
+  const reached = await runSeeds(1, 60, { deletesRecords: true });
   expect(reached.get('operator: delete records')).toBeGreaterThan(100);
 }, 300_000);
 
 it('page caches are lost and earlier copies of disks put back, and nothing acknowledged is missed', async () => {
-  const reached = await runSeeds(1, 20, {
-    name: 'cluster --going-back',
-    simulate: (seed) => simulateCluster(seed, { goesBack: true }),
-  });
+  const reached = await runSeeds(1, 20, { goesBack: true });
   expect(reached.get('earlier disk put back')).toBeGreaterThan(0);
 }, 600_000);
 
