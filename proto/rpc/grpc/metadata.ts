@@ -43,6 +43,13 @@ export function trailersOf(status: RpcStatus): Metadata {
 const resetWords =
   /^(?:Call cancelled$|Received RST_STREAM |Write error: |Failed to start HTTP\/2 stream )/;
 
+/**
+ * How it tells of an answer in plain HTTP, which no broker gives. It calls 500 and 408 UNKNOWN and 404 UNIMPLEMENTED,
+ * though a proxy answers so for a moment while its routes change. Only a refusal of the caller is meant to last.
+ */
+const httpWords = /^Received HTTP status code (\d+)/;
+const httpRefusals = ['401', '403'];
+
 /** A status as grpc-js reports it. */
 export function receivedStatus(received: {
   readonly code: number;
@@ -53,6 +60,11 @@ export function receivedStatus(received: {
   if (details === undefined && resetWords.test(received.details)) {
     const message = `the call was cut off on its way: ${received.details}`;
     return { code: GrpcStatus.UNAVAILABLE, message, details };
+  }
+  const http = details === undefined ? httpWords.exec(received.details)?.[1] : undefined;
+  if (http !== undefined) {
+    const message = `a proxy or a web server has answered in place of a broker, with HTTP status ${http}`;
+    return { code: httpRefusals.includes(http) ? received.code : GrpcStatus.UNAVAILABLE, message };
   }
   return {
     code: received.code,
