@@ -1,5 +1,4 @@
 /** A channel that carries the streams of several users: how many there are, and whether any of them hears something. */
-import { limits } from '../../proto/model/limits.ts';
 import type {
   RpcChannel,
   RpcHeaders,
@@ -8,8 +7,11 @@ import type {
   StreamMethod,
 } from '../../proto/ports/rpc.ts';
 
-/** HTTP/2 lets a stream beyond the broker's bound wait without a word; and each user may need one more, for a probe. */
-const streamsMax = limits.rpcStreamsPerConnectionMax / 2;
+/**
+ * HTTP/2 lets a stream beyond the other side's bound wait without a word. A broker takes more, but a proxy before it
+ * may take the 100 that the standard recommends at least; and each user may need one more, for a probe.
+ */
+const streamsMax = 100 / 2;
 
 export class SharedChannel {
   readonly channel: RpcChannel;

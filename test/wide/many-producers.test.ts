@@ -1,12 +1,13 @@
-/** Each producer keeps a stream open to each leader, and a connection of HTTP/2 takes only so many. */
+/** Each producer keeps a stream open to each leader, and a connection of HTTP/2 takes only so many: 100 at some proxies. */
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { proxiedNode } from './proxied-node.ts';
 
 it('a client has more producers than a connection takes streams, and none loses its connection', async () => {
-  await using cluster = await startCluster();
-  await using hw = await connect({ brokers: cluster.brokers });
+  const { address, proxy } = await proxiedNode();
+  proxy.updateSettings({ maxConcurrentStreams: 100 });
+  await using hw = await connect({ brokers: [address] });
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   const codes = new Set<string>();
   const producers = Array.from({ length: limits.rpcStreamsPerConnectionMax + 50 }, () =>

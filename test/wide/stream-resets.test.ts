@@ -4,22 +4,15 @@
  */
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
-import { freePorts } from '../../broker/main/free-ports.ts';
 import { connect } from '../../client/index.ts';
-import { grpcProxy } from '../golden/grpc-proxy.ts';
+import { proxiedNode } from './proxied-node.ts';
 
 const records = 200;
 
 it.each(['CANCEL', 'INTERNAL_ERROR', 'PROTOCOL_ERROR', 'NO_ERROR'] as const)(
   'every record is written once and handled where streams are reset with %s',
   async (name) => {
-    const [front = 0] = await freePorts(1);
-    const address = `127.0.0.1:${front}`;
-    const cluster = await startCluster({ nodes: 1, settings: { 'advertised-listen': address } });
-    onTestFinished(() => cluster.close());
-    const proxy = await grpcProxy(front, Number(cluster.brokers[0]?.split(':')[1]), []);
-    onTestFinished(() => void proxy.close());
+    const { address, proxy } = await proxiedNode();
     const called = new Set<string | undefined>();
     let parts = 0;
     let resets = 0;
