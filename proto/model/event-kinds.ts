@@ -8,6 +8,7 @@ export const eventKinds = [
   'broker-stopping',
   'broker-intent-changed',
   'broker-removed',
+  'address-shared',
   'topic-created',
   'topic-deleted',
   'topic-altered',

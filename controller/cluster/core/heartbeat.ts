@@ -8,6 +8,7 @@ import {
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
+import { hostPort } from '../../../proto/model/host-port.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
@@ -63,7 +64,10 @@ export function decideHeartbeat(
     return decided(
       answer(false),
       [record('brokerUnfenced', named)],
-      [{ ...event, evidence: { brokerEpoch, revision } } as EventDraft],
+      [
+        { ...event, evidence: { brokerEpoch, revision } } as EventDraft,
+        ...sharedAddress(image, broker),
+      ],
     );
   }
   if (request.diskFailing) {
@@ -110,6 +114,26 @@ export function registeredBroker(
     `broker ${nodeId} is registered under epoch ${registered}, not ${brokerEpoch}`,
     { nodeId, brokerEpoch, registered },
   );
+}
+
+/**
+ * Clients reach only one of two brokers that advertise the same address, and all else looks well. It is told and not
+ * refused: a broker that has just died may have left its address to this one.
+ */
+function sharedAddress(image: MetadataImage, broker: BrokerImage): EventDraft[] {
+  const address = hostPort(broker);
+  const other = [...image.brokers.values()].find(
+    (one) => one.state === 'active' && hostPort(one) === address,
+  );
+  if (other === undefined) return [];
+  return [
+    {
+      kind: 'address-shared',
+      subject: `broker ${broker.nodeId}`,
+      reason: `broker ${other.nodeId} advertises the same address, so clients reach only one of them: each needs an advertised-listen of its own`,
+      evidence: { address, other: other.nodeId },
+    },
+  ];
 }
 
 /** Stopping waits for the leaderships that somebody else can take, not for the others. */

@@ -86,6 +86,28 @@ describe('a cluster', () => {
   });
 });
 
+describe('the address of a broker', () => {
+  const told = ({ events }: DecisionWorld) =>
+    events.filter(({ kind }) => kind === 'address-shared');
+
+  it('is told of when another one that serves has it too', () => {
+    const world = new DecisionWorld();
+    world.restart(2, 2);
+    expect(told(world)).toEqual([]);
+    world.restart(2, 3, { port: world.broker(3).port });
+    expect(told(world)).toMatchObject([
+      { subject: 'broker 2', evidence: { address: 'localhost:9003', other: 3 } },
+    ]);
+  });
+
+  it('may be taken over from one that is fenced', () => {
+    const world = new DecisionWorld();
+    world.heartbeat(3, { diskFailing: true });
+    world.restart(2, 2, { port: world.broker(3).port });
+    expect(told(world)).toEqual([]);
+  });
+});
+
 describe('a forwarded request', () => {
   it('is remembered with its change and answered as the first time', () => {
     const world = new DecisionWorld();
