@@ -82,6 +82,11 @@ export class Client implements AsyncDisposable {
     );
   }
 
+  /** While no broker answers: why the last one did not. The client goes on trying. */
+  get outage(): HighwaterError | undefined {
+    return this.#parts.metadata.outage;
+  }
+
   /** A producer; it shares the client's connections. */
   producer(options: ProducerOptions = {}): Producer {
     this.#checkOpen();

@@ -7,6 +7,7 @@ import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
 import { isHostPort } from '../connection/checked-input.ts';
+import { outageNotes } from './outage-notes.ts';
 import { UsageError, type VerbInput, type VerbOption } from './verb.ts';
 
 /** Options of every verb that speaks to a cluster. */
@@ -74,6 +75,7 @@ export async function withClient<Result>(
   const clock = input.machine?.clock ?? nodeClock;
   const doubt = clock.after(doubtMs, () => void noteLostQuorum(client, input));
   try {
+    using _notes = outageNotes(input, client);
     return await run(client);
   } finally {
     doubt.cancel();

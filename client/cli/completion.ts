@@ -109,19 +109,26 @@ function zshScript(places: readonly Place[]): string {
   ].join('\n');
 }
 
+/** By the words in their order: what fish has for this takes `bench consume` for `consume` too. */
 function fishScript(places: readonly Place[]): string {
-  const lines = places.flatMap(({ after, choices }) => {
-    const seen = after.split(' ').map((word) => `__fish_seen_subcommand_from ${word}`);
-    return choices.map(({ word, meaning, takesValue }) => {
+  const lines = places.flatMap(({ after, choices }) =>
+    choices.map(({ word, meaning, takesValue }) => {
       const isOption = word.startsWith('--');
       const what = isOption ? `-l ${word.slice(2)}${takesValue ? ' -r' : ''}` : `-a ${word}`;
-      const others = choices.map((one) => one.word).join(' ');
-      const open = isOption ? [] : [`not __fish_seen_subcommand_from ${others}`];
-      const when = after === '' ? '__fish_use_subcommand' : [...seen, ...open].join('; and ');
+      const when = `__highwater_after "${after}"${isOption ? ` "${after} *"` : ''}`;
       return `complete -c highwater -n ${quoted(when)} ${what} -d ${quoted(meaning)}`;
-    });
-  });
-  return ['complete -c highwater -f', ...lines, ''].join('\n');
+    }),
+  );
+  return [
+    'function __highwater_after',
+    '  set -l words (commandline -opc)',
+    '  switch "$words[2..-1]"; case $argv; return 0; end',
+    '  return 1',
+    'end',
+    'complete -c highwater -f',
+    ...lines,
+    '',
+  ].join('\n');
 }
 
 /** Behind one of these comes its value, of which only the shell may know anything: the name of a file. */

@@ -79,6 +79,11 @@ export class MetadataWatch {
     return this.#lastError;
   }
 
+  /** The last error, once every known broker was tried in vain; until one answers. */
+  get outage(): HighwaterError | undefined {
+    return this.#failures >= this.#rotation.addresses.length ? this.#lastError : undefined;
+  }
+
   /** The address of the last broker that has told what it knows, be that nothing. */
   get lastHeard(): string | undefined {
     return this.#lastHeard;

@@ -35,7 +35,7 @@ it('zsh and fish know every verb and every option', () => {
     for (const word of verb.name.split(' ')) expect(fish).toContain(` -a ${word} `);
     for (const { name } of verb.options) {
       expect(zsh).toContain(`'--${name}:`);
-      expect(fish).toContain(` -l ${name} `);
+      expect(fish).toContain(`after "${verb.name}" "${verb.name} *"' -l ${name} `);
     }
   }
 });

@@ -1,0 +1,16 @@
+/** For what a verb tells of while it waits: it looks, since nothing calls back when nothing happens. */
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import type { VerbInput } from './verb.ts';
+
+const lookMs = 1_000;
+
+/** Looks until it is disposed of. */
+export function eachSecond({ machine }: VerbInput, look: () => void): Disposable {
+  const clock = machine?.clock ?? nodeClock;
+  const again = (): void => {
+    timer = clock.after(lookMs, again);
+    look();
+  };
+  let timer = clock.after(lookMs, again);
+  return { [Symbol.dispose]: () => timer.cancel() };
+}
