@@ -51,7 +51,7 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   );
   addReplicationMetrics(registry, source);
   addDiskGauges(registry, source);
-  addMaintenanceGauges(registry, source);
+  addMaintenanceTotals(registry, source);
   return registry;
 }
 
@@ -69,7 +69,7 @@ function addDiskGauges(registry: MetricsRegistry, source: NodeMetricsSource): vo
 }
 
 /** Counted since the process began. */
-function addMaintenanceGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
+function addMaintenanceTotals(registry: MetricsRegistry, source: NodeMetricsSource): void {
   const rows: readonly (readonly [name: string, help: string, key: keyof MaintenanceCounts])[] = [
     ['compaction_passes', 'Passes of compaction since the start.', 'compactions'],
     ['compaction_bytes', 'Bytes that compaction went through since the start.', 'compactedBytes'],
@@ -78,7 +78,7 @@ function addMaintenanceGauges(registry: MetricsRegistry, source: NodeMetricsSour
     ['log_damages_found', 'Logs in which the search found bad bytes.', 'damagesFound'],
   ];
   for (const [name, help, key] of rows) {
-    registry.gauge(`highwater_${name}`, help, () => source.maintenance()?.[key] ?? 0);
+    registry.total(`highwater_${name}_total`, help, () => source.maintenance()?.[key] ?? 0);
   }
 }
 
