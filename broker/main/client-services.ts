@@ -1,17 +1,20 @@
 /** What a broker offers to clients: every public service, joined to the parts of the role behind it. */
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer } from '../access/authorizer.ts';
 import { revocableStreams } from '../access/revocable-streams.ts';
 import { GroupCoordinator } from '../group/group-coordinator.ts';
 import { createGroupsTopic } from '../group/internal-topic.ts';
+import type { DataDirectory } from '../log/data-directory.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';
 import { timedCalls } from '../metrics/timed-calls.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import type { PartitionTable } from '../partitions/partition-table.ts';
 import { ActiveController } from '../services/active-controller.ts';
+import { addressedCalls } from '../services/addressed-calls.ts';
 import { registerAdmin } from '../services/admin-service.ts';
 import { awaitRevision } from '../services/await-revision.ts';
 import { ControllerForward } from '../services/controller-forward.ts';
@@ -28,6 +31,7 @@ import type { Machine } from './machine.ts';
 
 export interface ClientServicesOptions {
   readonly nodeId: NodeId;
+  readonly directory: DataDirectory;
   readonly machine: Machine;
   readonly authorizer: Authorizer;
   readonly source: ImageSource;
@@ -45,7 +49,10 @@ export function serveClients(
 ): GroupCoordinator {
   const { nodeId, machine, authorizer, source, links, table, brokerEpoch, traffic } = options;
   const { clock, random, logger } = machine;
-  const registry = timedCalls(revocableStreams(server, authorizer), clock, traffic);
+  const { identity } = options.directory;
+  invariant(identity !== undefined, 'a broker that serves belongs to a cluster');
+  const addressed = addressedCalls(server, identity.clusterId, nodeId);
+  const registry = timedCalls(revocableStreams(addressed, authorizer), clock, traffic);
   const image = () => source.image;
   const partitions = hostedPartitions(nodeId, image, table);
   const controller = new ActiveController({ links, source, clock });

@@ -61,8 +61,7 @@ export class AdminCalls {
         throwIfAborted(limits.signal);
         this.#channels.checkOpen();
         const leftMs = deadlineMs - clock.now();
-        if (leftMs <= 0)
-          throw last ?? new HighwaterError('DEADLINE_EXCEEDED', 'no broker answered');
+        if (leftMs <= 0) throw last ?? nobodyToAsk(this.#metadata.lastError);
         // A broker may take long; one that is silent on its metadata as well is not worth the wait.
         const doubt = clock.after(doubtMs, () => this.#metadata.suspect());
         let address: string | undefined;
@@ -124,6 +123,12 @@ export class AdminCalls {
     const deadlineMs = this.#machine.clock.now() + timeoutMs;
     await this.#metadata.reached((view) => view.revision >= revision, deadlineMs, signal);
   }
+}
+
+/** No attempt was made, since no broker was followed: why not is all that there is to tell. */
+function nobodyToAsk(cause: HighwaterError | undefined): HighwaterError {
+  const why = cause === undefined ? '' : `: ${cause.message}`;
+  return new HighwaterError('DEADLINE_EXCEEDED', `no broker answered${why}`, { cause });
 }
 
 /** What several attempts say together: an answer rather than silence, and unsure if one of them is. */

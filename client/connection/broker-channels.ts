@@ -15,6 +15,7 @@ import type {
   RpcHeaders,
   UnaryMethod,
 } from '../../proto/ports/rpc.ts';
+import { addressedChannel, type KnownCluster } from './addressed-channel.ts';
 import { answers, probeMs } from './probe.ts';
 import { SharedChannel } from './shared-channel.ts';
 
@@ -37,6 +38,7 @@ export class BrokerChannels {
   readonly #closing = new Set<Promise<void>>();
   /** Those that are asked at present whether anybody is there. */
   readonly #inDoubt = new Set<RpcChannel>();
+  #known: KnownCluster = { clusterId: '', brokers: new Map() };
   #isClosed = false;
 
   constructor(connector: RpcConnector, headers: RpcHeaders) {
@@ -61,7 +63,7 @@ export class BrokerChannels {
       const key = `${purpose} ${address} ${number}`;
       let shared = this.#channels.get(key);
       if (shared === undefined) {
-        shared = new SharedChannel(this.#connector.connect(address, purpose), this.headers);
+        shared = new SharedChannel(this.#connect(address, purpose), this.headers);
         this.#channels.set(key, shared);
       }
       if (!shared.isFull) return shared;
@@ -100,7 +102,7 @@ export class BrokerChannels {
 
   /** A channel of its own, for a flow that must not share one; closed by `drop`. */
   open(address: string, purpose: ChannelPurpose): RpcChannel {
-    const channel = this.#connector.connect(address, purpose);
+    const channel = this.#connect(address, purpose);
     this.#own.add(channel);
     return channel;
   }
@@ -112,6 +114,11 @@ export class BrokerChannels {
       if (known.channel === channel) this.#channels.delete(key);
     }
     this.#close(channel);
+  }
+
+  /** Calls from here on are meant for these. */
+  expect(known: KnownCluster): void {
+    this.#known = known;
   }
 
   /** Drops the shared channels to all other addresses. */
@@ -128,6 +135,16 @@ export class BrokerChannels {
     this.#own.clear();
     this.#channels.clear();
     await Promise.all(this.#closing);
+  }
+
+  /** One that leads to somebody else is dropped: the next looks the name up again. */
+  #connect(address: string, purpose: ChannelPurpose): RpcChannel {
+    const channel: RpcChannel = addressedChannel(
+      this.#connector.connect(address, purpose),
+      () => this.#known,
+      () => this.drop(channel),
+    );
+    return channel;
   }
 
   /** A broker that is only slow with one call keeps its channel, and the other calls on it. */

@@ -200,6 +200,7 @@ export class MetadataWatch {
     this.#lastHeard = open.address;
     const before = this.#view;
     this.#view = applyUpdate(before, update);
+    this.#options.channels.expect(this.#view);
     if (this.#view.brokers !== before.brokers) this.#learnBrokers();
     if (this.#view !== before) for (const listener of [...this.#listeners]) listener();
     if (update.stale) this.#leaveStale(open);
