@@ -15,7 +15,8 @@ import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { PeerAddress } from '../../ports/link.ts';
 import type { Logger } from '../../ports/logger.ts';
-import { shareConnections } from '../../ports/node/connection-shares.ts';
+import { type ConnectionBounds, shareConnections } from '../../ports/node/connection-shares.ts';
+import { NameLookups } from '../../ports/node/name-lookups.ts';
 import { tlsRules } from '../../ports/node/tls-rules.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
@@ -36,6 +37,8 @@ export interface TcpNetworkOptions {
   readonly credentials?: LinkCredentials;
   /** The authority signs clients as well: only a certificate that names a server's use is a node's. */
   readonly isSharedWithClients?: boolean;
+  /** Where they differ from proto/model/limits.ts. */
+  readonly bounds?: Pick<ConnectionBounds, 'connectionsMax' | 'addressMax'>;
 }
 
 export interface TcpNetwork extends WireNetwork {
@@ -46,6 +49,7 @@ export interface TcpNetwork extends WireNetwork {
 export function createTcpNetwork(given: TcpNetworkOptions): TcpNetwork {
   let options = given;
   const servers = new Set<tls.Server>();
+  const lookup = lookupBy(new NameLookups(given.clock, given.logger));
   return {
     listen: (host, port, accept) => {
       const server = createServer(options, accept);
@@ -55,7 +59,7 @@ export function createTcpNetwork(given: TcpNetworkOptions): TcpNetwork {
       }
       return listen(server, options, { host, port });
     },
-    dial: (to, handlers) => dial(options, to, handlers),
+    dial: (to, handlers) => dial(options, to, handlers, lookup),
     renew(credentials) {
       if (options.credentials === undefined) return;
       options = { ...options, credentials };
@@ -68,12 +72,13 @@ type Accept = (wire: Wire) => WireHandlers;
 
 function listen(
   server: net.Server,
-  { clock, logger }: TcpNetworkOptions,
+  { clock, logger, bounds }: TcpNetworkOptions,
   at: { readonly host: string; readonly port: number },
 ): Promise<WireListener> {
   shareConnections(server, {
     connectionsMax: limits.linkConnectionsMax,
     addressMax: limits.linkConnectionsPerAddressMax,
+    ...bounds,
     name: 'link',
     logger,
   });
@@ -164,9 +169,14 @@ function mayServe({ ext_key_usage: uses }: tls.PeerCertificate): boolean | undef
   return uses?.some((use) => serverUses.includes(use));
 }
 
-function dial(options: TcpNetworkOptions, to: PeerAddress, handlers: WireHandlers): Wire {
+function dial(
+  options: TcpNetworkOptions,
+  to: PeerAddress,
+  handlers: WireHandlers,
+  lookup: net.LookupFunction,
+): Wire {
   const { clock, credentials } = options;
-  const at = { host: to.host, port: to.port };
+  const at = { host: to.host, port: to.port, lookup, autoSelectFamily: true };
   const state = { remote: hostPort(to), isOpen: false };
   if (credentials === undefined) {
     let wire: TcpWire | undefined;
@@ -185,6 +195,16 @@ function dial(options: TcpNetworkOptions, to: PeerAddress, handlers: WireHandler
   wire.readChunks();
   socket.once('secureConnect', () => wire.opened());
   return wire;
+}
+
+/** For sockets that try every address of a name (`autoSelectFamily`). */
+function lookupBy(lookups: NameLookups): net.LookupFunction {
+  return (host, { hints }, callback) => {
+    lookups.addressesOf(host, hints).then(
+      (addresses) => callback(null, addresses),
+      (error: NodeJS.ErrnoException) => callback(error, []),
+    );
+  };
 }
 
 function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions & {

@@ -16,7 +16,8 @@ export class TcpWire implements Wire {
   readonly #clock: Clock;
   #handlers: WireHandlers | undefined;
   #isOpen: boolean;
-  #error: NodeJS.ErrnoException | undefined;
+  /** One, or one for each address of a name that was dialled. */
+  #errors: readonly NodeJS.ErrnoException[] = [];
 
   constructor(
     socket: Socket,
@@ -34,7 +35,7 @@ export class TcpWire implements Wire {
     this.#handlers = handlers;
     const socket = this.#socket;
     socket.on('error', (error) => {
-      this.#error = error;
+      this.#errors = error instanceof AggregateError ? error.errors : [error];
     });
     socket.on('close', () => this.#closed());
   }
@@ -91,17 +92,22 @@ export class TcpWire implements Wire {
   #closed(): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;
-    const detail = this.#error === undefined ? undefined : this.#error.message;
-    handlers?.onClose(this.#reason(), detail);
+    const detail = this.#errors.map(({ message }) => message).join('; ');
+    handlers?.onClose(this.#reason(), detail === '' ? undefined : detail);
   }
 
   #reason(): WireCloseReason {
-    const code = this.#error?.code ?? '';
     if (this.#isOpen) return 'closed';
-    if (code === 'ECONNREFUSED') return 'refused';
-    if (code === 'ECONNRESET') return 'closed';
-    return unreachableCodes.has(code) ? 'unreachable' : 'mismatch';
+    const [reason = 'unreachable', ...others] = this.#errors.map(reasonOfDial);
+    // A refusal says that a process is gone: not while it may listen at an address that did not answer.
+    return others.every((other) => other === reason) ? reason : 'unreachable';
   }
+}
+
+function reasonOfDial({ code = '', syscall }: NodeJS.ErrnoException): WireCloseReason {
+  if (code === 'ECONNREFUSED') return 'refused';
+  if (code === 'ECONNRESET') return 'closed';
+  return syscall === 'getaddrinfo' || unreachableCodes.has(code) ? 'unreachable' : 'mismatch';
 }
 
 /**
@@ -138,8 +144,6 @@ const unreachableCodes = new Set([
   'ENETUNREACH',
   'ENETDOWN',
   'EADDRNOTAVAIL',
-  'ENOTFOUND',
-  'EAI_AGAIN',
   'EINVAL',
   'EPERM',
   'EACCES',

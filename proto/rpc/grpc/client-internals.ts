@@ -2,13 +2,15 @@
  * The places where a grpc-js channel has no public option for what Highwater needs (grpc-js 1.14). A connection that
  * is being made to somebody who does not answer, be it by TCP or TLS, outlives the channel that began it, and its
  * process with it. So does one that was made, until the server has closed its side too. And a server without a name is
- * asked for by its address, which TLS does not allow: Node warns of it.
+ * asked for by its address, which TLS does not allow: Node warns of it. And each channel looks its name up by
+ * itself, so that one that is given up for a slow resolver is followed by one that waits as long.
  *
  * Feature-detected: a grpc-js without these fields works as it does by itself.
  */
 import type { Channel, ChannelCredentials } from '@grpc/grpc-js';
-import { isAddress } from '../../model/host-port.ts';
+import { type Address, isAddress } from '../../model/host-port.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { NameLookups } from '../../ports/node/name-lookups.ts';
 import { type ClosingSocket, linger } from './linger.ts';
 
 interface SecureConnector {
@@ -25,8 +27,14 @@ interface Connector {
   tcpConnect?(...given: readonly unknown[]): Promise<ClosingSocket>;
 }
 
+interface Resolver {
+  readonly port?: number;
+  lookup?(host: string): Promise<Address[]>;
+}
+
 interface ChannelInternals {
   readonly internalChannel?: {
+    readonly resolvingLoadBalancer?: { readonly innerResolver?: Resolver };
     readonly subchannelPool?: {
       getOrCreateSubchannel?(...given: readonly unknown[]): { readonly connector?: Connector };
     };
@@ -45,6 +53,16 @@ export function omitAddressNames(credentials: ChannelCredentials): void {
     if (isAddress(connectionOptions?.servername ?? '')) delete connectionOptions?.servername;
     return connector;
   };
+}
+
+/** Lets a channel that has had no call yet find the addresses of its name by these. */
+export function shareLookups(channel: Channel, lookups: NameLookups): void {
+  const { internalChannel } = channel as unknown as ChannelInternals;
+  const resolver = internalChannel?.resolvingLoadBalancer?.innerResolver;
+  const port = resolver?.port;
+  if (resolver?.lookup === undefined || port === undefined) return;
+  resolver.lookup = async (host) =>
+    (await lookups.addressesOf(host)).map(({ address }) => ({ host: address, port }));
 }
 
 /** Follows the connections that a channel makes. The result ends them, and those that would begin. */

@@ -5,9 +5,10 @@ import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { type Logger, silentLogger } from '../../ports/logger.ts';
+import { NameLookups } from '../../ports/node/name-lookups.ts';
 import type { RpcChannel, RpcConnector } from '../../ports/rpc.ts';
 import { CallChannel } from '../call/call-channel.ts';
-import { followConnections, omitAddressNames } from './client-internals.ts';
+import { followConnections, omitAddressNames, shareLookups } from './client-internals.ts';
 import { GrpcClientTransport } from './client-transport.ts';
 import { proveRopeSupport } from './rope-support.ts';
 
@@ -36,10 +37,12 @@ export interface GrpcConnectorOptions {
 export class GrpcConnector implements RpcConnector {
   readonly #options: GrpcConnectorOptions;
   readonly #logger: Logger;
+  readonly #lookups: NameLookups;
 
   constructor(options: GrpcConnectorOptions) {
     this.#options = options;
     this.#logger = options.logger ?? silentLogger;
+    this.#lookups = new NameLookups(options.clock, this.#logger);
     void proveRopeSupport(this.#logger);
   }
 
@@ -50,6 +53,7 @@ export class GrpcConnector implements RpcConnector {
       settings === undefined ? ChannelCredentials.createInsecure() : credentialsOf(settings);
     omitAddressNames(credentials);
     const channel = new Channel(address, credentials, this.#channelOptions(settings));
+    shareLookups(channel, this.#lookups);
     const endConnections = followConnections(channel, clock);
     return new CallChannel({
       address,
@@ -75,6 +79,7 @@ export class GrpcConnector implements RpcConnector {
       'grpc.enable_retries': 0,
       // -1: nothing fits, not even an empty message, so that a message is reported as sent when it is.
       'grpc.per_rpc_retry_buffer_size': -1,
+      // `https_proxy` and its like are set for the web; brokers are dialled directly, as Kafka's are.
       'grpc.enable_http_proxy': 0,
       'grpc.service_config_disable_resolution': 1,
       'grpc.keepalive_time_ms': limits.rpcKeepaliveMs,
