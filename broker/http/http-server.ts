@@ -39,7 +39,11 @@ export interface HttpBounds {
 }
 
 /** Health checks need a place as well: whoever watches a node that does not answer takes it for dead. */
-const defaultBounds: HttpBounds = { connectionsMax: 512, addressMax: 128, silentMsMax: 30_000 };
+export const defaultHttpBounds: HttpBounds = {
+  connectionsMax: 512,
+  addressMax: 128,
+  silentMsMax: 30_000,
+};
 const patience = {
   headersTimeout: 5_000,
   requestTimeout: 10_000,
@@ -50,7 +54,7 @@ const patience = {
 /** A server without routes; with `tls` it speaks HTTPS alone. */
 export function createHttpServer(
   logger: Logger,
-  bounds = defaultBounds,
+  bounds = defaultHttpBounds,
   tls?: RenewedTls,
 ): HttpServer {
   const routes = new Map<string, HttpHandler>();

@@ -42,6 +42,7 @@ import {
   openCertificates,
   speaksHttps,
 } from './certificates.ts';
+import { shareOpenFiles } from './open-files.ts';
 
 /** The rules of the cores that can be broken, to see whether anybody notices. */
 export interface NodeRules {
@@ -110,6 +111,7 @@ export function createNodeMachine(
   const certificates = openCertificates(settings, node);
   const looks = [() => certificates?.renew()];
   const tls = certificates === undefined ? undefined : tlsForClients(certificates, settings);
+  const shares = shareOpenFiles(kernelText('/proc/self/limits'));
   return {
     clock,
     random: nodeRandom,
@@ -120,18 +122,19 @@ export function createNodeMachine(
       logger: node,
       clock,
       isSharedWithClients: isSharedWithClients(settings),
+      bounds: shares.link,
     }),
     createRpcServer: (isReady, identify) =>
-      createServer(tls, { logger: node, clock, isReady, identify }),
+      createServer(tls, { logger: node, clock, isReady, identify, bounds: shares.rpc }),
     certificates,
     onRenewal: (look) => looks.push(look),
     renew() {
       for (const look of looks) look();
     },
     createHttpServer: () =>
-      createHttpServer(node, undefined, speaksHttps(settings) ? tls : undefined),
+      createHttpServer(node, shares.http, speaksHttps(settings) ? tls : undefined),
     bootId: bootId(),
-    logLimits: limitsByOpenFiles(),
+    logLimits: shares.logs,
     absolutePath: (path) => resolve(path),
     readText: (path) => readFileSync(path, 'utf8'),
     flushLog: flush,
@@ -202,12 +205,6 @@ function linkCredentials(certificates: Certificates | undefined): LinkCredential
 /** Without one a power loss cannot be told from a crash: every unclean stop counts as one. */
 function bootId(): string {
   return kernelText('/proc/sys/kernel/random/boot_id').trim();
-}
-
-/** Quiet logs may keep half of the files open that the process may have; where that is not told, the default holds. */
-function limitsByOpenFiles(): Partial<LogLimits> {
-  const told = /^Max open files +(\d+)/m.exec(kernelText('/proc/self/limits'));
-  return told === null ? {} : { awakeLogsMax: Math.floor(Number(told[1]) / 2) };
 }
 
 /** What Linux tells in a file; nothing elsewhere, or where it may not be read. */
