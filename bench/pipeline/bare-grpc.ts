@@ -28,7 +28,10 @@ const options = {
 };
 
 export function openStream(port: number): ClientDuplexStream<Buffer, Buffer> {
-  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), options);
+  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+    ...options,
+    'grpc.enable_http_proxy': 0,
+  });
   const { path, requestSerialize, responseDeserialize } = bareMethod.produce;
   return client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
 }

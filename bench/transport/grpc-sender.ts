@@ -90,7 +90,9 @@ function sendOurs(request: SendRequest): Promise<Tally> {
 let bare: ClientDuplexStream<Buffer, Buffer> | undefined;
 
 function openBare(port: number): ClientDuplexStream<Buffer, Buffer> {
-  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {});
+  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+    'grpc.enable_http_proxy': 0,
+  });
   const { path, requestSerialize, responseDeserialize } = bareMethod.pour;
   return client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
 }

@@ -56,7 +56,7 @@ def records(data):
         at += 12 + length
 
 
-with grpc.insecure_channel(sys.argv[2]) as channel:
+with grpc.insecure_channel(sys.argv[2], [("grpc.enable_http_proxy", 0)]) as channel:
     created = admin_pb2_grpc.AdminServiceStub(channel).CreateTopic(
         admin_pb2.CreateTopicRequest(name=TOPIC, partitions=1, replication_factor=3), timeout=10
     )
@@ -72,7 +72,7 @@ with grpc.insecure_channel(sys.argv[2]) as channel:
         time.sleep(0.02)
     leader = next(one for one in view.brokers if one.node_id == partition.leader)
 
-with grpc.insecure_channel(f"{leader.host}:{leader.port}") as channel:
+with grpc.insecure_channel(f"{leader.host}:{leader.port}", [("grpc.enable_http_proxy", 0)]) as channel:
     plain = [
         produce_pb2.PlainRecord(
             key=f"k{number}".encode(),

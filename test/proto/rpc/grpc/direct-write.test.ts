@@ -78,6 +78,7 @@ describe('the framing of a batch', () => {
     await bed.start();
     const credentials = ChannelCredentials.createInsecure();
     const channel = new Channel(`127.0.0.1:${bed.port}`, credentials, {
+      'grpc.enable_http_proxy': 0,
       'grpc.enable_retries': 0,
       'grpc.per_rpc_retry_buffer_size': -1,
     });
