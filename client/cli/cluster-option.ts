@@ -2,13 +2,12 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { limits } from '../../proto/model/limits.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
 import { isHostPort } from '../connection/checked-input.ts';
 import { outageNotes } from './outage-notes.ts';
-import { UsageError, type VerbInput, type VerbOption } from './verb.ts';
+import { clockOf, UsageError, type VerbInput, type VerbOption } from './verb.ts';
 
 /** Options of every verb that speaks to a cluster. */
 export const clusterOptions: readonly VerbOption[] = [
@@ -72,7 +71,7 @@ export async function withClient<Result>(
   const client = await (input.machine === undefined
     ? connect({ ...options, ...(tls === undefined ? {} : { tls }) })
     : openClient(input.machine, options));
-  const clock = input.machine?.clock ?? nodeClock;
+  const clock = clockOf(input);
   const doubt = clock.after(doubtMs, () => void noteLostQuorum(client, input));
   try {
     using _notes = outageNotes(input, client);

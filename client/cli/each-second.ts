@@ -1,12 +1,11 @@
 /** For what a verb tells of while it waits: it looks, since nothing calls back when nothing happens. */
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import type { VerbInput } from './verb.ts';
+import { clockOf, type VerbInput } from './verb.ts';
 
 const lookMs = 1_000;
 
 /** Looks until it is disposed of. */
-export function eachSecond({ machine }: VerbInput, look: () => void): Disposable {
-  const clock = machine?.clock ?? nodeClock;
+export function eachSecond(input: VerbInput, look: () => void): Disposable {
+  const clock = clockOf(input);
   const again = (): void => {
     timer = clock.after(lookMs, again);
     look();

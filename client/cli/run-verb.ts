@@ -1,11 +1,10 @@
 /** Runs one verb: arguments in, exit code out, every failure told in one place. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import { parseArguments } from './arguments.ts';
 import { verbHelp } from './help.ts';
 import { createOutput, type Output, OutputClosed, type Sink } from './output.ts';
-import { exitCodes, type NamedVerb, UsageError } from './verb.ts';
+import { clockOf, exitCodes, type NamedVerb, UsageError } from './verb.ts';
 
 export interface VerbHost {
   readonly out: Sink;
@@ -46,7 +45,7 @@ export async function runVerb(
     resultsEnd.signal.aborted ? exitCodes.done : tellFailure(caught, typed),
   );
   // What the last write met is told in the turn after it.
-  const clock = host.machine?.clock ?? nodeClock;
+  const clock = clockOf(host);
   await new Promise<void>((resolve) => clock.soon(resolve));
   const why: unknown = resultsEnd.signal.reason;
   // A reader that has left took what it wanted.

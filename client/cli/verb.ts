@@ -2,6 +2,8 @@
  * One verb of the command line: what it takes, what it does, how it is explained. The parser, `--help`
  * and shell completion are all made from these values.
  */
+import type { Clock } from '../../proto/ports/clock.ts';
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import type { Output } from './output.ts';
 
@@ -75,3 +77,8 @@ export const exitCodes = {
   /** Ended by SIGINT. */
   interrupted: 130,
 } as const;
+
+/** What a verb waits by: the clock of the machine that it was given, or the real one. */
+export function clockOf({ machine }: Pick<VerbInput, 'machine'>): Clock {
+  return machine?.clock ?? nodeClock;
+}

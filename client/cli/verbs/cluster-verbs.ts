@@ -1,13 +1,12 @@
 /** `highwater cluster …`: what the cluster looks like, and moving things in it. */
 
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import type { BrokerInfo, LossPreviewInfo, PartitionRef } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { clusterOptions, nodeText, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
 import type { Output } from '../output.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { nodeList, noteAge } from './topic-verbs.ts';
 
 export const clusterDescribeVerb: Verb = {
@@ -229,7 +228,7 @@ export async function untilNone(
     if (left === 0) return left;
     if (left !== told) input.output.note(progress(left));
     told = left;
-    await pause(input.machine?.clock ?? nodeClock, 500, input.signal);
+    await pause(clockOf(input), 500, input.signal);
   }
 }
 

@@ -2,7 +2,6 @@
 import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { compressionNames } from '../../../proto/wire/compression-id.ts';
 import { orAborted, pause, untilAborted } from '../../connection/waiting.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
@@ -12,7 +11,7 @@ import { choiceOf, clusterOptions, pairsOf, wholeNumber, withClient } from '../c
 import { linesOf } from '../lines.ts';
 import { recordOfJson } from '../record-json.ts';
 import { standardInput } from '../standard-input.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { interruptedMs, waitNotes } from '../waiting-records.ts';
 
 const formats = ['lines', 'ndjson'] as const;
@@ -143,8 +142,7 @@ async function* linesUntilFailure(input: VerbInput, writer: BulkWriter): AsyncGe
   const over = new AbortController();
   const signal = AbortSignal.any([input.signal, over.signal]);
   const failure = async (): Promise<void> => {
-    while (writer.failedCount === 0)
-      await pause(input.machine?.clock ?? nodeClock, progressMs, signal);
+    while (writer.failedCount === 0) await pause(clockOf(input), progressMs, signal);
     over.abort();
   };
   failure().catch(() => undefined);

@@ -1,11 +1,10 @@
 /** `highwater cluster spread`: a new broker takes its share of what is there, some partitions at a time. */
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
 import type { Output } from '../output.ts';
-import { exitCodes, type Verb, type VerbInput } from '../verb.ts';
+import { clockOf, exitCodes, type Verb, type VerbInput } from '../verb.ts';
 import { MovesUnderWay } from './moves-under-way.ts';
 
 const everyMs = 500;
@@ -63,7 +62,7 @@ async function spread(client: Client, moves: MovesUnderWay, input: VerbInput): P
         moves.tellWhatGoesOn();
         return exitCodes.failed;
       }
-      await pause(input.machine?.clock ?? nodeClock, everyMs, signal);
+      await pause(clockOf(input), everyMs, signal);
     }
     output.status('');
     if (plan.moves.length === 0) {

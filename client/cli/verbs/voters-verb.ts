@@ -1,10 +1,9 @@
 /** `highwater cluster voters`: who decides, and changing that one at a time. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { clusterOptions, nodeText, withClient } from '../cluster-option.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { noteAge } from './topic-verbs.ts';
 
 export const clusterVotersVerb: Verb = {
@@ -82,7 +81,7 @@ async function change(
 /** Resolves once the broker that is asked knows it too; fails if it does not, as when another voter was elected. */
 async function moveTo(input: VerbInput, client: Client, node: number): Promise<void> {
   const { output, signal } = input;
-  const clock = input.machine?.clock ?? nodeClock;
+  const clock = clockOf(input);
   await client.admin.transferController(node, { signal });
   const giveUpMs = clock.now() + seenMsMax;
   while ((await client.admin.describeCluster({ signal })).controller !== node) {
