@@ -9,10 +9,10 @@ import type { LogBatch } from './log-batch.ts';
 /** Fewer places that stand for nothing are not worth a look at all of them. */
 const emptyMin = 1024;
 /**
- * A batch for so many bytes of the budget. A small one lies in a piece of Node's pool and keeps all 8 KiB of it,
+ * A batch for so many bytes of the budget. A small one lies in a piece of Node's pool and keeps all of it (8 or 64 KiB),
  * alone where writes are rare: by its bytes it would keep a hundred times the budget.
  */
-const bytesPerBatch = 512;
+const bytesPerBatch = Buffer.poolSize / 16;
 /** So many are no burden, however small the budget is. */
 const batchesMin = 1024;
 

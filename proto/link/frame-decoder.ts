@@ -122,7 +122,7 @@ export class FrameDecoder {
   /** The whole payload once its last byte is here. */
   #takePayload(chunk: Buffer): Buffer | undefined {
     if (this.#payloadBytes === 0) return nothing;
-    this.#payload ??= Buffer.allocUnsafe(this.#payloadBytes);
+    this.#payload ??= roomFor(this.#payloadBytes);
     const count = chunk.copy(this.#payload, this.#payloadFilled, this.#at);
     this.#payloadFilled += count;
     this.#at += count;
@@ -137,4 +137,11 @@ export class FrameDecoder {
     this.#payload = undefined;
     this.#payloadFilled = 0;
   }
+}
+
+/** A payload may be kept for long, and with it all of the pool that it lies in: that has grown from 8 to 64 KiB in Node 24. */
+function roomFor(payloadBytes: number): Buffer {
+  return payloadBytes < 4_096
+    ? Buffer.allocUnsafe(payloadBytes)
+    : Buffer.allocUnsafeSlow(payloadBytes);
 }

@@ -9,10 +9,11 @@ import { builtCommand } from '../support/built-command.ts';
 
 const run = promisify(execFile);
 
-/** Runs the command, and tells at its end how many threads the process has. */
+/** Runs the command, and tells at its end how many threads the process has. Node 24 loads modules without making any. */
 const script = `
   process.on('exit', () => console.error(require('node:fs').readdirSync('/proc/self/task').length));
   require(process.argv[1]);
+  require('node:fs').stat('/', () => {});
 `;
 
 async function threadsOf(poolSize: string | undefined): Promise<number> {
