@@ -1,5 +1,6 @@
 /** One client of one cluster: its connections, its view of the metadata, and what it opened. */
 import { HighwaterError } from '../proto/model/errors.ts';
+import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { RpcHeaders } from '../proto/ports/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
@@ -160,12 +161,19 @@ export async function openClient(machine: ClientMachine, given: ClientOptions): 
   }
 }
 
-/** A list that was one text has blanks behind its commas. */
+/** A list that was one text has blanks behind its commas, and an IPv6 host is dialled in brackets. */
 function withPlainAddresses(options: ClientOptions): ClientOptions {
   const { brokers } = options;
   if (!Array.isArray(brokers)) return options;
-  const plain = brokers.map((one: unknown) => (typeof one === 'string' ? one.trim() : one));
+  const plain = brokers.map((one: unknown) =>
+    typeof one === 'string' ? plainAddress(one.trim()) : one,
+  );
   return { ...options, brokers: plain as readonly string[] };
+}
+
+function plainAddress(text: string): string {
+  const address = isHostPort(text) ? parseHostPort(text) : undefined;
+  return address === undefined ? text : hostPort(address);
 }
 
 /** What cannot be meant. A token is never repeated: errors end up in logs. */

@@ -8,7 +8,7 @@ import { startLoneNode } from '../broker/main/lone-node.ts';
 const addresses = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
 const hasIpv6 = addresses.some(({ address }) => address === '::1');
 
-it.skipIf(!hasIpv6)('a client writes to a broker that has an IPv6 address', async () => {
+it.skipIf(!hasIpv6)('a client writes to an IPv6 address, and needs no brackets', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-ipv6-'));
   const node = await startLoneNode(data, {}, '[::1]');
   expect(node.addresses.grpc).toMatch(/^\[::1\]:\d+$/);
@@ -18,6 +18,9 @@ it.skipIf(!hasIpv6)('a client writes to a broker that has an IPv6 address', asyn
   const producer = client.producer({ deliveryTimeoutMs: 5_000 });
   expect(await producer.send({ topic: 'orders', value: 'a' })).toMatchObject({ offset: 0n });
   await client.close();
+  const bare = await connect({ brokers: [node.addresses.grpc.replace('[::1]', '::1')] });
+  expect(await bare.admin.describeTopic('orders')).toMatchObject({ name: 'orders' });
+  await bare.close();
   await node.stop();
   await rm(data, { recursive: true });
 });
