@@ -95,7 +95,7 @@ export const verbs: readonly LazyVerb[] = [
   {
     name: 'cluster elect',
     summary: 'Elect another leader of a partition.',
-    load: async () => (await import('../../client/cli/verbs/cluster-verbs.ts')).clusterElectVerb,
+    load: async () => (await import('../../client/cli/verbs/elect-verb.ts')).clusterElectVerb,
   },
   {
     name: 'cluster reassign',

@@ -1,8 +1,9 @@
 /** What the verbs say of moves and elections that wait, against production nodes. */
 import { expect, it } from 'vitest';
 import type { Verb } from '../../../client/cli/verb.ts';
-import { clusterElectVerb, clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
+import { clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
 import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
+import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
 import { clusterRemoveVerb } from '../../../client/cli/verbs/remove-verb.ts';
 import { clusterSpreadVerb } from '../../../client/cli/verbs/spread-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -60,6 +61,21 @@ it('an election without a leader says what it waits for, and an unclean one who 
   const unclean = await type(clusterElectVerb, 't/0 --unclean');
   expect(unclean).toMatchObject({ code: 0, err: '' });
   expect(unclean.out).toContain('node 3 leads t/0 now');
+});
+
+it('an election ends when the node that was asked for leads', async () => {
+  const { admin, run, type } = await clusterWith([2, 3, 4]);
+  const elected = await type(clusterElectVerb, 't/0 --leader 3');
+  expect(elected).toEqual({ code: 0, out: 'node 3 leads t/0 now\n', err: '' });
+  expect((await run(admin.describeTopic('t'))).partitions[0]?.leader).toBe(3);
+});
+
+it('an election that another node has won fails, and says who leads', async () => {
+  const { cluster, type } = await clusterWith([2, 3, 4]);
+  cluster.world.network.cut(nodeId(1), nodeId(3));
+  const { code, out, err } = await type(clusterElectVerb, 't/0 --leader 3');
+  expect(err).toMatch(/^node 3 does not lead t\/0 after 10 s: node [24] does/);
+  expect({ code, out }).toEqual({ code: 1, out: '' });
 });
 
 it('a change that waits says so where no controller is active, and only there', async () => {

@@ -1,0 +1,151 @@
+/** `highwater cluster elect`: another leader for a partition, what that would cost, and how it ended. */
+import type { LossPreviewInfo, PartitionRef } from '../../admin/cluster-admin.ts';
+import type { PartitionInfo } from '../../admin/topic-admin.ts';
+import type { Client } from '../../client.ts';
+import { pause } from '../../connection/waiting.ts';
+import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
+import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { partitionArgument } from './cluster-verbs.ts';
+
+/** A hand-over takes some milliseconds; where the leader hangs in it, as long as a broker's session. */
+const handOverMsMax = 10_000;
+const lookEveryMs = 100;
+
+export const clusterElectVerb: Verb = {
+  positionals: ['<topic/partition>'],
+  options: [
+    { name: 'leader', value: 'NODE', meaning: 'Who is to lead (default the preferred replica).' },
+    { name: 'dry-run', meaning: 'Only show what each replica would lack.' },
+    { name: 'unclean', meaning: 'Accept the loss that --dry-run shows.' },
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater cluster elect orders/3',
+    'highwater cluster elect orders/3 --leader 2',
+    'highwater cluster elect orders/3 --leader 2 --unclean --dry-run',
+  ],
+  run: (input) =>
+    withClient(input, async (client) => {
+      const target = partitionArgument(input);
+      const leader = wholeNumber(input, 'leader', 1);
+      const before = await partitionOf(client, target, input);
+      checkElection(input, target, before, leader);
+      const { candidates, hindrance } = await client.admin.elect(target, {
+        unclean: input.has('unclean'),
+        dryRun: input.has('dry-run'),
+        signal: input.signal,
+        ...(leader === undefined ? {} : { leader }),
+      });
+      const wanted = leader ?? before?.replicas[0];
+      const isPreview = input.has('dry-run') && before?.leader === undefined;
+      if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
+      else if (input.has('dry-run')) tellHandOver(input, target, before, { wanted, hindrance });
+      else if (wanted !== before?.leader) return awaitHandOver(client, target, wanted, input);
+      else input.output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
+      // The table is that of the dry run: by itself it does not say that the loss was accepted.
+      if (candidates.length > 0 && !input.has('dry-run')) await tellLeader(client, target, input);
+      return exitCodes.done;
+    }),
+};
+
+async function partitionOf(
+  client: Client,
+  { topic, partition }: PartitionRef,
+  { signal }: VerbInput,
+): Promise<PartitionInfo | undefined> {
+  const { partitions } = await client.admin.describeTopic(topic, { signal });
+  return partitions.find((one) => one.partition === partition);
+}
+
+/** A mistyped node is a mistake of usage; one that is not in sync yet is waited for, and so is a leader. */
+function checkElection(
+  input: VerbInput,
+  { topic, partition }: PartitionRef,
+  before: PartitionInfo | undefined,
+  wanted: number | undefined,
+): void {
+  if (before === undefined) return;
+  const { replicas, isr, leader } = before;
+  if (wanted !== undefined && !replicas.includes(wanted))
+    throw new UsageError(
+      `node ${wanted} has no replica of ${topic}/${partition}; they are on ${replicas.join(', ')}`,
+    );
+  if (input.has('dry-run')) return;
+  if (leader === undefined && !input.has('unclean'))
+    input.output.note(
+      `${topic}/${partition} has no leader; waiting for a replica that lacks nothing. --dry-run tells what the others have, --unclean goes on with that`,
+    );
+  if (leader !== undefined && wanted !== undefined && !isr.includes(wanted))
+    input.output.note(`node ${wanted} is not in sync; waiting until it is`);
+}
+
+async function tellLeader(client: Client, target: PartitionRef, input: VerbInput): Promise<void> {
+  const leader = (await partitionOf(client, target, input))?.leader;
+  if (leader === undefined) return;
+  input.output.say(`\nnode ${leader} leads ${target.topic}/${target.partition} now`);
+}
+
+/** What each would lack is counted among those that have answered: the others may have more than all of them. */
+function tellCandidates(
+  input: VerbInput,
+  { topic, partition }: PartitionRef,
+  before: PartitionInfo | undefined,
+  candidates: readonly LossPreviewInfo[],
+): void {
+  if (candidates.length > 0)
+    input.output.rows(
+      ['node', 'verifiedEpoch', 'storedEnd', 'recordsLostAtLeast', 'suspect', 'why'],
+      candidates.map((candidate) => ({ ...candidate })),
+    );
+  const silent = before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
+  if (silent.length === 0 || !input.has('dry-run')) return;
+  input.output.note(
+    `${topic}/${partition} has no leader, and node ${silent.join(', ')} has not answered: what is only there is not counted, and an unclean election loses it.`,
+  );
+}
+
+/** What an election of a partition would do that has a leader: nobody loses anything. */
+function tellHandOver(
+  { output }: VerbInput,
+  target: PartitionRef,
+  before: PartitionInfo | undefined,
+  asked: { readonly wanted: number | undefined; readonly hindrance: string | undefined },
+): void {
+  const { leader, isr = [] } = before ?? {};
+  const { wanted, hindrance } = asked;
+  const isInSync = wanted !== undefined && isr.includes(wanted);
+  const facts = { ...target, leader, wanted, isInSync };
+  output.value(hindrance === undefined ? facts : { ...facts, hindrance });
+  if (wanted === leader)
+    output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
+  else if (hindrance !== undefined)
+    output.say(`There is a leader, and it would not hand over: node ${wanted} ${hindrance}.`);
+  else if (isInSync) output.say('There is a leader: it hands over in order, and nothing is lost.');
+  else output.say('There is a leader, and this node is not in sync: it would be waited for.');
+}
+
+/** A script that goes on to stop the former leader must not do so while that still leads. */
+async function awaitHandOver(
+  client: Client,
+  target: PartitionRef,
+  wanted: number | undefined,
+  input: VerbInput,
+): Promise<number> {
+  const clock = clockOf(input);
+  const until = clock.now() + handOverMsMax;
+  let leader = (await partitionOf(client, target, input))?.leader;
+  while (leader !== wanted && clock.now() < until) {
+    await pause(clock, lookEveryMs, input.signal);
+    leader = (await partitionOf(client, target, input))?.leader;
+  }
+  const name = `${target.topic}/${target.partition}`;
+  if (leader === wanted) {
+    input.output.say(`node ${leader} leads ${name} now`);
+    return exitCodes.done;
+  }
+  const instead = leader === undefined ? 'it has no leader' : `node ${leader} does`;
+  input.output.note(
+    `node ${wanted} does not lead ${name} after ${handOverMsMax / 1_000} s: ${instead}. highwater events tells why; asking again may help`,
+  );
+  return exitCodes.failed;
+}
