@@ -89,7 +89,12 @@ export class ClusterWatch implements MetadataWatcher {
     this.#look();
   }
 
+  /**
+   * Only the registered incarnation is heard. An epoch that no registration has given out would outrank all
+   * that follow, and their sessions would end whatever they said.
+   */
   heard(nodeId: NodeId, brokerEpoch: BrokerEpoch): void {
+    if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     // A word counts from when it came, not from the last tick: its session would end too early.
     this.#listen();
     heard(this.upkeep.sessions, nodeId, brokerEpoch);

@@ -14,9 +14,14 @@ import type {
   ReadEventsResponse,
   RegisterBrokerRequest,
 } from '../proto/generated/highwater/peer/v1/control.ts';
-import { answerControl, controlMethods } from '../proto/link/control-methods.ts';
+import {
+  answerControl,
+  type ControlMethod,
+  controlMethods,
+} from '../proto/link/control-methods.ts';
 import type { LinkService } from '../proto/link/requests.ts';
-import type { ClusterId, StorageId } from '../proto/model/ids.ts';
+import { HighwaterError } from '../proto/model/errors.ts';
+import type { ClusterId, NodeId, StorageId } from '../proto/model/ids.ts';
 import { brokerEpoch } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/ports/clock.ts';
 import { decideAlterPartitions } from './cluster/core/alter-partitions.ts';
@@ -51,17 +56,29 @@ export interface ControlServiceOptions {
 export function controlService(options: ControlServiceOptions): LinkService {
   return {
     calls: new Map([
-      answerControl(controlMethods.register, (request) => register(options, request)),
-      answerControl(controlMethods.heartbeat, (request) => heartbeat(options, request)),
-      answerControl(controlMethods.alterPartitions, (request) => alter(options, request)),
-      answerControl(controlMethods.promiseAnswers, (request) => promises(options, request)),
+      answerOwn(controlMethods.register, (request) => register(options, request)),
+      answerOwn(controlMethods.heartbeat, (request) => heartbeat(options, request)),
+      answerOwn(controlMethods.alterPartitions, (request) => alter(options, request)),
+      answerOwn(controlMethods.promiseAnswers, (request) => promises(options, request)),
       answerControl(controlMethods.meet, () => Promise.resolve(options.identity)),
-      answerControl(controlMethods.allocateProducerIds, (request) => allocate(options, request)),
+      answerOwn(controlMethods.allocateProducerIds, (request) => allocate(options, request)),
       answerControl(controlMethods.readEvents, (request) => events(options, request)),
       answerControl(controlMethods.readCommitted, () => readCommitted(options)),
       answerControl(controlMethods.forward, (request) => forward(options, request)),
     ]),
   };
+}
+
+/** What a broker says of itself is taken over its own link alone: epochs are small numbers, and no secret. */
+function answerOwn<Request extends { readonly nodeId: NodeId }, Response>(
+  method: ControlMethod<Request, Response>,
+  answer: (request: Request) => Promise<Response>,
+) {
+  return answerControl(method, (request, { peer }) => {
+    if (request.nodeId === peer.nodeId) return answer(request);
+    const text = `node ${peer.nodeId} speaks for broker ${request.nodeId}; expected its own id`;
+    throw new HighwaterError('INVALID_REQUEST', text);
+  });
 }
 
 /** Decided on the image, or made by the quorum itself. */

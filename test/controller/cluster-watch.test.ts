@@ -70,6 +70,22 @@ it('the end of a process that only goes by the node id of a broker does not fenc
   expect(isFenced()).toBe(true);
 });
 
+it('a word under an epoch that was never given out does not make the broker unheard', async () => {
+  const { time, watch, hear, isFenced } = watched(2_000);
+  watch.heard(nodeId(1), brokerEpoch(1_000_000));
+  for (let seconds = 0; seconds < 5; seconds++) {
+    hear();
+    await time.advance(1_000);
+  }
+  expect(isFenced()).toBe(false);
+});
+
+it('nothing is kept of nodes that are not registered', () => {
+  const { watch } = watched(2_000);
+  watch.heard(nodeId(2), brokerEpoch(1));
+  expect(watch.upkeep.sessions.contacts.has(nodeId(2))).toBe(false);
+});
+
 it('a new active controller fences at once who died while nobody was active', async () => {
   const quorum = { isActive: false };
   const { time, watch, hear, linkDown, isFenced } = watched(2_000, quorum);
