@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { besiege } from '../fuzz/network/siege.ts';
 
-const kinds = 7;
+const kinds = 8;
 
 test('a node under attack on all its ports stays ready, keeps its memory and every record', async () => {
   const seed = Number(process.env['FUZZ_SEED'] ?? Date.now() % 1_000_000);

@@ -9,7 +9,7 @@ import { endOf, frame, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { frameTypes, h2Frame, headerBlock } from '../../proto/rpc/grpc/raw-frames.ts';
 import { mutate } from '../mutate.ts';
 import type { FuzzRandom } from '../random.ts';
-import { sampleMessage, typesOf } from '../targets/sample-messages.ts';
+import { requestTypeOf, sampleMessage, typesOf } from '../targets/sample-messages.ts';
 import { type Battlefield, oneOf, randomBytes, several, throwAt } from './attack.ts';
 
 const services = [adminService, fetchService, groupService, metadataService, produceService];
@@ -22,7 +22,7 @@ const types = ['admin', 'fetch', 'group', 'metadata', 'produce'].flatMap((file) 
 const waitMs = 300;
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
-/** Damaged messages of every type on every path, with lengths and flags that may lie. */
+/** Messages of a path's own type, and damaged ones of every type, with lengths and flags that may lie. */
 export async function messages({ grpcPort }: Battlefield, random: FuzzRandom): Promise<void> {
   const client = new RawClient(grpcPort);
   const calls = several(1 + random.below(20), () => {
@@ -53,6 +53,7 @@ function bodyFor(path: string, isZipped: boolean, random: FuzzRandom): Buffer {
 function messageFor(path: string, random: FuzzRandom): Buffer {
   const isOrder = path.includes('AdminService') && !path.includes('/Describe');
   if (isOrder) return Buffer.concat([Buffer.of(0x07), randomBytes(random, 100)]);
+  if (random.below(2) === 0) return sampleMessage(requestTypeOf(path), random);
   return mutate(sampleMessage(oneOf(random, types), random), random);
 }
 

@@ -1,4 +1,5 @@
 /** Attacks on the port for nodes: hellos of strangers, and frames that no node sends. */
+import { controlMethods } from '../../../proto/link/control-methods.ts';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../proto/link/frame.ts';
 import { encodeHello } from '../../../proto/link/hello.ts';
 import { encodeEnvelope, envelopeKind } from '../../../proto/link/request-envelope.ts';
@@ -36,6 +37,37 @@ export async function frames(field: Battlefield, random: FuzzRandom): Promise<vo
   await throwAt(field.peerPort, [helloOf(field, random), ...opens, ...more]);
 }
 
+const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
+  register: 'RegisterBrokerRequest',
+  heartbeat: 'HeartbeatRequest',
+  alterPartitions: 'AlterPartitionsRequest',
+  promiseAnswers: 'PromiseAnswersRequest',
+  forward: 'ForwardRequest',
+  readEvents: 'ReadEventsRequest',
+  meet: 'MeetRequest',
+  readCommitted: 'ReadCommittedRequest',
+  allocateProducerIds: 'AllocateProducerIdsRequest',
+};
+
+/** Calls to the controller that are well formed and mean nothing, in the stranger's name or in the node's. */
+export async function calls(field: Battlefield, random: FuzzRandom): Promise<void> {
+  const own = strangerId(random);
+  const names = Object.keys(requestTypes) as (keyof typeof requestTypes)[];
+  const asked = several(1 + random.below(20), () => oneOf(random, names)).map((name, callId) => {
+    const sample = sampleMessage(`highwater.peer.v1.${requestTypes[name]}`, random);
+    // Field 1 is the node id wherever there is one, and of two values the later counts.
+    const message = Buffer.concat([sample, Buffer.of(0x08, oneOf(random, [own, field.nodeId]))]);
+    const { number: method } = controlMethods[name];
+    const envelope = { kind: envelopeKind.call, method, callId, deadlineMs: 1_000 };
+    return encodeFrameHead(frameType.data, 1, encodeEnvelope(envelope, message), 0);
+  });
+  await throwAt(field.peerPort, [helloOf(field, random, own), encodeOpen(1, 'control'), ...asked]);
+}
+
+function strangerId(random: FuzzRandom): number {
+  return 60 + random.below(10);
+}
+
 function dataFrame(stream: number, random: FuzzRandom): Buffer {
   const message = mutate(sampleMessage(oneOf(random, types), random), random);
   const kinds = Object.values(envelopeKind);
@@ -51,7 +83,11 @@ function dataFrame(stream: number, random: FuzzRandom): Buffer {
   return Buffer.concat([head, payload]);
 }
 
-function helloOf(field: Pick<Battlefield, 'clusterId' | 'nodeId'>, random: FuzzRandom): Buffer {
+function helloOf(
+  field: Pick<Battlefield, 'clusterId' | 'nodeId'>,
+  random: FuzzRandom,
+  own = strangerId(random),
+): Buffer {
   const uuid = (): string =>
     `00000000-0000-4000-8000-${random
       .below(2 ** 32)
@@ -62,7 +98,7 @@ function helloOf(field: Pick<Battlefield, 'clusterId' | 'nodeId'>, random: FuzzR
       clusterId: field.clusterId,
       storageId: storageId(uuid()),
       incarnationId: incarnationId(uuid()),
-      nodeId: nodeId(60 + random.below(10)),
+      nodeId: nodeId(own),
       featureMin: 1,
       featureMax: 1,
     },

@@ -37,6 +37,7 @@ const attacks: Readonly<Record<string, Attack>> = {
   noise: grpc.noise,
   hellos: peer.hellos,
   'link-frames': peer.frames,
+  'control-calls': peer.calls,
   'http-requests': http.requests,
 };
 const attackers = 6;
@@ -61,6 +62,8 @@ export async function besiege({ seed, seconds }: SiegeOptions): Promise<SiegeRep
       partitions: 1,
       replicationFactor: 1,
     });
+    // What well-formed attacks name most.
+    await client.admin.createTopic({ name: 'orders', partitions: 3 });
     const described = await client.admin.describeCluster();
     const field = fieldOf(node, described.clusterId);
     const writer = new SteadyWriter(client, { topic: place.topic });
@@ -80,6 +83,12 @@ export async function besiege({ seed, seconds }: SiegeOptions): Promise<SiegeRep
     const most = Math.max(after, fought.most);
     if (most - before > growthBytesMax) faults.push(`memory grew from ${before} to ${most} bytes`);
     if (node.pid !== pid || !node.isRunning) faults.push('the process has ended');
+    // Who is fenced and let in again, time after time, is ready whenever somebody waits for it.
+    for await (const { reason } of client.admin.events({
+      kind: 'broker-fenced',
+      subject: 'broker 1',
+    }))
+      faults.push(`the node was fenced: ${reason}`);
     await writer.acknowledges(50, acknowledgesWithinMs);
     await writer.stop();
     for (const [kind, count] of writer.failures) faults.push(`${count} sends failed: ${kind}`);

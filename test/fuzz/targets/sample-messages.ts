@@ -33,6 +33,14 @@ export function sampleMessage(name: string, random: FuzzRandom): Buffer {
   return Buffer.from(type.encode(type.fromObject(sampleObject(type, random, 0))).finish());
 }
 
+/** The full name of what the method at a path takes. */
+export function requestTypeOf(path: string): string {
+  const [, service = '', method = ''] = path.split('/');
+  const type = root.lookupService(service).methods[method]?.resolvedRequestType;
+  if (!type) throw new Error(`${path} is no method of the schema`);
+  return type.fullName;
+}
+
 /** Types of a file, by full name. */
 export function typesOf(file: string): readonly string[] {
   return typesIn(root)
