@@ -51,6 +51,9 @@ export interface TakenBatch {
 /** Offsets that one batch can span. */
 const spanMax = 2 ** 31 - 1;
 
+/** Never, for all purposes. A horizon is a timestamp, and a batch with one beyond 2^53 - 1 is damaged. */
+const horizonMsMax = 2 ** 52;
+
 export class BatchFilter {
   readonly #pass: CompactionPass;
   readonly #emit: (batch: EmittedBatch) => void;
@@ -136,7 +139,7 @@ export class BatchFilter {
   }
 
   #newHorizon(): number {
-    return this.#pass.nowMs + this.#pass.deleteRetentionMs;
+    return Math.min(this.#pass.nowMs + this.#pass.deleteRetentionMs, horizonMsMax);
   }
 
   #noteHorizon(horizonMs: number): void {

@@ -46,13 +46,14 @@ export interface RecordsToKeep {
   readonly horizonMs: number | undefined;
 }
 
-/** The batch with the records that stay; undefined if it would become longer than a batch may be. */
+/** The batch with the records that stay; undefined if no batch can hold them like that. */
 export function* rewritten(
   piece: Buffer,
   header: BatchHeader,
   keep: RecordsToKeep,
 ): Pausable<Buffer | undefined> {
   const kept = yield* keptRecords(header, keep);
+  if (kept === undefined) return undefined;
   const codec = header.compression === 0 ? undefined : findCodec(header.compression);
   const packed = codec?.compress(kept.bytes);
   // What stays may pack so well that every reader would refuse it as a bomb.
@@ -83,7 +84,7 @@ const recordHeadBytesMax = 5 + 1 + 10 + 5;
 function* keptRecords(
   header: BatchHeader,
   keep: RecordsToKeep,
-): Pausable<{ readonly bytes: Buffer; readonly count: number }> {
+): Pausable<{ readonly bytes: Buffer; readonly count: number } | undefined> {
   const { records, stays, horizonMs } = keep;
   const joined: Buffer[] = [];
   const pieces: Buffer[] = [];
@@ -100,8 +101,10 @@ function* keptRecords(
       pieces.push(records.bytes.subarray(records.start, records.end));
       continue;
     }
-    const timestamp = header.baseTimestamp + records.timestampDelta;
-    pieces.push(recordHead(records, timestamp - horizonMs));
+    const timestampDelta = header.baseTimestamp + records.timestampDelta - horizonMs;
+    // No broker has looked at the timestamps of single records: one may lie too far back to be counted from there.
+    if (!Number.isSafeInteger(timestampDelta)) return undefined;
+    pieces.push(recordHead(records, timestampDelta));
     pieces.push(records.bytes.subarray(records.bodyAt, records.end));
   }
   return { bytes: Buffer.concat(joined.concat(pieces)), count };
