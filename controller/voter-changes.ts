@@ -35,6 +35,8 @@ import type { QuorumStatus } from './raft/status.ts';
 
 export interface VoterChangesOptions {
   readonly self: { readonly nodeId: NodeId; readonly storageId: StorageId };
+  /** The voters by this node's `quorum` setting. */
+  readonly named: readonly PeerAddress[];
   readonly quorum: Quorum;
   readonly queue: DecisionQueue;
   /** The image as this controller has applied it. */
@@ -153,7 +155,8 @@ export class VoterChanges {
   /** The voter to add: its storage comes from the node itself. */
   async #voterAt({ nodeId, address }: ChangeVoterRequest): Promise<Voter> {
     const to = address === '' ? this.#registered(nodeId) : readAddress(nodeId, address);
-    const storageId = await this.#meet(to);
+    const isSelf = nodeId === this.#options.self.nodeId;
+    const storageId = isSelf ? this.#ownAt(to) : await this.#meet(to);
     return { id: voterId(nodeId, storageId), storageId, ...to };
   }
 
@@ -168,9 +171,22 @@ export class VoterChanges {
     return { nodeId, host: broker.peerHost, port: broker.peerPort };
   }
 
+  /** A node cannot dial itself. Under a wrong address nobody would find the active controller any more. */
+  #ownAt(to: PeerAddress): StorageId {
+    const { self, named, quorum, image } = this.#options;
+    const asBroker = image().brokers.has(to.nodeId) ? [this.#registered(to.nodeId)] : [];
+    const known = [...named, ...quorum.status.voters, ...asBroker];
+    if (known.some((one) => one.nodeId === to.nodeId && hostPort(one) === hostPort(to)))
+      return self.storageId;
+    throw new HighwaterError(
+      'INVALID_VOTERS',
+      `node ${to.nodeId} is the active controller, and does not know ${hostPort(to)} as its own address: put it into its quorum setting, or let another voter take over first`,
+      { facts: { ...to } },
+    );
+  }
+
   async #meet(to: PeerAddress): Promise<StorageId> {
     const { endpoint, self, clock, logger } = this.#options;
-    if (to.nodeId === self.nodeId) return self.storageId;
     const requests = openRequests(endpoint, { to, kind: 'control' }, {}, { clock, logger });
     try {
       const answer = await callControl(
@@ -236,6 +252,8 @@ function noteOf({ nodeId, storageId, host, port }: Voter, isLearner: boolean): N
 }
 
 function readAddress(nodeId: NodeId, text: string): PeerAddress {
+  if (nodeId === 0)
+    throw new HighwaterError('INVALID_REQUEST', 'node 0: expected a node id from 1');
   const { host = '', port = 0 } = parseHostPort(text) ?? {};
   if (host === '' || host.length > 255 || port === 0)
     throw new HighwaterError(

@@ -177,6 +177,7 @@ export class ControllerRole {
     const admin = adminDecisions({ rounds: watch.upkeep.rounds, random, featureMax });
     const voters = new VoterChanges({
       self: { nodeId, storageId },
+      named: options.quorum,
       quorum,
       queue,
       image: () => state.image,

@@ -63,6 +63,20 @@ it('a node that is just being added is not said to be removed', async () => {
   await remove({ voter: silent });
 });
 
+it('the active controller takes no address for itself that it does not know as its own', async () => {
+  const active = leader();
+  invariant(active !== undefined, 'one of three leads');
+  const { path, request } = adminService.changeVoter;
+  const add = (address: string) => {
+    const message = { requestId: '', nodeId: active.voter.nodeId, remove: false, address };
+    return world.time.complete(ask(path, Buffer.concat(request.encode(message))), 10_000);
+  };
+  const { voters } = active.quorum.status;
+  await expect(add('elsewhere:9093')).rejects.toThrow('does not know elsewhere:9093 as its own');
+  expect(active.quorum.status.voters).toEqual(voters);
+  await add(`${active.voter.host}:${active.voter.port}`);
+});
+
 it('the lead is not handed to a voter that is gone, and changes go on meanwhile', async () => {
   const active = leader();
   const dead = members.find(({ member }) => member !== active);
@@ -119,6 +133,7 @@ function ask(path: string, request: Buffer): Promise<Buffer> {
 function changesOf({ node, member }: (typeof members)[number]): VoterChanges {
   const { machine, ground } = loneController();
   return new VoterChanges({
+    named: [],
     self: member.voter,
     quorum: member.quorum,
     queue: new DecisionQueue(ground),
