@@ -53,7 +53,8 @@ export async function strike(options: StrikeOptions): Promise<StrikeReport> {
       await fault.run(scene);
       if (isWaitedFor) await whole(client);
     } catch (caught) {
-      const stuckAt = `${what}: ${String(caught)}`;
+      const down = cluster.nodes.filter((node) => !node.isRunning).map(({ id }) => id);
+      const stuckAt = `${what}, not running: ${down.join(', ') || 'nobody'}: ${String(caught)}`;
       tell(stuckAt);
       return { fired, tally, stuckAt };
     }

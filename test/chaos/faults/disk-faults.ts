@@ -3,8 +3,10 @@ import { type DiskOperation, type DiskTrouble, setTrouble, takeHits } from '../d
 import { type FaultScene, oneOf, pause } from './fault.ts';
 
 const operations: readonly DiskOperation[] = ['read', 'write', 'sync', 'commit'];
-/** A node that ends has this long for it. */
-const endMs = 1_000;
+/** A node that ends has this long for it: nobody starts one that ends later, and the cluster is never whole. */
+const endMs = 5_000;
+/** One that has met no failure so far may not have seen yet that the trouble is over. */
+const lateHitMs = 1_000;
 
 export async function slowDisk(scene: FaultScene): Promise<void> {
   const slowMs = oneOf(scene.random, [20, 200, 2_000]);
@@ -33,10 +35,10 @@ export async function fullDisk(scene: FaultScene): Promise<void> {
 export async function failingDisk(scene: FaultScene): Promise<void> {
   const { cluster, tally } = scene;
   const node = cluster.node(scene.node);
-  await trouble(scene, { failing: [oneOf(scene.random, operations)] });
+  const hits = await trouble(scene, { failing: [oneOf(scene.random, operations)] });
   const hasEnded = await Promise.race([
     node.ended.then(() => true),
-    pause(endMs).then(() => !node.isRunning),
+    pause(hits > 0 ? endMs : lateHitMs).then(() => !node.isRunning),
   ]);
   if (!hasEnded) return;
   tally.endedByDisk++;
@@ -44,13 +46,16 @@ export async function failingDisk(scene: FaultScene): Promise<void> {
   node.start();
 }
 
+/** Resolves to the number of operations that met it. */
 async function trouble(
   { cluster, node, lastsMs, tally }: FaultScene,
   what: Partial<DiskTrouble>,
-): Promise<void> {
+): Promise<number> {
   const { data } = cluster.node(node);
   setTrouble(data, what);
   await pause(lastsMs);
   setTrouble(data, {});
-  tally.diskOperationsHit += takeHits(data);
+  const hits = takeHits(data);
+  tally.diskOperationsHit += hits;
+  return hits;
 }
