@@ -8,7 +8,8 @@ const usage = `Random, damaged and hostile input for one decoder, or for a runni
   npm run fuzz -- TARGET [--seconds S] [--seed N] [--runs R]
 
 Targets: ${Object.keys(fuzzTargets).join(', ')};
-and network: attackers of all kinds on every port of a node, while a writer writes.`;
+network: attackers of all kinds on every port of a node, while a writer writes;
+calls: well-formed calls with odd values to a simulated cluster, one seed after the other.`;
 
 /** Far above what any input needs, so that a pause of the machine is no failure. */
 const inputMsMax = 1_000;
@@ -21,6 +22,7 @@ async function main(): Promise<number> {
   const load = fuzzTargets[positionals[0] ?? ''];
   const seed = Number(values.seed ?? Date.now() % 1_000_000_000);
   if (positionals[0] === 'network') return siege({ seed, seconds: Number(values.seconds ?? 60) });
+  if (positionals[0] === 'calls') return calls({ seed, seconds: Number(values.seconds ?? 30) });
   if (load === undefined) {
     console.error(usage);
     return 2;
@@ -57,6 +59,24 @@ async function siege(options: {
   console.log(`${acknowledged} records acknowledged, longest pause ${longestGapMs.toFixed(0)} ms`);
   for (const fault of faults) console.error(fault);
   return faults.length === 0 ? 0 : 1;
+}
+
+async function calls(options: {
+  readonly seed: number;
+  readonly seconds: number;
+}): Promise<number> {
+  const { callOddly } = await import('./calls/odd-calls.ts');
+  const end = performance.now() + options.seconds * 1000;
+  let { seed } = options;
+  let failed = 0;
+  do {
+    const { faults } = await callOddly(seed);
+    for (const fault of faults) console.error(`seed ${seed}: ${fault}`);
+    if (faults.length > 0) failed++;
+    seed++;
+  } while (performance.now() < end);
+  console.log(`calls: seeds ${options.seed} to ${seed - 1}, of which ${failed} failed`);
+  return failed === 0 ? 0 : 1;
 }
 
 process.exitCode = await main();

@@ -27,10 +27,19 @@ const uuid = '0b6f0c5e-1d2a-4f3b-8c4d-5e6f708192a3';
 /** Deeper messages are left out. */
 const depthMax = 5;
 
+/** The whole value of a field where it is not to be drawn; null leaves it out. */
+export type Chosen = (field: protobuf.Field) => unknown;
+
+interface Drawing {
+  readonly random: FuzzRandom;
+  readonly chosen: Chosen | undefined;
+}
+
 /** The bytes of a random message of the type, given by its full name. */
-export function sampleMessage(name: string, random: FuzzRandom): Buffer {
+export function sampleMessage(name: string, random: FuzzRandom, chosen?: Chosen): Buffer {
   const type = root.lookupType(name);
-  return Buffer.from(type.encode(type.fromObject(sampleObject(type, random, 0))).finish());
+  const object = sampleObject(type, { random, chosen }, 0);
+  return Buffer.from(type.encode(type.fromObject(object)).finish());
 }
 
 /** The full name of what the method at a path takes. */
@@ -57,16 +66,19 @@ function typesIn(space: protobuf.NamespaceBase): protobuf.Type[] {
 
 function sampleObject(
   type: protobuf.Type,
-  random: FuzzRandom,
+  drawing: Drawing,
   depth: number,
 ): Record<string, unknown> {
+  const { random, chosen } = drawing;
   const object: Record<string, unknown> = {};
   for (const field of type.fieldsArray) {
-    if (random.below(4) === 0) continue;
+    const given = chosen?.(field);
+    if (given === null || (given === undefined && random.below(4) === 0)) continue;
     const isLeftOut = field.resolvedType instanceof protobuf.Type && depth >= depthMax;
     if (isLeftOut || isOtherOfUnion(field, object)) continue;
-    const value = () => sampleValue(field, random, depth);
-    if (field instanceof protobuf.MapField) object[field.name] = { a: value(), '': value() };
+    const value = () => sampleValue(field, drawing, depth);
+    if (given !== undefined) object[field.name] = given;
+    else if (field instanceof protobuf.MapField) object[field.name] = { a: value(), '': value() };
     else if (field.repeated) object[field.name] = Array.from({ length: random.below(4) }, value);
     else object[field.name] = value();
   }
@@ -77,9 +89,10 @@ function isOtherOfUnion(field: protobuf.Field, object: Record<string, unknown>):
   return field.partOf?.fieldsArray.some((other) => object[other.name] !== undefined) ?? false;
 }
 
-function sampleValue(field: protobuf.Field, random: FuzzRandom, depth: number): unknown {
+function sampleValue(field: protobuf.Field, drawing: Drawing, depth: number): unknown {
+  const { random } = drawing;
   const { resolvedType, type } = field;
-  if (resolvedType instanceof protobuf.Type) return sampleObject(resolvedType, random, depth + 1);
+  if (resolvedType instanceof protobuf.Type) return sampleObject(resolvedType, drawing, depth + 1);
   if (resolvedType instanceof protobuf.Enum)
     return pick(Object.values(resolvedType.values), random);
   if (type === 'string') return random.below(2) === 0 ? uuid : pick(texts, random);

@@ -16,7 +16,10 @@ export function nodeStory(world: World, node: number, clock: VirtualClock): Logg
     debug() {},
     info: line,
     warn: line,
-    error: line,
+    error(event, message, fields) {
+      line(event, message, fields);
+      if (!clock.isStopped) world.reach(`error ${event}`);
+    },
     with: () => logger,
   };
   return logger;
