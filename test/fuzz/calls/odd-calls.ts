@@ -19,6 +19,7 @@ import { type FuzzRandom, seededRandom } from '../random.ts';
 import { requestTypeOf, sampleMessage } from '../targets/sample-messages.ts';
 import { oddWrite } from './odd-writes.ts';
 import { plausibleValues, topicNames } from './plausible-values.ts';
+import { expectUsable } from './usable.ts';
 
 export interface OddCallsReport {
   /** The methods of which a call was obeyed. */
@@ -86,6 +87,7 @@ async function keepCalling(
   const { connector } = cluster.clientMachine(`caller-${random.below(2 ** 30)}`);
   const channels = cluster.addresses.map((address) => connector.connect(address, 'control'));
   for (let left = callsEach; left > 0; left--) {
+    if (random.below(200) === 0) await restartOne(cluster, random);
     const isWrite = random.below(2) === 0;
     const { kind, path } = oneOf(random, isWrite ? writes : methods);
     const chosen = plausibleValues(cluster.image, random);
@@ -99,6 +101,14 @@ async function keepCalling(
     for (const answer of answers)
       if (isDefect(answer)) report.faults.push(`${path} ${sent}: ${String(answer)}`);
   }
+}
+
+/** While the other callers go on. */
+async function restartOne({ nodes, world }: SimCluster, random: FuzzRandom): Promise<void> {
+  const node = oneOf(random, nodes);
+  node.kill();
+  await world.sleep(random.below(3_000));
+  node.start();
 }
 
 /** Of the whole call, or of one of its parts, where the code travels as text. */
@@ -131,28 +141,4 @@ async function call(
   }
   stream.cancel();
   return answers;
-}
-
-async function expectUsable(client: Client): Promise<void> {
-  await client.producer().send({ topic: 'kept', value: 'd' });
-  const values = await valuesOf(client, 'kept');
-  if (values.join('') !== 'abcd') throw new Error(`kept has ${values.join()}`);
-  for (const { name } of await client.admin.listTopics())
-    await valuesOf(client, name).catch((caught: unknown) => {
-      // A broker checks a batch and not each of its records: that is left to who reads them.
-      if (HighwaterError.from(caught).code !== 'INVALID_RECORD') throw caught;
-    });
-  await client.groups.list();
-}
-
-async function valuesOf(client: Client, topic: string): Promise<string[]> {
-  const values: string[] = [];
-  for await (const { value } of client.reader({
-    topic,
-    from: 'earliest',
-    to: 'latest',
-    onOutOfRange: 'earliest',
-  }))
-    values.push(String(value));
-  return values;
 }

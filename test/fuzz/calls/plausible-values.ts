@@ -9,14 +9,14 @@ import type { Chosen } from '../targets/sample-messages.ts';
 
 /** Calls may do to these what they like. */
 export const topicNames = ['one', 'two', 'three'];
-const groups = ['red', 'green'];
+export const groupNames = ['red', 'green'];
 /** Without flushes, a partition whose replicas have all lost their power waits for an operator. */
 const settable = topicSettings.filter(({ name }) => name !== 'flush');
 const members = ['anna', 'bert'];
 
 /** One field in twelve is left to chance, which likes the edges of its type. */
 export function plausibleValues(image: MetadataImage, random: FuzzRandom): Chosen {
-  const topic = oneOf(random, topicNames);
+  const topic = random.below(8) === 0 ? '__groups' : oneOf(random, topicNames);
   const topicId = [...image.topics.values()].find(({ name }) => name === topic)?.topicId ?? null;
   const node = () => 1 + random.below(4);
   const maybe = (value: unknown) => (random.below(3) === 0 ? value : null);
@@ -26,7 +26,7 @@ export function plausibleValues(image: MetadataImage, random: FuzzRandom): Chose
     topic_id: () => topicId,
     topics: () => several(random.below(3), () => oneOf(random, topicNames)),
     topic_pattern: () => maybe(oneOf(random, ['t.*', '.*', '(', 'one|two'])),
-    group: () => oneOf(random, groups),
+    group: () => oneOf(random, groupNames),
     member: () => oneOf(random, ['', ...members]),
     instance: () => maybe(oneOf(random, members)),
     assignor: () => null,

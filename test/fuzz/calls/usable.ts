@@ -1,0 +1,37 @@
+/** What an ordinary client can still do after the odd calls. */
+import type { Client } from '../../../client/client.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { groupNames } from './plausible-values.ts';
+
+/** Throws unless `kept` has its records, every topic is read and written, and the groups take a member. */
+export async function expectUsable(client: Client): Promise<void> {
+  const producer = client.producer();
+  await producer.send({ topic: 'kept', value: 'd' });
+  const values = await valuesOf(client, 'kept');
+  if (values.join('') !== 'abcd') throw new Error(`kept has ${values.join()}`);
+  for (const { name } of await client.admin.listTopics()) {
+    await valuesOf(client, name).catch((caught: unknown) => {
+      // A broker checks a batch and not each of its records: that is left to who reads them.
+      if (HighwaterError.from(caught).code !== 'INVALID_RECORD') throw caught;
+    });
+    if (!name.startsWith('__')) await producer.send({ topic: name, key: 'k', value: 'v' });
+  }
+  for (const group of groupNames) {
+    const consumer = client.consumer({ group, topics: ['kept'], from: 'earliest' });
+    for await (const { value } of consumer) if (String(value) === 'd') break;
+    await consumer.close();
+  }
+  for (const { group } of await client.groups.list()) await client.groups.describe(group);
+}
+
+async function valuesOf(client: Client, topic: string): Promise<string[]> {
+  const values: string[] = [];
+  for await (const { value } of client.reader({
+    topic,
+    from: 'earliest',
+    to: 'latest',
+    onOutOfRange: 'earliest',
+  }))
+    values.push(String(value));
+  return values;
+}
