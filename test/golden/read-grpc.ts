@@ -1,24 +1,9 @@
 /** Reads the calls that clients made with the codecs of today, and writes them again. */
-import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
-import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
-import { groupService } from '../../proto/generated/highwater/v1/group.ts';
-import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
-import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { decodeErrorDetails } from '../../proto/rpc/error-details.ts';
+import { publicMethods } from '../support/public-methods.ts';
 import type { KeptCall } from './capture-grpc.ts';
 
-/** Every method of the public surface, by path. */
-const publicMethods = new Map<string, PublicMethod>(
-  [adminService, fetchService, groupService, metadataService, produceService]
-    .flatMap((service) => Object.values<PublicMethod>(service))
-    .map((method) => [method.path, method]),
-);
-
-interface PublicMethod {
-  readonly path: string;
-  readonly request: AnyCodec;
-  readonly response: AnyCodec;
-}
+const methodsByPath = new Map(publicMethods.map((method) => [method.path, method]));
 
 interface AnyCodec {
   decode(bytes: Buffer): unknown;
@@ -35,7 +20,7 @@ interface ReadCall {
 
 /** Throws on a message that means something else today than the bytes that it came as. */
 export function readCall({ path, there, back, trailers }: KeptCall): ReadCall {
-  const method = publicMethods.get(path);
+  const method = methodsByPath.get(path);
   if (method === undefined) throw new Error(`${path} is not known`);
   const details = trailers['grpc-status-details-bin'];
   return {

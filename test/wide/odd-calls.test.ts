@@ -3,7 +3,8 @@
  * Method: random calls to a simulated cluster; `npm run fuzz -- calls` goes on longer.
  */
 import { expect, test } from 'vitest';
-import { callOddly, methods } from '../fuzz/calls/odd-calls.ts';
+import { callOddly } from '../fuzz/calls/odd-calls.ts';
+import { publicMethods } from '../support/public-methods.ts';
 
 test('odd calls harm nothing that they do not name, and most methods obey some of them', async () => {
   const obeyed = new Set<string>();
@@ -12,5 +13,5 @@ test('odd calls harm nothing that they do not name, and most methods obey some o
     expect({ seed, faults: report.faults }).toEqual({ seed, faults: [] });
     for (const path of report.obeyed) obeyed.add(path);
   }
-  expect(obeyed.size).toBeGreaterThanOrEqual(methods.length - 2);
+  expect(obeyed.size).toBeGreaterThanOrEqual(publicMethods.length - 2);
 });

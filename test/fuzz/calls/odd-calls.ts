@@ -4,16 +4,13 @@
  * read; and a topic that no call has named keeps its records and takes more.
  */
 import type { Client } from '../../../client/client.ts';
-import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
-import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
-import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcChannel, RpcCodec } from '../../../proto/ports/rpc.ts';
 import { clientOf, runningCluster } from '../../sim/cluster/calm-cluster.ts';
 import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';
 import { describe } from '../../sim/world.ts';
+import { type PublicMethod, publicMethods } from '../../support/public-methods.ts';
 import { oneOf, several } from '../network/attack.ts';
 import { type FuzzRandom, seededRandom } from '../random.ts';
 import { requestTypeOf, sampleMessage } from '../targets/sample-messages.ts';
@@ -28,13 +25,8 @@ export interface OddCallsReport {
   readonly faults: readonly string[];
 }
 
-interface Method {
-  readonly kind: 'unary' | 'stream';
-  readonly path: string;
-}
+type Method = Pick<PublicMethod, 'kind' | 'path'>;
 
-const services = [adminService, fetchService, groupService, metadataService, produceService];
-export const methods = services.flatMap((service) => Object.values<Method>(service));
 const writes: readonly Method[] = [produceService.produce, produceService.produceStream];
 const callers = 4;
 const callsEach = 200;
@@ -89,7 +81,7 @@ async function keepCalling(
   for (let left = callsEach; left > 0; left--) {
     if (random.below(200) === 0) await restartOne(cluster, random);
     const isWrite = random.below(2) === 0;
-    const { kind, path } = oneOf(random, isWrite ? writes : methods);
+    const { kind, path } = oneOf(random, isWrite ? writes : publicMethods);
     const chosen = plausibleValues(cluster.image, random);
     const count = kind === 'unary' ? 1 : 1 + random.below(5);
     const messages = several(count, () =>

@@ -1,21 +1,14 @@
 /** Attacks on the port for clients: messages that are none, and HTTP/2 that is none. */
 import { gzipSync } from 'node:zlib';
-import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
-import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
-import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
-import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { endOf, frame, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { frameTypes, h2Frame, headerBlock } from '../../proto/rpc/grpc/raw-frames.ts';
+import { publicMethods } from '../../support/public-methods.ts';
 import { mutate } from '../mutate.ts';
 import type { FuzzRandom } from '../random.ts';
 import { requestTypeOf, sampleMessage, typesOf } from '../targets/sample-messages.ts';
 import { type Battlefield, oneOf, randomBytes, several, throwAt } from './attack.ts';
 
-const services = [adminService, fetchService, groupService, metadataService, produceService];
-const paths = services.flatMap((service) =>
-  Object.values<{ readonly path: string }>(service).map(({ path }) => path),
-);
+const paths = publicMethods.map(({ path }) => path);
 const types = ['admin', 'fetch', 'group', 'metadata', 'produce'].flatMap((file) =>
   typesOf(`highwater/v1/${file}.proto`),
 );

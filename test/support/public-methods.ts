@@ -1,0 +1,13 @@
+/** Every method of the public gRPC services. */
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
+import { groupService } from '../../proto/generated/highwater/v1/group.ts';
+import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
+import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import type { StreamMethod, UnaryMethod } from '../../proto/ports/rpc.ts';
+
+export type PublicMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown, unknown>;
+
+const services = [adminService, fetchService, groupService, metadataService, produceService];
+
+export const publicMethods = services.flatMap((service) => Object.values<PublicMethod>(service));
