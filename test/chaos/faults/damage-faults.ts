@@ -49,7 +49,7 @@ export async function rot(scene: FaultScene): Promise<void> {
   const told = toldFrom(node.logPath);
   flip(path, scene.random);
   scene.tally.filesSpoiled++;
-  await noticed(path, () => told().some(tellsOf(path)));
+  await noticed(path, () => tellOfRepair(told(), path));
 }
 
 /** While the node is down a sealed segment changes, loses its end or vanishes. */
@@ -72,7 +72,7 @@ export async function spoil(scene: FaultScene): Promise<void> {
   if (path === undefined) return;
   // The start puts back what the flush journal still held, and need not know that it was wrong.
   const isWhole = (): boolean => former !== undefined && beginsWith(path, former);
-  await noticed(path, () => isWhole() || told().some(tellsOf(path)));
+  await noticed(path, () => isWhole() || tellOfRepair(told(), path));
 }
 
 /** Bytes of the flush journal change while the node is down: what only it held is torn. */
@@ -111,16 +111,22 @@ async function noticed(path: string, isNoticed: () => boolean): Promise<void> {
   await until(
     () => Promise.resolve(isNoticed()),
     (is) => is,
-    `damage to ${path} is told`,
+    `damage to ${path} is told and cut off`,
     noticeMs,
   );
 }
 
-/** Lines about the damaged log, by the search or by the recovery of a start. */
-function tellsOf(path: string): (line: string) => boolean {
+/**
+ * The search or the recovery of a start has told of the damage, and the replica copies again. In between the cluster
+ * may look whole for seconds, and the next byte that is changed may go unseen with what is cut off.
+ */
+function tellOfRepair(lines: readonly string[], path: string): boolean {
   const folder = path.split('/').at(-2) ?? '';
-  const topicId = folder.slice(0, folder.lastIndexOf('-'));
-  return (line) => isDamageTold(line) && line.includes(topicId);
+  const dash = folder.lastIndexOf('-');
+  const log = new RegExp(`"${folder.slice(0, dash)}","partition":${folder.slice(dash + 1)}\\b`);
+  const own = lines.filter((line) => log.test(line));
+  const found = own.findIndex(isDamageTold);
+  return found >= 0 && own.slice(found).some((line) => line.includes('"event":"following"'));
 }
 
 function isDamageTold(line: string): boolean {
