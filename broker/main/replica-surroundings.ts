@@ -134,6 +134,7 @@ const sentences: Readonly<Record<PartitionEvent['event'], string>> = {
   'committed-records-cut':
     'Records that were committed are lost to an unclean election: the log is cut below its watermark. A copy of what is cut goes to kept in the data directory.',
   'isr-shrink-proposed': 'Followers lag: the leader proposes a smaller in-sync set.',
+  'lead-offered': 'Its followers do not reach this node: it offers the lead to one of them.',
   'isr-expand-proposed': 'Followers have caught up: the leader proposes a larger in-sync set.',
   'isr-changed': 'The in-sync set has changed.',
   'semi-sync-degraded': 'Too few replicas store in time: semi-sync is acknowledged as leader.',

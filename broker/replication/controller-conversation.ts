@@ -74,7 +74,7 @@ export class ControllerConversation {
   }
 
   propose(driver: PartitionDriver, proposal: IsrProposal): void {
-    const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas } = proposal;
+    const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = proposal;
     const { reason, evidence, removedAt } = proposalReason(driver.state, proposal);
     const head = this.#head(driver, leaderEpoch);
     this.#lag.measure(driver.log, removedAt, (measured) => {
@@ -90,6 +90,7 @@ export class ControllerConversation {
         isr,
         semiSync: semiSync === 'keep' ? 'unspecified' : semiSync,
         semiSyncReplicas,
+        offeredTo,
       };
       this.#proposals.push({ driver, wire, proposal: proposal.proposal });
       this.#schedule();

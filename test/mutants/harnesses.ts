@@ -74,6 +74,7 @@ export const harnesses: readonly Harness[] = [
   },
   walkOf('walk, controller decides', decided),
   walkOf('walk, controller decides, disks replaced', { ...decided, replacesDisks: true }),
+  walkOf('walk, leaders cut off', { ...decided, cutsOffLeaders: true }),
   {
     name: 'walk of decisions',
     cores: ['cluster'],

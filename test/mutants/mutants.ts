@@ -47,6 +47,7 @@ const replica: Described<RuleOf<'replica'>> = {
   countsServedTime: ['B3.6', 'a stall of the leader counts as lag of its followers'],
   lagsWithoutStream: ['B3.6', 'a member without a stream stays'],
   needsLease: ['B3.14', 'weak acks without a lease'],
+  givesWayWithAcknowledged: ['B3.20', 'a leader gives way to one that lacks what was acknowledged'],
   checksHistory: ['B6.8', 'a cut position is read on from'],
   awaitsToken: ['6.10', 'a replica behind a session serves it'],
 };

@@ -59,6 +59,25 @@ test('a leader that is cut off is replaced, fenced, and cut back once the partit
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
   }));
 
+test('a leader that only its followers cannot reach gives way to them, and no send fails', () =>
+  withCluster({ hasProxies: true, controllers: 1 }, async (stage) => {
+    const { cluster, client, place } = stage;
+    const writer = new SteadyWriter(client, { topic: place.topic });
+    const leader = await steadyLeader(stage, writer);
+    cluster.network.isolate(leader, othersThan(leader));
+    await until(
+      () => leaderWithIsr(client, place, 2),
+      (next) => next !== leader,
+      'another leader',
+    );
+    await writer.acknowledges(100);
+    cluster.network.heal();
+    await leaderWithIsr(client, place, 3);
+    await writer.stop();
+    expect(writer.failed).toBe(0);
+    await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
+  }));
+
 test.each(['to', 'from'] as const)(
   'nothing acknowledged is lost when only what goes %s the leader is cut',
   (direction) =>

@@ -207,6 +207,8 @@ export interface IsrProposal {
   readonly semiSync: 'keep' | 'open' | 'settle' | 'close';
   /** The k that counts in election rounds once this is committed; used by `open` and `settle`. */
   readonly semiSyncReplicas: number;
+  /** One of those who leave, and who is to lead them since they do not reach this leader (rule B3.20). */
+  readonly offeredTo?: NodeId | undefined;
 }
 
 /** The answer to an election round (rule 6.5). */

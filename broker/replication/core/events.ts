@@ -28,6 +28,7 @@ export type PartitionEvent =
       readonly verifiedEpoch: LeaderEpoch;
       readonly storedEnd: Offset;
     }
+  | { readonly event: 'lead-offered'; readonly successor: NodeId }
   | { readonly event: 'following'; readonly leader: NodeId; readonly leaderEpoch: LeaderEpoch }
   | {
       /** The second where the cut goes below the watermark, as only an unclean election allows. */

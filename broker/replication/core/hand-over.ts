@@ -7,6 +7,12 @@ import type { Effect } from './effects.ts';
 import type { HandOverAsked } from './inputs.ts';
 import type { Leader, PartitionState } from './state.ts';
 
+/**
+ * How long a leader holds appends back for a successor. Shorter than the controller's patience, so that
+ * a move that cannot be finished costs clients little.
+ */
+export const handOverMs = 1_000;
+
 /** Begins a hand-over. Asked of anyone but the leader, it is late and ignored. */
 export function onHandOverAsked(
   state: PartitionState,

@@ -43,7 +43,9 @@ export function becomeLeader(
     pending: undefined,
     semiSync: { acknowledgedEnd: epochStart, usedMs: 0, degradedUntil: undefined },
     waiting: { leader: [], semiSync: [], all: [] },
+    weakEnd: epochStart,
     handOver: undefined,
+    hasOfferedLead: false,
     proposals: 0,
     proposeAfterMs: 0,
   };

@@ -119,6 +119,7 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
     degradeAtMs: Infinity,
     isDuplicate,
   };
+  if (isWeak(state, acks) && endOffset > leader.weakEnd) leader.weakEnd = endOffset;
   switch (acks) {
     case 'none':
       return acknowledge(state, waiter, false, effects);
@@ -131,6 +132,11 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
       return enqueue(leader.waiting.semiSync, withLevelTime(state, waiter, nowMs));
     }
   }
+}
+
+/** Whether the ack may come though no follower has the batch. */
+function isWeak({ metadata }: PartitionState, acks: Acks): boolean {
+  return acks === 'semi-sync' ? metadata?.settings.semiSyncOnTimeout === 'degrade' : acks !== 'all';
 }
 
 /** The topic says how long `semi-sync` may take, and what happens then. */

@@ -9,6 +9,7 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
 import type { Effect, IsrProposal } from './effects.ts';
+import { offerLead } from './giving-way.ts';
 import { joiners } from './joining.ts';
 import { lagMs } from './lag.ts';
 import { semiSyncNeed } from './semi-sync.ts';
@@ -92,6 +93,7 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
       change.isr.map((nodeId) => ({ nodeId, brokerEpoch: judged(state, leader, nodeId) })),
     semiSync: isSemiSyncChange(change.kind) ? change.kind : 'keep',
     semiSyncReplicas: change.semiSyncReplicas ?? state.metadata?.settings.semiSyncReplicas ?? 0,
+    offeredTo: change.kind === 'shrink' ? offerLead(state, leader, change.isr, effects) : undefined,
   };
   // Undecided sets stay in the union: any of them may be the one that is committed.
   const before = pending?.maximalIsr ?? committed.isr;

@@ -8,6 +8,7 @@
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
 import { becomeFollower } from './follower.ts';
+import { answerBound } from './giving-way.ts';
 import type { PromiseAsked } from './inputs.ts';
 import { adoptCommitted } from './isr.ts';
 import { advance, becomeLeader, stepDown } from './leader.ts';
@@ -94,8 +95,9 @@ function takeRole(state: PartitionState, metadata: PartitionMetadata, effects: E
 function promise(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
   const keepsReporting = state.role.kind === 'follower' && !state.rules.promiseFencesReports;
   if (state.rules.promiseStops && !keepsReporting) {
+    const bound = answerBound(state);
     leaveRole(state, effects);
-    state.role = { kind: 'promised', epoch };
+    state.role = { kind: 'promised', epoch, answerBound: bound };
   }
   answer(state, epoch, effects);
   effects.push({
@@ -110,12 +112,14 @@ function promise(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): 
 }
 
 function answer(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
+  const { role, log } = state;
+  const bound = role.kind === 'promised' ? role.answerBound : undefined;
   effects.push({
     kind: 'answer-promise',
     leaderEpoch: epoch,
     brokerEpoch: state.brokerEpoch,
     verifiedEpoch: state.rules.answersVerifiedEpoch ? state.verifiedEpoch : lastStoredEpoch(state),
-    storedEnd: state.log.stored,
+    storedEnd: bound !== undefined && bound < log.stored ? bound : log.stored,
     isSuspect: state.isSuspect,
   });
 }

@@ -70,6 +70,8 @@ export interface Rules {
   readonly lagsWithoutStream: boolean;
   /** Without the lease nothing is acknowledged at `none` and `leader` (rule B3.14). */
   readonly needsLease: boolean;
+  /** A leader that gives way answers for all that it acknowledged, above the watermark too (rule B3.20). */
+  readonly givesWayWithAcknowledged: boolean;
   /** A position and a token are compared with the epoch history (rule B6.8). */
   readonly checksHistory: boolean;
   /** A replica behind a session token does not serve it (rule 6.10). */
@@ -111,6 +113,7 @@ export const everyRule: Rules = Object.freeze({
   countsServedTime: true,
   lagsWithoutStream: true,
   needsLease: true,
+  givesWayWithAcknowledged: true,
   checksHistory: true,
   awaitsToken: true,
 });

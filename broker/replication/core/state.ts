@@ -76,6 +76,8 @@ export type Role =
 interface Promised {
   readonly kind: 'promised';
   readonly epoch: LeaderEpoch;
+  /** It led before and gave way: its answers name no more than this (rule B3.20). */
+  readonly answerBound?: Offset | undefined;
 }
 
 /** Orders appends in its epoch. Nothing of it survives a crash. */
@@ -106,7 +108,11 @@ export interface Leader {
     readonly semiSync: Waiter[];
     readonly all: Waiter[];
   };
+  /** All lies below it that may be acknowledged with no follower: at `none`, at `leader`, or degraded. */
+  weakEnd: Offset;
   handOver: HandOver | undefined;
+  /** It has offered the lead to a follower that does not reach it (rule B3.20). */
+  hasOfferedLead: boolean;
   /** Proposals made in this epoch; an answer names the one it answers. */
   proposals: number;
   /** No proposal before this time: the last one was refused or its outcome is unknown. */

@@ -2,7 +2,7 @@
  * The proposals that one leader sends together. Each is judged by itself; those that are accepted are
  * one change. What a running reassignment can do next follows in the same change, as a step of its own:
  * the answer names the epoch before it, so the leader proposes nothing more until it has that step
- * from its metadata, with the sets and the minimum that go with it.
+ * from its metadata, with the sets and the minimum that go with it. So does the round for a leader that gives way.
  */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord } from '../../../proto/metadata/records.ts';
@@ -13,6 +13,7 @@ import {
   type PartitionEpoch,
   partitionEpoch,
 } from '../../../proto/model/offset.ts';
+import { decideOffer } from './cut-off-leader.ts';
 import { decided, type EventDraft, type Outcome, refused } from './decision.ts';
 import { registeredBroker } from './heartbeat.ts';
 import { judgeProposal, type PartitionProposal, type ProposalVerdict } from './isr-change.ts';
@@ -66,7 +67,10 @@ export function decideAlterPartitions(
     if (verdict.event !== undefined) events.push(verdict.event);
     const topic = image.topics.get(proposal.topicId);
     if (topic === undefined) continue;
-    const steps = reassignmentSteps(image, { topic, partition: verdict.state }, rules);
+    const hosted = { topic, partition: verdict.state };
+    const steps =
+      decideOffer(image, hosted, proposal.offeredTo, rules) ??
+      reassignmentSteps(image, hosted, rules);
     records.push(...steps.records);
     events.push(...steps.events);
   }

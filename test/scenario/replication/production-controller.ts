@@ -107,13 +107,14 @@ export class ProductionController {
   }
 
   propose(from: NodeId, asked: IsrProposal): ProposalAnswer {
-    const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas } = asked;
+    const { leaderEpoch, partitionEpoch, isr, semiSync, semiSyncReplicas, offeredTo } = asked;
     const outcome = this.#alter(from, asked.leaderBrokerEpoch, {
       leaderEpoch,
       partitionEpoch,
       isr,
       semiSync: semiSync === 'keep' ? 'unspecified' : semiSync,
       semiSyncReplicas,
+      offeredTo,
     });
     const current = this.#hosted().partition.partitionEpoch;
     if (outcome.kind === 'refused') return { kind: 'rejected', partitionEpoch: current };

@@ -6,6 +6,7 @@ import { produce, retry } from './producing.ts';
 import {
   applyMetadata,
   brokerOf,
+  closeStreams,
   copy,
   crash,
   endCut,
@@ -110,6 +111,14 @@ export const actions = {
     world.nowMs += isLong ? 70_000 : 200;
     const ableToServeMs = isLong ? 70_000 : 200;
     feed(world, leader.node, { kind: 'tick', nowMs: world.nowMs, ableToServeMs });
+  },
+  /** A leader loses the streams of all its followers, for longer than they may lag. */
+  cutOff(world: World, random: Random) {
+    const leader = pick(leaders(world), random);
+    if (leader === undefined) return;
+    for (const { node } of world.brokers) closeStreams(world, leader, node);
+    world.nowMs += 6_000;
+    feed(world, leader.node, { kind: 'tick', nowMs: world.nowMs, ableToServeMs: 6_000 });
   },
   unknownOutcome(world: World, random: Random) {
     const leader = pick(leaders(world), random);

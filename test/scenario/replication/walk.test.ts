@@ -20,6 +20,7 @@ const configurations: readonly (readonly [name: string, options: WalkOptions, wa
   ['3 replicas, the controller decides', decided, walks / 6],
   ['disks replaced, the controller decides', { ...decided, replacesDisks: true }, walks / 6],
   ['the same with sessions and leases', attended, walks / 6],
+  ['leaders are cut off, and give way', { ...decided, cutsOffLeaders: true }, walks / 6],
 ];
 
 describe('as designed', () => {

@@ -28,6 +28,8 @@ export interface WalkOptions {
   readonly isOverBudget?: boolean;
   /** Much may happen while a log is being cut, an election too. */
   readonly cutsSlowly?: boolean;
+  /** Leaders lose all their followers, and may give way to them. */
+  readonly cutsOffLeaders?: boolean;
   /** The controller's own decisions, not the twin's. */
   readonly isProduction?: boolean;
   /** The rule to break; undefined: the product as it is. */
@@ -70,6 +72,7 @@ const weights: Record<keyof typeof actions, number> = {
   round: 1,
   fence: 1,
   tick: 1,
+  cutOff: 0,
   unknownOutcome: 1,
   crash: 1,
   lose: 1,
@@ -112,6 +115,7 @@ function bagOf(options: WalkOptions): readonly (keyof typeof actions)[] {
   if (options.hasSessions === true) bag.push('weak', 'weak', 'weak', 'lease', 'oldMetadata');
   if (options.isOverBudget === true) bag.push('loseUnnoticed', 'crash', 'restart', 'restart');
   if (options.cutsSlowly === true) bag.push('endCut', 'round');
+  if (options.cutsOffLeaders === true) bag.push('cutOff', 'cutOff');
   return bag;
 }
 

@@ -93,6 +93,8 @@ export class ClusterFaults {
         return this.#cut([[node.host, other.host]]);
       case 'isolate':
         return this.#isolate(node);
+      case 'cut-off-leader':
+        return this.#cutOff(this.#leader() ?? node);
       case 'lose-connection':
         this.#cluster.world.network.lose(node.id, other.id);
         return this.#cluster.rpc.disconnect(node.host, this.#one(this.#hosts()));
@@ -147,6 +149,13 @@ export class ClusterFaults {
     const others = withClients ? this.#hosts() : this.#cluster.nodes.map((one) => one.host);
     const ways = others.filter((other) => other !== host);
     this.#cut(ways.flatMap((other) => [[host, other] as const, [other, host] as const]));
+  }
+
+  /** From the other brokers alone. Its connections break, so that it knows before the cut is over. */
+  #cutOff(node: SimNode): void {
+    const others = this.#cluster.brokers.filter((other) => other !== node);
+    for (const other of others) this.#cluster.world.network.lose(node.id, other.id);
+    this.#cut(others.map((other) => [other.host, node.host]));
   }
 
   #cut(ways: readonly (readonly [string, string])[]): void {

@@ -24,13 +24,14 @@ export const clusterFaultKinds = [
   'jump-wall',
 ] as const;
 /**
- * With `lose-disks`, which no promise covers, `full-disk`, which only some seeds have, and those of storage
- * that goes back.
+ * With `lose-disks`, which no promise covers, `full-disk` and `cut-off-leader`, which only some seeds have, and those of
+ * storage that goes back.
  */
 export type ClusterFaultKind =
   | (typeof clusterFaultKinds)[number]
   | 'lose-disks'
   | 'full-disk'
+  | 'cut-off-leader'
   | 'lose-cache'
   | 'old-disk';
 
@@ -94,6 +95,25 @@ const lossOfUnflushed: ReadonlySet<ClusterFaultKind> = new Set(['power', 'power-
 const combined = 'broker,controller' as const;
 
 export function drawClusterSwarm(random: SeededRandom): ClusterSwarm {
+  const swarm = drawOrdinary(random);
+  // Only where the controllers are nodes of their own does a leader keep its session without its followers.
+  const isCut = swarm.roles.includes('controller') && random.fork('leader cuts').below(3) === 0;
+  return isCut ? withLeaderCuts(swarm) : swarm;
+}
+
+/** Half of the faults cut a leader off, mostly for longer than its followers may lag. */
+function withLeaderCuts(swarm: ClusterSwarm): ClusterSwarm {
+  return {
+    ...swarm,
+    faults: swarm.faults.flatMap((kind) => [kind, 'cut-off-leader']),
+    topics: swarm.topics.map((topic) => ({
+      ...topic,
+      config: { ...topic.config, 'replica.lag.time.max.ms': '300' },
+    })),
+  };
+}
+
+function drawOrdinary(random: SeededRandom): ClusterSwarm {
   const pick = <Value>(...values: readonly Value[]): Value => {
     const value = values[random.below(values.length)];
     if (value === undefined) throw new Error('there is always something to pick');

@@ -17,6 +17,7 @@ export const clusterGoals: readonly string[] = [
   'round-opened',
   'round-waiting',
   'hand-over-asked',
+  'lead-offered',
   'eligible replica elected',
   'stepped-down',
   'truncated',

@@ -340,6 +340,9 @@ export interface PartitionProposal {
   readonly semiSyncReplicas: number;
   /** The leader may not lead in this epoch and asks for a round. */
   readonly resigns: boolean;
+  /** Those who leave do not reach the leader, and this one of them has all that was acknowledged: it may lead
+   * them. A controller that does not know the field commits the shrink alone. */
+  readonly offeredTo?: NodeId | undefined;
 }
 
 export const PartitionProposal = {
@@ -355,6 +358,7 @@ export const PartitionProposal = {
     if (message.handedOverTo !== undefined) writer.uint32(72).uint32(message.handedOverTo);
     if (message.semiSyncReplicas !== 0) writer.uint32(80).uint32(message.semiSyncReplicas);
     if (message.resigns) writer.uint32(88).bool(message.resigns);
+    if (message.offeredTo !== undefined) writer.uint32(96).uint32(message.offeredTo);
     return writer;
   },
   encode(message: PartitionProposal): readonly Uint8Array[] {
@@ -372,6 +376,7 @@ export const PartitionProposal = {
     let handedOverTo_: NodeId | undefined = undefined;
     let semiSyncReplicas_: number = 0;
     let resigns_: boolean = false;
+    let offeredTo_: NodeId | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -395,11 +400,12 @@ export const PartitionProposal = {
         case 72: handedOverTo_ = branded(makeNodeId, reader.uint32(), 'handed_over_to'); break;
         case 80: semiSyncReplicas_ = reader.uint32(); break;
         case 88: resigns_ = reader.bool(); break;
+        case 96: offeredTo_ = branded(makeNodeId, reader.uint32(), 'offered_to'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, isr: isr_, semiSync: semiSync_, reason: reason_, evidence: evidence_, handedOverTo: handedOverTo_, semiSyncReplicas: semiSyncReplicas_, resigns: resigns_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, isr: isr_, semiSync: semiSync_, reason: reason_, evidence: evidence_, handedOverTo: handedOverTo_, semiSyncReplicas: semiSyncReplicas_, resigns: resigns_, offeredTo: offeredTo_ };
   },
   decode(bytes: Uint8Array): PartitionProposal {
     return guarded('PartitionProposal', bytes, (reader) => PartitionProposal.read(reader, reader.len));

@@ -1,0 +1,58 @@
+/**
+ * A leader that the controllers hear and its followers do not reach gives way to them (rule B3.20): no session
+ * ends, so without this its partition would refuse writes at `all` for as long as the cut lasts.
+ *
+ * Invariants: (1) it offers the lead only to a follower that has stored all that it answers for, at every level;
+ * (2) in the round it still names all of that, so the election is as safe as any, and it wins if nobody has as much.
+ */
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import type { Effect } from './effects.ts';
+import { handOverMs } from './hand-over.ts';
+import type { Leader, PartitionState } from './state.ts';
+
+/** Who is offered the lead together with the shrink to `kept`; undefined: nobody, it leads on. */
+export function offerLead(
+  state: PartitionState,
+  leader: Leader,
+  kept: readonly NodeId[],
+  effects: Effect[],
+): NodeId | undefined {
+  const { metadata } = state;
+  // Without a lease it is not known here who of the others is alive.
+  if (metadata === undefined || !state.isLeaseHeld) return undefined;
+  const minimum = metadata.settings.minInsyncReplicas;
+  const cutOff = metadata.replicas.filter(
+    ({ nodeId, isEligible }) => isEligible && !kept.includes(nodeId) && !hasStream(leader, nodeId),
+  );
+  if (kept.length >= minimum || cutOff.length < minimum) return undefined;
+  const owed = owedEnd(state, leader);
+  const successor = cutOff.find(
+    ({ nodeId }) =>
+      leader.committed.isr.includes(nodeId) &&
+      (leader.followers.get(nodeId)?.storedEnd ?? -1) >= owed,
+  )?.nodeId;
+  if (successor === undefined) return undefined;
+  if (!leader.hasOfferedLead)
+    effects.push({ kind: 'event', event: { event: 'lead-offered', successor } });
+  leader.hasOfferedLead = true;
+  // What it took at `leader` from now on, the successor would lack.
+  leader.handOver = { successor, deadlineMs: leader.nowMs + handOverMs, isReady: true };
+  return successor;
+}
+
+/** The most that it names in the round: with the writes that waited in vain it would win again. */
+export function answerBound(state: PartitionState): Offset | undefined {
+  const { role } = state;
+  return role.kind === 'leader' && role.hasOfferedLead ? owedEnd(state, role) : undefined;
+}
+
+/** Below it lies all that was read or acknowledged, under earlier leaders too, or will be without a follower. */
+function owedEnd({ watermark, rules }: PartitionState, leader: Leader): Offset {
+  if (!rules.givesWayWithAcknowledged) return watermark;
+  return offset(Math.max(watermark, leader.semiSync.acknowledgedEnd, leader.weakEnd));
+}
+
+function hasStream(leader: Leader, node: NodeId): boolean {
+  return (leader.followers.get(node)?.phase ?? 'closed') !== 'closed';
+}

@@ -1,0 +1,100 @@
+/** Node 1 leads, and the streams of its followers end (rule B3.20). */
+import { expect, test } from 'vitest';
+import type { PartitionSettings } from '../../../../broker/replication/core/metadata.ts';
+import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import { leaderEpoch } from '../../../../proto/model/offset.ts';
+import {
+  close,
+  committed,
+  leader,
+  metadata,
+  nodes,
+  only,
+  open,
+  produce,
+  replies,
+  report,
+  stored,
+  take,
+  tick,
+} from './builders.ts';
+
+/** Everybody has the first record; the second waits at `all`. */
+function waiting(settings: Partial<PartitionSettings> = {}): PartitionState {
+  const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, settings);
+  produce(state);
+  produce(state);
+  stored(state, 2);
+  for (const follower of [2, 3]) report(state, follower, 1);
+  return state;
+}
+
+/** To whom the lead is offered once the followers have lagged for too long. */
+function offerAfterCut(state: PartitionState): number | undefined {
+  for (const follower of [2, 3]) close(state, follower);
+  const [shrink] = only(tick(state, 5_001), 'propose');
+  expect(shrink?.proposal.isr).toMatchObject([{ nodeId: 1 }]);
+  return shrink?.proposal.offeredTo;
+}
+
+/** Its answer to the round, and the one to a controller that asks again. */
+function answeredEnds(state: PartitionState): number[] {
+  const round = { leaderEpoch: leaderEpoch(2) };
+  const effects = [
+    ...take(state, committed(3, { ...round, leader: undefined, isr: [] })),
+    ...take(state, { kind: 'promise-asked', ...round }),
+  ];
+  return only(effects, 'answer-promise').map(({ storedEnd }) => storedEnd);
+}
+
+test('offers the lead, and does not win the round by what nobody was told of', () => {
+  const state = waiting();
+  expect(offerAfterCut(state)).toBe(2);
+  expect(answeredEnds(state)).toEqual([1, 1]);
+});
+
+test('offers it to the one that has what was acknowledged at semi-sync, and answers for that', () => {
+  const state = waiting();
+  produce(state, { acks: 'semi-sync' });
+  produce(state);
+  stored(state, 4);
+  expect(replies(report(state, 3, 3))).toEqual(['1 acked']);
+  expect(offerAfterCut(state)).toBe(3);
+  expect(answeredEnds(state)).toEqual([3, 3]);
+});
+
+test.each(['none', 'leader', 'semi-sync'] as const)(
+  'leads on with a write at %s that needs no follower, and that none has',
+  (acks) => {
+    const state = waiting({ semiSyncOnTimeout: 'degrade' });
+    produce(state, { acks });
+    expect(offerAfterCut(state)).toBeUndefined();
+    expect(answeredEnds(state)).toEqual([2, 2]);
+  },
+);
+
+test('holds appends for a second after the offer, and answers for those that it takes then', () => {
+  const state = waiting();
+  offerAfterCut(state);
+  const write = () => replies(produce(state, { acks: 'leader' }));
+  expect(write()).toEqual(['1 LEADER_NOT_AVAILABLE not-written']);
+  tick(state, 6_001, 1_000);
+  expect([...write(), ...replies(stored(state, 3))]).toEqual(['1 acked']);
+  expect(answeredEnds(state)).toEqual([3, 3]);
+});
+
+test.each([1, 3])('leads on where the minimum is %i: the others would do no better', (minimum) => {
+  expect(offerAfterCut(waiting({ minInsyncReplicas: minimum }))).toBeUndefined();
+});
+
+const oneFenced = metadata().replicas.map((one) => ({ ...one, isEligible: one.nodeId !== 3 }));
+
+test.each<[string, (state: PartitionState) => unknown]>([
+  ['one follower is only slow', (state) => open(state, 3, 2)],
+  ['one follower is fenced', (state) => take(state, committed(2, { replicas: oneFenced }))],
+  ['no controller answers either', (state) => take(state, { kind: 'lease', isHeld: false })],
+])('leads on where %s', (_, happen) => {
+  const state = waiting();
+  happen(state);
+  expect(offerAfterCut(state)).toBeUndefined();
+});

@@ -1,0 +1,42 @@
+/** Broker 1 leads 2 and 3, and offers the lead with a shrink (rule B3.20). */
+import { expect, it } from 'vitest';
+import { decided } from '../../../controller/cluster/core/decision.ts';
+import { successorGraceMs } from '../../../controller/cluster/core/rounds.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { type DecisionWorld, fourBrokers, leaderAfter } from './decision-world.ts';
+
+function offered(successor: number, kept = [1], world = fourBrokers()): DecisionWorld {
+  world.propose(world.proposal('orders', kept, { offeredTo: nodeId(successor) }));
+  return world;
+}
+
+it('elects the successor among equals, and everybody stays eligible', () => {
+  const world = offered(3);
+  for (const id of [1, 2, 3]) world.answer('orders', id, 1, 10);
+  expect(world.partition('orders')).toMatchObject({ leader: 3, isr: [3], elr: [2, 1] });
+  const opened = world.events.find(({ kind }) => kind === 'round-opened');
+  expect(opened?.reason).toBe('broker 1 gives way: its followers do not reach it');
+});
+
+it('elects the former leader if the others do not answer', () => {
+  const world = offered(3);
+  world.answer('orders', 1, 1, 10);
+  expect(leaderAfter(world, successorGraceMs)).toBe(1);
+});
+
+it.each([
+  ['the leader keeps the minimum', 3, [1, 2]],
+  ['the successor is the leader', 1, [1]],
+  ['the successor is no replica', 4, [1]],
+])('commits the shrink alone where %s', (_, successor, isr) => {
+  expect(offered(successor, isr).partition('orders')).toMatchObject({ leader: 1, isr });
+});
+
+it.each([2, 3])('commits the shrink alone where broker %i stops', (id) => {
+  const world = fourBrokers();
+  const broker = world.image.brokers.get(nodeId(id));
+  if (broker === undefined) throw new Error('it is registered');
+  world.commit(decided(undefined, [record('brokerStopping', broker)]));
+  expect(offered(3, [1], world).partition('orders')).toMatchObject({ leader: 1, isr: [1] });
+});

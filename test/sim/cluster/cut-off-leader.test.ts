@@ -1,0 +1,63 @@
+/** A leader that the controller and the clients reach, and its followers do not (rule B3.20). */
+import { expect, it } from 'vitest';
+import type { Acks } from '../../../proto/model/acks.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+/** Broker 2 leads, has taken one record at the level, and is then cut off from 3 and 4. */
+async function cutOff(acks: Acks) {
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
+  const { time, network } = world;
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
+  const producer = client.producer({ acks });
+  const write = (value: string) => time.complete(producer.send({ topic: 't', value }), 8_000);
+  const cut = (one: number, other: number): void => {
+    network.cut(nodeId(one), nodeId(other));
+    network.cut(nodeId(other), nodeId(one));
+  };
+  const read = async (): Promise<string[]> => {
+    const values: string[] = [];
+    const all = { topic: 't', partition: 0, from: 'earliest', follow: false } as const;
+    for await (const { value } of client.reader(all)) values.push(String(value));
+    return values;
+  };
+  const place = () => cluster.partitions()[0]?.state;
+  const readHealed = async (): Promise<string[]> => {
+    network.healAll();
+    await time.advance(40_000);
+    expect(place()?.leader).toBe(2);
+    expect(place()?.isr.toSorted((a, b) => a - b)).toEqual([2, 3, 4]);
+    return time.complete(read(), 5_000);
+  };
+  await write('before');
+  await time.advance(500);
+  for (const follower of [3, 4]) cut(2, follower);
+  return { time, write, cut, place, readHealed };
+}
+
+it.each(['all', 'semi-sync'] as const)('gives way, and a write at %s goes on', async (acks) => {
+  const { time, write, place, readHealed } = await cutOff(acks);
+  expect(await write('meanwhile')).toMatchObject({ offset: 1n, storedBy: [3, 4] });
+  await time.advance(40_000);
+  expect(place()).toMatchObject({ leader: 3, leaderEpoch: 2 });
+  expect(await readHealed()).toEqual(['before', 'meanwhile']);
+});
+
+it('keeps the lead, and the record that it has acknowledged alone', async () => {
+  const { time, write, place, readHealed } = await cutOff('leader');
+  await write('alone');
+  await time.advance(20_000);
+  expect(place()).toMatchObject({ leader: 2, leaderEpoch: 1, isr: [2] });
+  expect(await readHealed()).toEqual(['before', 'alone']);
+});
+
+it('passes the lead on once where no broker reaches another', async () => {
+  const { time, cut, place, readHealed } = await cutOff('all');
+  cut(3, 4);
+  await time.advance(40_000);
+  expect(place()).toMatchObject({ leader: 3, leaderEpoch: 2, isr: [3] });
+  expect(await readHealed()).toEqual(['before']);
+});
