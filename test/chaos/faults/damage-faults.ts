@@ -44,6 +44,8 @@ export async function tear(scene: FaultScene): Promise<void> {
 /** A byte of a sealed segment changes under the running node. */
 export async function rot(scene: FaultScene): Promise<void> {
   const node = scene.cluster.node(scene.node);
+  // It may have ended a moment ago, with the cluster still whole: its start would put the byte back from the journal.
+  await node.ready(noticeMs);
   const path = sealedSegment(node.data, scene.random);
   if (path === undefined) return;
   const told = toldFrom(node.logPath);
