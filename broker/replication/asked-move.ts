@@ -5,11 +5,16 @@
 import type { PartitionState as CommittedState } from '../../proto/metadata/records.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
-import { handOverMs } from './core/hand-over.ts';
 import type { Input } from './core/inputs.ts';
 import { waitsToLead } from './core/roles.ts';
 import type { PartitionState } from './core/state.ts';
 import type { ReplicaNode } from './replica-node.ts';
+
+/**
+ * How long a leader holds appends back for a successor. Shorter than the controller's patience, so that
+ * a move that cannot be finished costs clients little.
+ */
+const handOverMs = 1_000;
 
 /** The successor that is asked for, and who is to hold the partition. */
 export type PlacedPartition = Pick<CommittedState, 'successor' | 'replicas' | 'removing'>;

@@ -3,12 +3,12 @@
  * ends, so without this its partition would refuse writes at `all` for as long as the cut lasts.
  *
  * Invariants: (1) it offers the lead only to a follower that has stored all that it answers for, at every level;
- * (2) in the round it still names all of that, so the election is as safe as any, and it wins if nobody has as much.
+ * (2) in the round it still names all of that, so the election is as safe as any; (3) until it knows what became of
+ * the offer it acknowledges nothing alone (`produce.ts`).
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
-import { handOverMs } from './hand-over.ts';
 import type { Leader, PartitionState } from './state.ts';
 
 /** Who is offered the lead together with the shrink to `kept`; undefined: nobody, it leads on. */
@@ -32,19 +32,16 @@ export function offerLead(
       leader.committed.isr.includes(nodeId) &&
       (leader.followers.get(nodeId)?.storedEnd ?? -1) >= owed,
   )?.nodeId;
-  if (successor === undefined) return undefined;
-  if (!leader.hasOfferedLead)
+  if (successor !== undefined && leader.pending?.mayGiveWay !== true)
     effects.push({ kind: 'event', event: { event: 'lead-offered', successor } });
-  leader.hasOfferedLead = true;
-  // What it took at `leader` from now on, the successor would lack.
-  leader.handOver = { successor, deadlineMs: leader.nowMs + handOverMs, isReady: true };
   return successor;
 }
 
 /** The most that it names in the round: with the writes that waited in vain it would win again. */
 export function answerBound(state: PartitionState): Offset | undefined {
   const { role } = state;
-  return role.kind === 'leader' && role.hasOfferedLead ? owedEnd(state, role) : undefined;
+  const givesWay = role.kind === 'leader' && role.pending?.mayGiveWay === true;
+  return givesWay ? owedEnd(state, role) : undefined;
 }
 
 /** Below it lies all that was read or acknowledged, under earlier leaders too, or will be without a follower. */

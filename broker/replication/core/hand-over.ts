@@ -7,12 +7,6 @@ import type { Effect } from './effects.ts';
 import type { HandOverAsked } from './inputs.ts';
 import type { Leader, PartitionState } from './state.ts';
 
-/**
- * How long a leader holds appends back for a successor. Shorter than the controller's patience, so that
- * a move that cannot be finished costs clients little.
- */
-export const handOverMs = 1_000;
-
 /** Begins a hand-over. Asked of anyone but the leader, it is late and ignored. */
 export function onHandOverAsked(
   state: PartitionState,
@@ -28,7 +22,9 @@ export function onHandOverAsked(
 
 /** The controller thought better of it: append again. */
 export function onHandOverCancelled(state: PartitionState): void {
-  if (state.role.kind === 'leader') state.role.handOver = undefined;
+  if (state.role.kind !== 'leader') return;
+  state.role.handOver = undefined;
+  state.role.hasHandedOver = false;
 }
 
 /** Tells once that the successor has stored all there is. */
@@ -43,5 +39,6 @@ export function maybeFinishHandOver(
   const stored = leader.followers.get(successor)?.storedEnd;
   if (stored !== state.log.end || !leader.committed.isr.includes(successor)) return;
   handOver.isReady = true;
+  leader.hasHandedOver = true;
   effects.push({ kind: 'hand-over-ready', successor, leaderEpoch: leader.epoch });
 }

@@ -45,7 +45,7 @@ export function becomeLeader(
     waiting: { leader: [], semiSync: [], all: [] },
     weakEnd: epochStart,
     handOver: undefined,
-    hasOfferedLead: false,
+    hasHandedOver: false,
     proposals: 0,
     proposeAfterMs: 0,
   };

@@ -38,6 +38,7 @@ function refusal(state: PartitionState, leader: Leader, produce: Produce): Error
   if (verdict.kind === 'refused') return verdict.code;
   if (leader.handOver !== undefined) return 'LEADER_NOT_AVAILABLE';
   if (lacksLease(state, acks)) return 'LEASE_LOST';
+  if (mayBeReplaced(leader) && isWeak(state, acks)) return 'LEADER_NOT_AVAILABLE';
   if (acks === 'semi-sync' && settings?.semiSyncReplicas === 0) return 'SEMI_SYNC_OFF';
   if (acks === 'all' && isBelowMinimum(state, leader)) return 'NOT_ENOUGH_REPLICAS';
   if (produce.expectedOffset !== undefined && produce.expectedOffset !== state.log.end) {
@@ -98,6 +99,7 @@ function levelUnreachable(
   acks: Acks,
 ): ErrorCode | undefined {
   if (lacksLease(state, acks)) return 'LEASE_LOST';
+  if (mayBeReplaced(leader) && isWeak(state, acks)) return 'LEADER_NOT_AVAILABLE';
   if (acks === 'semi-sync' && state.metadata?.settings.semiSyncReplicas === 0) {
     return 'SEMI_SYNC_OFF';
   }
@@ -132,6 +134,11 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
       return enqueue(leader.waiting.semiSync, withLevelTime(state, waiter, nowMs));
     }
   }
+}
+
+/** It has asked for a round, which may be decided before it hears: what it took alone meanwhile would be cut. */
+function mayBeReplaced({ hasHandedOver, pending }: Leader): boolean {
+  return hasHandedOver || pending?.mayGiveWay === true;
 }
 
 /** Whether the ack may come though no follower has the batch. */

@@ -109,6 +109,7 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
     outcome: 'asked',
     isUncertain: pending !== undefined,
     mayClose: change.kind === 'close' || pending?.mayClose === true,
+    mayGiveWay: proposal.offeredTo !== undefined || pending?.mayGiveWay === true,
     settlingReplicas: Math.max(
       pending?.settlingReplicas ?? 0,
       change.kind === 'settle' ? proposal.semiSyncReplicas : 0,

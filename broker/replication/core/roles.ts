@@ -5,7 +5,7 @@
  * leader" was applied, nothing is taken from, sent to or acknowledged under a lower epoch: that is
  * the promise on which elections rest (rule 6.5).
  */
-import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
 import { becomeFollower } from './follower.ts';
 import { answerBound } from './giving-way.ts';
@@ -106,22 +106,25 @@ function promise(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): 
       event: 'promised',
       leaderEpoch: epoch,
       verifiedEpoch: state.verifiedEpoch,
-      storedEnd: state.log.stored,
+      storedEnd: answeredEnd(state),
     },
   });
 }
 
 function answer(state: PartitionState, epoch: LeaderEpoch, effects: Effect[]): void {
-  const { role, log } = state;
-  const bound = role.kind === 'promised' ? role.answerBound : undefined;
   effects.push({
     kind: 'answer-promise',
     leaderEpoch: epoch,
     brokerEpoch: state.brokerEpoch,
     verifiedEpoch: state.rules.answersVerifiedEpoch ? state.verifiedEpoch : lastStoredEpoch(state),
-    storedEnd: bound !== undefined && bound < log.stored ? bound : log.stored,
+    storedEnd: answeredEnd(state),
     isSuspect: state.isSuspect,
   });
+}
+
+function answeredEnd({ role, log }: PartitionState): Offset {
+  const bound = role.kind === 'promised' ? role.answerBound : undefined;
+  return bound !== undefined && bound < log.stored ? bound : log.stored;
 }
 
 /** What a careless answer would name; it loses Raft's figure 8. */

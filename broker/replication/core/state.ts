@@ -111,8 +111,8 @@ export interface Leader {
   /** All lies below it that may be acknowledged with no follower: at `none`, at `leader`, or degraded. */
   weakEnd: Offset;
   handOver: HandOver | undefined;
-  /** It has offered the lead to a follower that does not reach it (rule B3.20). */
-  hasOfferedLead: boolean;
+  /** It has said that a successor is ready, and the move was not taken back: the round may be open. */
+  hasHandedOver: boolean;
   /** Proposals made in this epoch; an answer names the one it answers. */
   proposals: number;
   /** No proposal before this time: the last one was refused or its outcome is unknown. */
@@ -178,6 +178,8 @@ export interface PendingIsr {
   readonly isUncertain: boolean;
   /** Some undecided attempt closes the semi-sync set: no ack at that level meanwhile. */
   readonly mayClose: boolean;
+  /** Some undecided attempt offers the lead: the round may be open (rule B3.20). */
+  readonly mayGiveWay: boolean;
   /** The greatest k of the undecided attempts that settle: acks reach it meanwhile. */
   readonly settlingReplicas: number;
 }

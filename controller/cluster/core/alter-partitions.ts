@@ -2,7 +2,8 @@
  * The proposals that one leader sends together. Each is judged by itself; those that are accepted are
  * one change. What a running reassignment can do next follows in the same change, as a step of its own:
  * the answer names the epoch before it, so the leader proposes nothing more until it has that step
- * from its metadata, with the sets and the minimum that go with it. So does the round for a leader that gives way.
+ * from its metadata, with the sets and the minimum that go with it. The round for a leader that gives way
+ * is in the same change too, so that no image has the shrink without it.
  */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord } from '../../../proto/metadata/records.ts';
@@ -61,16 +62,19 @@ export function decideAlterPartitions(
     }
     seen.add(key);
     const verdict = judgeProposal(image, request.nodeId, proposal, rules);
-    answers.push(answerTo(image, proposal, verdict));
-    if (verdict.kind === 'refused') continue;
+    const answer = answerTo(image, proposal, verdict);
+    const topic = image.topics.get(proposal.topicId);
+    if (verdict.kind === 'refused' || topic === undefined) {
+      answers.push(answer);
+      continue;
+    }
     records.push(verdict.record);
     if (verdict.event !== undefined) events.push(verdict.event);
-    const topic = image.topics.get(proposal.topicId);
-    if (topic === undefined) continue;
     const hosted = { topic, partition: verdict.state };
-    const steps =
-      decideOffer(image, hosted, proposal.offeredTo, rules) ??
-      reassignmentSteps(image, hosted, rules);
+    const round = decideOffer(image, hosted, proposal.offeredTo, rules);
+    // Told that its shrink was accepted, a leader that gives way would lead on until it hears of the round.
+    answers.push(round === undefined ? answer : { ...answer, code: 'FENCED_LEADER_EPOCH' });
+    const steps = round ?? reassignmentSteps(image, hosted, rules);
     records.push(...steps.records);
     events.push(...steps.events);
   }

@@ -198,7 +198,7 @@ export function electionOf(
     isStaying(image, round.formerLeader);
   const graceMs = awaitsSuccessor ? successorGraceMs : rounds.graceMs;
   return {
-    replicas: preference(image, partition, rounds.missed),
+    replicas: preference(image, partition, rounds.missed, round.formerLeader),
     isr: partition.isr,
     elr: partition.elr,
     semiSyncMembers: partition.semiSyncMembers,
@@ -228,19 +228,22 @@ function lacksHolders(
   return replicas.length - trusted.length >= minimum;
 }
 
-/** The successor of a planned move first, then the assigned order; who is to go, or missed a move, comes last. */
+/** The successor of a planned move first, then the assigned order; who is to go, missed a move or gave way comes last. */
 function preference(
   image: Pick<MetadataImage, 'brokers'>,
   partition: PartitionState,
   missed: ReadonlySet<NodeId>,
+  formerLeader: NodeId | undefined,
 ): readonly NodeId[] {
-  const { successor, replicas, removing } = partition;
+  const { successor, replicas, removing, isr } = partition;
+  const gaveWay = successor !== undefined && isr.length === 0 ? formerLeader : undefined;
   const first = successor === undefined ? [] : [successor];
   const staying: NodeId[] = [];
   const last: NodeId[] = [];
   for (const node of replicas) {
     if (node === successor) continue;
-    const isLast = missed.has(node) || removing.includes(node) || !isStaying(image, node);
+    const isLast =
+      node === gaveWay || missed.has(node) || removing.includes(node) || !isStaying(image, node);
     (isLast ? last : staying).push(node);
   }
   return successor === undefined && last.length === 0 ? replicas : [...first, ...staying, ...last];

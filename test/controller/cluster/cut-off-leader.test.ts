@@ -19,6 +19,18 @@ it('elects the successor among equals, and everybody stays eligible', () => {
   expect(opened?.reason).toBe('broker 1 gives way: its followers do not reach it');
 });
 
+it('elects the other follower if the successor is late', () => {
+  const world = offered(3);
+  for (const id of [1, 2]) world.answer('orders', id, 1, 10);
+  expect(leaderAfter(world, successorGraceMs)).toBe(2);
+});
+
+it('tells the leader that its epoch is over', () => {
+  const world = fourBrokers();
+  const answer = world.propose(world.proposal('orders', [1], { offeredTo: nodeId(3) }));
+  expect(answer).toMatchObject({ code: 'FENCED_LEADER_EPOCH' });
+});
+
 it('elects the former leader if the others do not answer', () => {
   const world = offered(3);
   world.answer('orders', 1, 1, 10);

@@ -2,8 +2,9 @@
 import { expect, test } from 'vitest';
 import type { PartitionSettings } from '../../../../broker/replication/core/metadata.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
-import { leaderEpoch } from '../../../../proto/model/offset.ts';
+import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
+  answerProposal,
   close,
   committed,
   leader,
@@ -73,13 +74,29 @@ test.each(['none', 'leader', 'semi-sync'] as const)(
   },
 );
 
-test('holds appends for a second after the offer, and answers for those that it takes then', () => {
+test('acknowledges nothing alone for as long as the round may be open', () => {
   const state = waiting();
   offerAfterCut(state);
-  const write = () => replies(produce(state, { acks: 'leader' }));
-  expect(write()).toEqual(['1 LEADER_NOT_AVAILABLE not-written']);
-  tick(state, 6_001, 1_000);
-  expect([...write(), ...replies(stored(state, 3))]).toEqual(['1 acked']);
+  answerProposal(state, { kind: 'unknown' });
+  open(state, 3, 2);
+  const [again] = only(tick(state, 9_000, 3_999), 'propose');
+  expect(again?.proposal).toMatchObject({ offeredTo: undefined });
+  answerProposal(state, { kind: 'rejected', partitionEpoch: partitionEpoch(2) });
+  const write = { acks: 'leader' } as const;
+  const verdict = { kind: 'duplicate', baseOffset: offset(1), endOffset: offset(2) } as const;
+  expect(replies([...produce(state, write), ...produce(state, { ...write, verdict })])).toEqual([
+    '1 LEADER_NOT_AVAILABLE not-written',
+    '1 LEADER_NOT_AVAILABLE maybe-written',
+  ]);
+  expect(answeredEnds(state)).toEqual([1, 1]);
+});
+
+test('leads on as before once the shrink alone is committed', () => {
+  const state = waiting();
+  offerAfterCut(state);
+  take(state, committed(2, { isr: nodes(1) }));
+  produce(state, { acks: 'leader' });
+  expect(replies(stored(state, 3))).toEqual(['1 acked']);
   expect(answeredEnds(state)).toEqual([3, 3]);
 });
 

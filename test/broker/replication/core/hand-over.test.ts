@@ -37,3 +37,13 @@ test('holds none once it is cancelled', () => {
   take(state, { kind: 'hand-over-cancelled' });
   expect(only(produce(state), 'append')).toHaveLength(1);
 });
+
+test('once it was ready, takes nothing at `leader` until it is cancelled: the successor may lead by now', () => {
+  const state = handingOver();
+  report(state, 2, 1);
+  tick(state, 500);
+  expect(replies(produce(state, { acks: 'leader' }))).toEqual(held);
+  expect(only(produce(state, { acks: 'all' }), 'append')).toHaveLength(1);
+  take(state, { kind: 'hand-over-cancelled' });
+  expect(only(produce(state, { acks: 'leader' }), 'append')).toHaveLength(1);
+});
