@@ -42,10 +42,10 @@ export async function loadSegments(
   const place = placeIn(context, { key, folder });
   const { logStartOffset, highWatermark, recoveryPoint } = log.state;
   // An exchange of this process is over before the log is loaded again; a pass may be writing.
-  if (!log.isTidy && recoveryPoint.offset > 0) await finishSwaps(place);
+  const listed = log.isTidy || recoveryPoint.offset === 0 ? undefined : await finishSwaps(place);
   // Bytes behind the record were written by a process that died before it told anybody.
   const removeTo = removableTo(store, { key, logStartOffset, highWatermark });
-  const files = await trimFiles(place, { removeTo, end: recoveryPoint });
+  const files = await trimFiles(place, { removeTo, end: recoveryPoint }, listed);
   try {
     return await SegmentSet.load(place, files, recoveryPoint);
   } catch (caught) {

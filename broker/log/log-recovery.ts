@@ -51,17 +51,17 @@ export async function recoverLog(
   const folder = `${context.logsPath}/${logName(key)}`;
   const { fs } = context;
   const place: FilesPlace = { fs, handles: context.handles, folder };
-  await finishSwaps(place);
-  const files = await listSegmentFiles(context.fs, folder);
+  const files = await finishSwaps(place);
   const known =
     stored === 'damaged' ? freshRecord(files[0]?.baseOffset ?? offset(0), 'ack', 0) : stored;
 
   if (known.isTruncating && !input.isGone && context.rules.finishesCut) {
     // The decision was durable before the files were touched: all that is left is to carry it out.
     const removeTo = removableTo(context.store, { ...known, key });
-    await trimFiles(place, { removeTo, end: known.recoveryPoint });
-    const found = await scan(context, known, await listSegmentFiles(fs, folder), known);
-    return finish(context, place, { key, known, found, verdict: 'whole', suspicion: undefined });
+    const left = await trimFiles(place, { removeTo, end: known.recoveryPoint }, files);
+    const found = await scan(context, known, left, known);
+    const whole = { verdict: 'whole', suspicion: undefined } as const;
+    return finish(context, place, { key, known, files: left, found, ...whole });
   }
   const isReachable = stored !== 'damaged' && !input.isGone && reaches(files, known);
   const from = isReachable ? known : fromOldest(known, files);
@@ -74,15 +74,15 @@ export async function recoverLog(
       : undefined
     : 'the files end below what the record says was stored';
   const kept = isReachable ? known : shortened(from, found.epochs);
-  const outcome = { key, known: kept, found, verdict, suspicion };
+  const outcome = { key, known: kept, files, found, verdict, suspicion };
   return finish(context, place, outcome).catch(async (caught: unknown) => {
     // The disk cannot read a place below what was checked: the good part ends there.
     unreadable(caught);
     const filesLeft = await listSegmentFiles(fs, folder);
     const left = await scan(context, fromOldest(known, files), filesLeft, known);
     if (left.reason === undefined) throw caught;
-    const shorter = shortened(known, left.epochs);
-    return finish(context, place, { ...outcome, known: shorter, found: left, verdict: 'damaged' });
+    const shorter = { known: shortened(known, left.epochs), files: filesLeft, found: left };
+    return finish(context, place, { ...outcome, ...shorter, verdict: 'damaged' });
   });
 }
 
@@ -159,12 +159,14 @@ async function finish(
   outcome: {
     readonly key: LogKey;
     readonly known: LogRecord;
+    /** All that the folder holds: a scan changes the length of none. */
+    readonly files: SegmentFile[];
     readonly found: FoundEnd;
     readonly verdict: TailVerdict;
     readonly suspicion: string | undefined;
   },
 ): Promise<RecoveryReport> {
-  const { key, known, found, verdict } = outcome;
+  const { key, known, files: before, found, verdict } = outcome;
   const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
   const keptPaths = verdict === 'damaged' ? await keepAside(place, found.end, kept) : [];
   // Bad bytes below what was checked are still there, and only their mark has them cut.
@@ -180,7 +182,6 @@ async function finish(
     const marked = new LogChanges().record(key, { ...known, damage });
     await context.store.commit(marked.markActive(key));
   }
-  const before = await listSegmentFiles(context.fs, place.folder);
   for (const file of found.scanned) {
     if (context.rules.flushesRecovered) await syncFile(context, file);
   }

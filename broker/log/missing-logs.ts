@@ -55,7 +55,8 @@ export async function markShortLogs(
     const { recoveryPoint: point, logStartOffset } = record;
     const isGone = gone.has(logName(key));
     const file = `${path}/logs/${logName(key)}/${segmentFileName(point.segmentBase)}`;
-    if (!isGone && ((await fs.stat(file))?.bytes ?? 0) >= point.position) return;
+    const bytes = isGone || point.position === 0 ? 0 : ((await fs.stat(file))?.bytes ?? 0);
+    if (!isGone && bytes >= point.position) return;
     const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, point.segmentBase);
     const at = offset(Math.min(lostFrom, record.damage?.at ?? lostFrom));
     changes.record(key, { ...record, damage: { at, logEndBefore: point.offset } });

@@ -2,8 +2,8 @@
  * Writes entries of the journal to their places, those that follow each other in a segment at once. The journal
  * may hold a million of them, each for another file than the one before.
  */
-import { type FileSystem, writeAll } from '../../proto/ports/file-system.ts';
-import type { HandlePool } from './handle-pool.ts';
+import { type FileSystem, FileSystemError, writeAll } from '../../proto/ports/file-system.ts';
+import type { HandleLease, HandlePool } from './handle-pool.ts';
 import type { JournalEntry } from './journal-format.ts';
 import { segmentFileName } from './segment.ts';
 import { sideBySide } from './side-by-side.ts';
@@ -24,7 +24,6 @@ export class RedoneWrites {
   readonly #handles: HandlePool;
   /** By the folder of their log, in the order of the journal. */
   readonly #waiting = new Map<string, Stretch[]>();
-  readonly #made = new Set<string>();
   #heldBytes = 0;
 
   constructor(fs: FileSystem, handles: HandlePool) {
@@ -53,17 +52,24 @@ export class RedoneWrites {
   /** Everything that was added is in its file when it resolves, and not flushed. */
   async write(): Promise<void> {
     await sideBySide(this.#waiting, logsAtOnce, async ([folder, stretches]) => {
-      if (!this.#made.has(folder)) await this.#fs.makeDirectory(folder);
-      this.#made.add(folder);
       for (const { segmentBase, buffers, position } of stretches) {
-        const lease = await this.#handles.lease(
-          `${folder}/${segmentFileName(segmentBase)}`,
-          'create',
-        );
+        const lease = await this.#lease(folder, segmentBase);
         await writeAll(lease.handle, buffers, position).finally(() => lease.release());
       }
     });
     this.#waiting.clear();
     this.#heldBytes = 0;
+  }
+
+  /** A power loss may have taken the folder. Nearly all are there, and to be told so costs two calls for each. */
+  async #lease(folder: string, segmentBase: number): Promise<HandleLease> {
+    const path = `${folder}/${segmentFileName(segmentBase)}`;
+    try {
+      return await this.#handles.lease(path, 'create');
+    } catch (caught) {
+      if (!(caught instanceof FileSystemError && caught.isMissing)) throw caught;
+      await this.#fs.makeDirectory(folder);
+      return this.#handles.lease(path, 'create');
+    }
   }
 }

@@ -1,6 +1,6 @@
 /** What a log's folder holds, before anything of it is opened. */
 import type { Offset } from '../../proto/model/offset.ts';
-import type { FileSystem } from '../../proto/ports/file-system.ts';
+import { type FileSystem, FileSystemError } from '../../proto/ports/file-system.ts';
 import { parseSwapFileName } from './compaction/swap-names.ts';
 import { parseSegmentFileName } from './segment.ts';
 
@@ -11,13 +11,24 @@ export interface SegmentFile {
   readonly bytes: number;
 }
 
+/** All names in the folder of a log; none if that is not there yet. */
+export function namesIn(fs: FileSystem, folder: string): Promise<string[]> {
+  return fs.list(folder).catch((caught: unknown) => {
+    if (caught instanceof FileSystemError && caught.isMissing) return [];
+    throw caught;
+  });
+}
+
 /**
- * The segment files of a folder, oldest first; none if the folder is not there yet. A swap that was
- * not finished counts in the place of what it replaces.
+ * The segment files of a folder, oldest first. A swap that was not finished counts in the place of what it
+ * replaces. Whoever has just `listed` the names saves it that.
  */
-export async function listSegmentFiles(fs: FileSystem, folder: string): Promise<SegmentFile[]> {
-  if ((await fs.stat(folder)) === undefined) return [];
-  const names = await fs.list(folder);
+export async function listSegmentFiles(
+  fs: FileSystem,
+  folder: string,
+  listed?: readonly string[],
+): Promise<SegmentFile[]> {
+  const names = listed ?? (await namesIn(fs, folder));
   const swaps = names.flatMap((name) => {
     const swap = parseSwapFileName(name);
     return swap?.kind === 'swap' ? [{ ...swap, name }] : [];

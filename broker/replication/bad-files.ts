@@ -42,7 +42,7 @@ export class BadFiles {
   note(caught: unknown): HighwaterError {
     const error = damageOf(caught);
     // It may have gone with a cut or with its log: whether that is damage shows when it is looked at.
-    const isMissing = caught instanceof FileSystemError && caught.errno === 'ENOENT';
+    const isMissing = caught instanceof FileSystemError && caught.isMissing;
     const path = isMissing ? caught.path : String(error.facts['path']);
     if ((isMissing || error.code === 'DAMAGED_LOG') && !this.#met.has(path)) {
       this.#met.add(path);

@@ -87,6 +87,11 @@ export class FileSystemError extends Error {
     return this.errno === 'ENOSPC' || this.errno === 'EDQUOT';
   }
 
+  /** Nothing is at the path, or at a folder on the way to it. */
+  get isMissing(): boolean {
+    return this.errno === 'ENOENT';
+  }
+
   /** The disk has lost what is at the place. */
   get isUnreadable(): boolean {
     return this.errno === 'EIO' && this.operation === 'read';

@@ -114,7 +114,7 @@ export async function compactLog(
  * Any other failure of the disk is fatal.
  */
 function endingOf(life: LogLifecycle, sheet: Sheet, caught: unknown): Ending {
-  if (caught instanceof FileSystemError && caught.errno === 'ENOENT') return 'changed';
+  if (caught instanceof FileSystemError && caught.isMissing) return 'changed';
   if (caught instanceof FileSystemError && caught.isUnreadable) {
     sheet.damage = { path: caught.path, reason: unreadableReason };
     return 'damaged';

@@ -11,6 +11,7 @@
 import type { FileSystem } from '../../../proto/ports/file-system.ts';
 import type { HandlePool } from '../handle-pool.ts';
 import { parseSegmentFileName, segmentFileName } from '../segment.ts';
+import { listSegmentFiles, namesIn, type SegmentFile } from '../segment-files.ts';
 import { parseSwapFileName, type SwapFile, swapFileName } from './swap-names.ts';
 
 /** Where the files lie. */
@@ -30,15 +31,18 @@ export async function swapIn(place: SwapPlace, file: SwapFile, replaced: number)
   await finishSwap(place, swap);
 }
 
-/** Finishes or removes what a crash left of a pass. Nothing of the log is open yet. */
-export async function finishSwaps(place: SwapPlace): Promise<void> {
+/** Finishes or removes what a crash left of a pass, and resolves to the segments. Nothing of the log is open yet. */
+export async function finishSwaps(place: SwapPlace): Promise<SegmentFile[]> {
   const { fs, folder } = place;
-  if ((await fs.stat(folder)) === undefined) return;
-  for (const name of await fs.list(folder)) {
+  const names = await namesIn(fs, folder);
+  let isAsListed = true;
+  for (const name of names) {
     const file = parseSwapFileName(name);
-    if (file?.kind === 'swap') await finishSwap(place, file);
-    else if (file?.kind === 'cleaned') await fs.remove(`${folder}/${name}`);
+    if (file === undefined) continue;
+    isAsListed = false;
+    await (file.kind === 'swap' ? finishSwap(place, file) : fs.remove(`${folder}/${name}`));
   }
+  return listSegmentFiles(fs, folder, isAsListed ? names : undefined);
 }
 
 async function finishSwap(place: SwapPlace, swap: SwapFile): Promise<void> {

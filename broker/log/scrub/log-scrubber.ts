@@ -208,6 +208,6 @@ async function flushCopy(fs: FileSystem, path: string): Promise<void> {
 
 /** A file that is not there any more was exchanged or deleted. */
 function gone(caught: unknown): undefined {
-  if (caught instanceof FileSystemError && caught.errno === 'ENOENT') return undefined;
+  if (caught instanceof FileSystemError && caught.isMissing) return undefined;
   throw caught;
 }

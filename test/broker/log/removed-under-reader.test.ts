@@ -83,7 +83,7 @@ test('a log that is made anew where one was deleted keeps its files, though a re
   await world.stop();
   await world.start();
   const folder = new RegExp(`${logName(keyOf(0))}$`);
-  world.disk.faults.add(allOf(onOperation('list'), onPath(folder), nth(2)), slowBy(1_000));
+  world.disk.faults.add(allOf(onOperation('list'), onPath(folder), nth(1)), slowBy(1_000));
   const request = { from: offset(0), maxBytes: 1000, upTo: offset(4) };
   const reading = Promise.resolve(world.log().read(request)).catch(() => undefined);
   await world.settle();

@@ -1,11 +1,16 @@
 /** What a log reads when it is used again, after a rest or a crash: little, however much it holds. */
 import { describe, expect, test } from 'vitest';
 import { defaultLogConfig } from '../../../broker/log/log-config.ts';
+import { logName } from '../../../broker/log/log-key.ts';
 import { indexScansAtOnce } from '../../../broker/log/segment-index.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { onOperation, slowBy } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  type FileOperation,
+  onOperation,
+  slowBy,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
-import { LogWorld } from './log-world.ts';
+import { keyOf, LogWorld } from './log-world.ts';
 
 const payload = 500_000;
 /** Reading all of them takes twenty reads. */
@@ -49,7 +54,28 @@ async function readAt(world: LogWorld, at: number, partition = 0): Promise<numbe
 const countReads = (world: LogWorld, ms = 0) =>
   world.disk.faults.add(onOperation('read'), slowBy(ms));
 
+/** Each costs the event loop as much as a small write, and thousands of logs may wake or recover at once. */
+function lookupsOfLog(world: LogWorld): string[] {
+  const kinds: string[] = [];
+  const note = ({ kind, path }: FileOperation): boolean => {
+    const isLookup = kind === 'list' || kind === 'stat' || kind === 'make-directory';
+    if (isLookup && path.includes(logName(keyOf(0)))) kinds.push(kind);
+    return false;
+  };
+  world.disk.faults.add(note, slowBy(0));
+  return kinds;
+}
+
 describe('after a rest', () => {
+  test('a log is written on after one look at its folder and one at its file', async () => {
+    const world = await rested([100]);
+    await world.stop();
+    await world.start();
+    const lookups = lookupsOfLog(world);
+    await append(world, [100]);
+    expect(lookups).toEqual(['list', 'stat']);
+  });
+
   test('a log is written on without a read, and read anywhere with few', async () => {
     const world = await rested();
     const reads = countReads(world);
@@ -69,6 +95,14 @@ describe('after a rest', () => {
 });
 
 describe('after a crash', () => {
+  test('the folder of a log is listed once', async () => {
+    const world = await rested([100]);
+    await append(world, [100]);
+    const lookups = lookupsOfLog(world);
+    await world.crash();
+    expect(lookups).toEqual(['stat', 'list', 'stat']);
+  });
+
   test('start, writes, checkpoints and reads at the end leave what was flushed before unread', async () => {
     const world = await rested();
     await append(world, [100, 100]);
