@@ -132,12 +132,15 @@ async function heartbeat(
     };
   }
   const renewsStamp = takeStampTurn(watch.upkeep.sessions, nodeId);
-  const { response } = await queue.decide((image) => decideHeartbeat(image, request, renewsStamp));
+  // With the revision of the decision: a fence may have been on its way to its commit when the heartbeat came.
+  const { response, revision } = await queue.decide((image) =>
+    decideHeartbeat(image, request, renewsStamp),
+  );
   const heardAt = quorum.status.quorumHeardAt;
   const renewsLease =
     quorum.status.isActive && heardAt !== undefined && clock.now() - heardAt <= electionMs;
   const { fenced, mayShutDown, nextStorageStamp } = response;
-  return { ...head, isActive: true, renewsLease, fenced, mayShutDown, nextStorageStamp };
+  return { ...head, revision, isActive: true, renewsLease, fenced, mayShutDown, nextStorageStamp };
 }
 
 async function alter({ queue, watch }: ControlServiceOptions, request: AlterPartitionsRequest) {

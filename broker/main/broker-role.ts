@@ -238,13 +238,10 @@ export class BrokerRole {
               this.#options.onFailure(error),
             );
         },
-        onSuperseded: () =>
-          this.#options.onFailure(
-            new HighwaterError(
-              'STALE_BROKER_EPOCH',
-              'a later incarnation of this node is registered: this process ends',
-            ),
-          ),
+        onSuperseded: () => {
+          const why = 'a later incarnation of this node is registered: this process ends';
+          this.#options.onFailure(new HighwaterError('STALE_BROKER_EPOCH', why));
+        },
       },
     });
   }
@@ -262,6 +259,7 @@ export class BrokerRole {
     this.#catchingUp?.follow(image);
     if (this.#isReady) this.table?.apply(image);
     else this.#maybeStart(image);
+    this.#membership.applied(image.revision);
     this.source.changed();
   }
 

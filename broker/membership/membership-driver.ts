@@ -147,6 +147,11 @@ export class MembershipDriver {
     if (nowMs >= this.#state.leaseUntilMs) this.#step({ kind: 'tick', nowMs });
   }
 
+  /** The replicas know the metadata up to there. */
+  applied(revision: Revision): void {
+    this.#step({ kind: 'applied', revision, nowMs: this.#options.clock.now() });
+  }
+
   /** Heartbeats at once: a controller asked, or something it waits for is done. */
   hurry(): void {
     this.#state.nextHeartbeatMs = 0;
@@ -279,18 +284,11 @@ export class MembershipDriver {
     );
   }
 
-  #answered(from: NodeId, sentMs: number, response: HeartbeatResponse): void {
-    const { isActive, term, sessionMs, renewsLease, fenced, mayShutDown } = response;
-    if (isActive) this.#options.listener.onCommitted(response.revision);
-    if (isActive && response.nextStorageStamp > 0)
-      this.#options.listener.onStorageStamp(response.nextStorageStamp);
-    const nowMs = this.#options.clock.now();
-    this.#step({
-      kind: 'heartbeat-answered',
-      from,
-      sentMs,
-      nowMs,
-      answer: { isActive, term, sessionMs, renewsLease, fenced, mayShutDown },
-    });
+  #answered(from: NodeId, sentMs: number, answer: HeartbeatResponse): void {
+    const { listener, clock } = this.#options;
+    const { isActive, revision, nextStorageStamp } = answer;
+    if (isActive) listener.onCommitted(revision);
+    if (isActive && nextStorageStamp > 0) listener.onStorageStamp(nextStorageStamp);
+    this.#step({ kind: 'heartbeat-answered', from, sentMs, nowMs: clock.now(), answer });
   }
 }

@@ -143,6 +143,7 @@ const log: Described<RuleOf<'log'>> = {
 const membership: Described<RuleOf<'membership'>> = {
   leaseFromSending: ['B3.13', 'the lease runs from the answer'],
   needsMajority: ['B3.13', 'a controller without a majority renews the lease'],
+  leaseAwaitsMetadata: ['B3.13', 'a lease comes back before the news of what was lost without it'],
   judgesLeaseFirst: ['B3.14', 'the lease is not judged after a stall'],
   followsLatestTerm: ['B3.5', 'a controller whose term is over is followed'],
   keepsEpoch: ['B3.9', 'a late registration gives a process another epoch'],

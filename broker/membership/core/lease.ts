@@ -4,8 +4,13 @@
  * Whichever controller is active next ends the session by its own setting, which may be shorter than this
  * broker's: settings are changed node by node. So the shortest that any of them has told is what counts, for
  * the lease and for the pace of the heartbeats that renew it.
+ *
+ * While it had none, its partitions may have got other leaders. So a lease that had run out is held again only
+ * once the metadata is applied on which it was granted: the answer to a heartbeat may be a second ahead of that.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { type Revision, revision } from '../../../proto/model/offset.ts';
+import type { MembershipRules } from './rules.ts';
 
 export interface LeaseState {
   /** Of the own settings. */
@@ -16,20 +21,52 @@ export interface LeaseState {
   leaseFromMs: number | undefined;
   /** Monotonic time at which the lease ends; 0 before the first grant. */
   leaseUntilMs: number;
+  /** What the controller had committed when it granted the lease last after a gap. */
+  grantedAt: Revision;
+  /** How far the replicas of this broker know the metadata. */
+  applied: Revision;
+  readonly rules: MembershipRules;
 }
 
 /** Heartbeats in one session: some may be lost or late. */
 const heartbeatsMin = 4;
 
-/** A controller says how long its sessions last, and may renew the lease as of `fromMs`. */
+/** Of a broker that has just started. */
+export function noLease(): Omit<LeaseState, 'sessionMs' | 'rules'> {
+  const none = revision(0);
+  return {
+    sessionsMs: new Map(),
+    leaseFromMs: undefined,
+    leaseUntilMs: 0,
+    grantedAt: none,
+    applied: none,
+  };
+}
+
+/** An answer that renews the lease as of `fromMs`, decided at a revision and heard at `nowMs`. */
+interface Grant {
+  readonly fromMs: number;
+  readonly revision: Revision;
+  readonly nowMs: number;
+}
+
+/** A controller says how long its sessions last, and may renew the lease. */
 export function hearSession(
   state: LeaseState,
   told: { readonly from: NodeId; readonly sessionMs: number },
-  fromMs: number | undefined,
+  grant: Grant | undefined,
 ): void {
   state.sessionsMs.set(told.from, told.sessionMs);
-  if (fromMs !== undefined) state.leaseFromMs = Math.max(state.leaseFromMs ?? 0, fromMs);
+  if (grant !== undefined) {
+    if (grant.nowMs >= state.leaseUntilMs) state.grantedAt = grant.revision;
+    state.leaseFromMs = Math.max(state.leaseFromMs ?? 0, grant.fromMs);
+  }
   if (state.leaseFromMs !== undefined) state.leaseUntilMs = state.leaseFromMs + shortest(state);
+}
+
+export function holdsLease(state: LeaseState, nowMs: number): boolean {
+  const isAbreast = state.applied >= state.grantedAt || !state.rules.leaseAwaitsMetadata;
+  return nowMs < state.leaseUntilMs && isAbreast;
 }
 
 /** Who is no controller any more ends no session. */

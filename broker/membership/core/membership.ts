@@ -12,7 +12,14 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type BrokerEpoch, type Revision, type Term, term } from '../../../proto/model/offset.ts';
-import { forgetSessions, hearSession, heartbeatMsMax, type LeaseState } from './lease.ts';
+import {
+  forgetSessions,
+  hearSession,
+  heartbeatMsMax,
+  holdsLease,
+  type LeaseState,
+  noLease,
+} from './lease.ts';
 import { everyMembershipRule, type MembershipRules } from './rules.ts';
 
 export interface MembershipState extends LeaseState {
@@ -33,7 +40,6 @@ export interface MembershipState extends LeaseState {
   nextHeartbeatMs: number;
   isLeaseHeld: boolean;
   isFenced: boolean;
-  readonly rules: MembershipRules;
 }
 
 export type MembershipInput =
@@ -53,6 +59,7 @@ export type MembershipInput =
       readonly nowMs: number;
       readonly answer: HeartbeatAnswer;
     }
+  | { readonly kind: 'applied'; readonly revision: Revision; readonly nowMs: number }
   | { readonly kind: 'superseded' }
   | { readonly kind: 'controllers'; readonly nodeIds: readonly NodeId[] }
   | { readonly kind: 'became-active'; readonly controller: NodeId; readonly term: Term }
@@ -64,6 +71,7 @@ export interface HeartbeatAnswer {
   readonly sessionMs: number;
   readonly isActive: boolean;
   readonly term: Term;
+  readonly revision: Revision;
   readonly renewsLease: boolean;
   readonly fenced: boolean;
   readonly mayShutDown: boolean;
@@ -96,9 +104,7 @@ export function initialMembership(options: {
     registeringAt: undefined,
     nextController: 0,
     nextHeartbeatMs: 0,
-    sessionsMs: new Map(),
-    leaseFromMs: undefined,
-    leaseUntilMs: 0,
+    ...noLease(),
     isLeaseHeld: false,
     isFenced: true,
     rules: options.rules ?? everyMembershipRule,
@@ -118,6 +124,9 @@ export function stepMembership(state: MembershipState, input: MembershipInput): 
       return registrationFailed(state, input.from, input.superseded);
     case 'heartbeat-answered':
       return heartbeatAnswered(state, input);
+    case 'applied':
+      state.applied = input.revision;
+      return judgeLease(state, input.nowMs);
     case 'superseded':
       return supersede(state);
     case 'controllers':
@@ -166,7 +175,7 @@ function tick(state: MembershipState, nowMs: number): MembershipEffect[] {
 const searchMs = 50;
 
 function judgeLease(state: MembershipState, nowMs: number): MembershipEffect[] {
-  const isHeld = nowMs < state.leaseUntilMs;
+  const isHeld = holdsLease(state, nowMs);
   if (isHeld === state.isLeaseHeld) return [];
   state.isLeaseHeld = isHeld;
   const lease: MembershipEffect = { kind: 'lease', isHeld };
@@ -220,7 +229,8 @@ function heartbeatAnswered(
   const isActive = answer.isActive && (answer.term >= state.term || !rules.followsLatestTerm);
   const renews = isActive && (answer.renewsLease || !rules.needsMajority);
   const fromMs = rules.leaseFromSending ? input.sentMs : input.nowMs;
-  hearSession(state, { from, sessionMs: answer.sessionMs }, renews ? fromMs : undefined);
+  const grant = { fromMs, revision: answer.revision, nowMs: input.nowMs };
+  hearSession(state, { from, sessionMs: answer.sessionMs }, renews ? grant : undefined);
   state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + heartbeatMsMax(state));
   if (!isActive) return state.active === from ? learnActive(state, undefined) : [];
   state.term = answer.term;

@@ -7,6 +7,8 @@ export interface MembershipRules {
   readonly leaseFromSending: boolean;
   /** Only a controller that had a majority renews the lease (rule B3.13). */
   readonly needsMajority: boolean;
+  /** A lease that had run out is held again only with the metadata on which it was granted (rule B3.13). */
+  readonly leaseAwaitsMetadata: boolean;
   /** After a stall the lease is judged before anything else (rule B3.14). */
   readonly judgesLeaseFirst: boolean;
   /** Of two controllers that say that they are active, the one of the earlier term is over (rule B3.5). */
@@ -19,6 +21,7 @@ export interface MembershipRules {
 export const everyMembershipRule: MembershipRules = Object.freeze({
   leaseFromSending: true,
   needsMajority: true,
+  leaseAwaitsMetadata: true,
   judgesLeaseFirst: true,
   followsLatestTerm: true,
   keepsEpoch: true,

@@ -4,7 +4,7 @@
  * of it. The cores of membership and of sessions are the production code.
  *
  * What must hold: at the moment at which a session ends, a broker that looks at its clock has no lease
- * (rule 6.7); and a broker follows the controller of the latest term that it has heard of.
+ * (rule 6.7), nor later before it has applied its fence; and a broker follows the controller of the latest term that it has heard of.
  */
 import {
   initialMembership,
@@ -67,6 +67,8 @@ class LeaseWalk {
   readonly #messages: Message[] = [];
   #nowMs = 0;
   #latestTerm = 0;
+  /** Each fence is a revision, and nothing else is. */
+  #fences = 0;
 
   constructor(random: SeededRandom, rules: MembershipRules) {
     this.#random = random;
@@ -81,7 +83,9 @@ class LeaseWalk {
     const drawn = this.#random.below(100);
     if (drawn < 40) this.#pass(this.#random.below(200));
     else if (drawn < 60) this.#step({ kind: 'tick', nowMs: this.#nowMs });
-    else if (drawn < 93) this.#deliver();
+    else if (drawn < 88) this.#deliver();
+    else if (drawn < 93)
+      this.#step({ kind: 'applied', revision: revision(this.#fences), nowMs: this.#nowMs });
     else if (drawn < 95) this.#messages.splice(this.#random.below(this.#messages.length + 1), 1);
     else if (drawn < 97) this.#passOn();
     else if (drawn < 98) for (const one of this.#controllers) one.hearsBroker = true;
@@ -109,6 +113,7 @@ class LeaseWalk {
         `S25 a lease is held until ${this.#broker.leaseUntilMs}, and the session has ended`,
       );
     }
+    this.#fences++;
   }
 
   /**
@@ -142,6 +147,7 @@ class LeaseWalk {
       isActive: one.thinksActive,
       term: term(one.term),
       sessionMs,
+      revision: revision(this.#fences),
       renewsLease: one.hasMajority,
       fenced: false,
       mayShutDown: false,
@@ -167,6 +173,9 @@ class LeaseWalk {
     for (const effect of effects) this.#run(effect);
     if (input.kind === 'heartbeat-answered' && input.answer.isActive) {
       this.#latestTerm = Math.max(this.#latestTerm, input.answer.term);
+    }
+    if (this.#broker.isLeaseHeld && this.#broker.applied < this.#fences) {
+      throw new Violation('S25 a lease is held by a broker that does not know of its fence');
     }
     if (this.#broker.brokerEpoch !== ownEpoch) {
       throw new Violation('B3.9 the epoch of a process changed');

@@ -15,6 +15,7 @@ const fine: HeartbeatAnswer = {
   isActive: true,
   term: term(2),
   sessionMs: 2000,
+  revision: revision(0),
   renewsLease: true,
   fenced: false,
   mayShutDown: false,
@@ -62,6 +63,23 @@ describe('membership of a broker', () => {
     const state = unregistered();
     stepMembership(state, { kind: 'tick', nowMs: 0 });
     expect(stepMembership(state, { kind: 'tick', nowMs: 1000 })).toEqual([]);
+  });
+
+  it('holds a lease that had run out only with the metadata on which it was granted again', () => {
+    const state = registered();
+    const applied = (to: number, nowMs: number) =>
+      stepMembership(state, { kind: 'applied', revision: revision(to), nowMs });
+    answered(state, 0, 10);
+    // Not while it lasts: nothing can have been taken from this broker for its silence.
+    answered(state, 1000, 1010, { ...fine, revision: revision(20) });
+    expect(state.isLeaseHeld).toBe(true);
+    // Whether or not a tick has noticed the gap.
+    const lost = answered(state, 5000, 5010, { ...fine, revision: revision(30) });
+    expect(lost).toEqual([{ kind: 'lease', isHeld: false }]);
+    // What is committed meanwhile is not waited for, or a busy cluster would never let it have one.
+    answered(state, 5250, 5260, { ...fine, revision: revision(40) });
+    expect(applied(29, 5300)).toEqual([]);
+    expect(applied(30, 5310)).toEqual([{ kind: 'lease', isHeld: true }]);
   });
 
   it('counts the lease from the sending of the heartbeat, not from its answer', () => {
