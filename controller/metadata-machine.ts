@@ -4,7 +4,7 @@
  */
 import type { MetadataRecord } from '../proto/generated/highwater/metadata/v1/records.ts';
 import { emptyImage, type MetadataImage } from '../proto/metadata/image.ts';
-import { decodeRecords, encodeRecords } from '../proto/metadata/records.ts';
+import { eachRecord, encodeRecords } from '../proto/metadata/records.ts';
 import { replay, replaySnapshot } from '../proto/metadata/replay.ts';
 import { snapshotRecords } from '../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
@@ -50,7 +50,7 @@ export class MetadataMachine implements QuorumStateMachine {
   }
 
   restore(data: Uint8Array, index: LogIndex): void {
-    this.#image = readable(replaySnapshot(revision(index), decodeRecords(data)));
+    this.#image = readable(replaySnapshot(revision(index), eachRecord(data)));
     for (const watcher of this.#watchers) watcher.onRestored(this.#image);
   }
 
@@ -68,7 +68,7 @@ export class MetadataMachine implements QuorumStateMachine {
   }
 
   #fold(index: LogIndex, bytes: Uint8Array): void {
-    const folded = replay(this.#image, revision(index), decodeRecords(bytes));
+    const folded = replay(this.#image, revision(index), eachRecord(bytes));
     if (folded.refused !== undefined) {
       const { kind, reason } = folded.refused;
       this.#logger.error(

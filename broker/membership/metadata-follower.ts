@@ -8,7 +8,7 @@ import {
   MetadataSubscribe,
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
-import { decodeRecords } from '../../proto/metadata/records.ts';
+import { eachRecord, type MetadataRecord } from '../../proto/metadata/records.ts';
 import { type Replayed, replay, replaySnapshot } from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { lengthOf } from '../../proto/model/length-of.ts';
@@ -157,7 +157,7 @@ export class MetadataFollower {
   }
 
   #take(frame: MetadataFrame): void {
-    const records = this.#payloads.flatMap((bytes) => decodeRecords(bytes));
+    const records = recordsIn(this.#payloads);
     const bytes = lengthOf(this.#payloads);
     this.#payloads = [];
     if (frame.revision <= this.#image.revision) return;
@@ -191,4 +191,9 @@ export class MetadataFollower {
     );
     this.#options.clock.after(this.#isProven ? 0 : retryMs, () => this.#open());
   }
+}
+
+/** One after the other: held together, the records of a large change would be copied by every collection. */
+function* recordsIn(payloads: readonly Buffer[]): Iterable<MetadataRecord> {
+  for (const bytes of payloads) yield* eachRecord(bytes);
 }

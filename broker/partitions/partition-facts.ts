@@ -7,7 +7,11 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import { defaultLogConfig, type LogConfig } from '../log/log-config.ts';
 import type { LogKey } from '../log/log-key.ts';
-import type { PartitionMetadata, ReplicaMetadata } from '../replication/core/metadata.ts';
+import type {
+  PartitionMetadata,
+  PartitionSettings,
+  ReplicaMetadata,
+} from '../replication/core/metadata.ts';
 
 /** The log of a replica that is hosted here. */
 export function keyOfHosted({ topic, partition }: HostedPartition): LogKey {
@@ -20,25 +24,55 @@ export function partitionMetadata(
   topic: TopicImage,
   state: PartitionState,
 ): PartitionMetadata {
-  const { settings } = topic;
   return {
     leader: state.leader,
     leaderEpoch: state.leaderEpoch,
     partitionEpoch: state.partitionEpoch,
-    replicas: state.replicas.map((node) => replicaMetadata(image, state, node)),
+    replicas: replicasOf(image, state),
     isr: state.isr,
     semiSyncMembers: state.semiSyncMembers,
     semiSyncReplicas: state.semiSyncReplicas,
     uncleanEpoch: state.uncleanEpoch,
-    settings: {
-      minInsyncReplicas: minimumOf(topic, state),
-      semiSyncReplicas: semiSyncWanted(topic, state),
-      semiSyncTimeoutMs: settings.semiSyncTimeoutMs,
-      semiSyncOnTimeout: settings.semiSyncOnTimeout,
-      lagTimeMaxMs: settings.lagTimeMaxMs,
-      isCompacted: settings.compacts,
-    },
+    settings: settingsOf(topic, state),
   };
+}
+
+/**
+ * What thousands of partitions have alike is one object: a lost broker changes all of them in one turn, and every
+ * batch asks for both. Of each topic, and of each list of nodes, the last one is remembered.
+ */
+const lastSettings = new WeakMap<TopicImage['settings'], PartitionSettings>();
+const lastReplicas = new WeakMap<readonly NodeId[], readonly ReplicaMetadata[]>();
+
+function settingsOf(topic: TopicImage, state: PartitionState): PartitionSettings {
+  const { settings } = topic;
+  const minInsyncReplicas = minimumOf(topic, state);
+  const semiSyncReplicas = semiSyncWanted(topic, state);
+  const last = lastSettings.get(settings);
+  if (last?.minInsyncReplicas === minInsyncReplicas && last.semiSyncReplicas === semiSyncReplicas)
+    return last;
+  const made = {
+    minInsyncReplicas,
+    semiSyncReplicas,
+    semiSyncTimeoutMs: settings.semiSyncTimeoutMs,
+    semiSyncOnTimeout: settings.semiSyncOnTimeout,
+    lagTimeMaxMs: settings.lagTimeMaxMs,
+    isCompacted: settings.compacts,
+  };
+  lastSettings.set(settings, made);
+  return made;
+}
+
+function replicasOf(image: MetadataImage, state: PartitionState): readonly ReplicaMetadata[] {
+  const made = state.replicas.map((node) => replicaMetadata(image, state, node));
+  const last = lastReplicas.get(state.replicas);
+  const isSame = last?.every(
+    ({ brokerEpoch: epoch, isEligible }, at) =>
+      epoch === made[at]?.brokerEpoch && isEligible === made[at].isEligible,
+  );
+  if (last !== undefined && isSame === true) return last;
+  lastReplicas.set(state.replicas, made);
+  return made;
 }
 
 /** A broker that is not registered has no incarnation that could be proposed. */
