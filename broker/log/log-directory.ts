@@ -20,7 +20,6 @@ import type { DiskSpace } from './disk-space.ts';
 import type { IoPace } from './io-pace.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
-import { makeDurably } from './log-folders.ts';
 import { type LogKey, logName } from './log-key.ts';
 import { LogLifecycle } from './log-lifecycle.ts';
 import { freshRecord, mayLackRecords } from './log-record.ts';
@@ -32,6 +31,7 @@ import { LogState } from './log-state.ts';
 import { LogChanges } from './log-store.ts';
 import { PartitionLog } from './partition-log.ts';
 import { mayScrub, type ScrubReport, scrubLog } from './scrub/log-scrubber.ts';
+import { setFolderAside } from './set-folder-aside.ts';
 
 interface OpenLog {
   readonly life: LogLifecycle;
@@ -73,6 +73,11 @@ export class LogDirectory {
   /** The disk has not answered for too long: the node is to be fenced until it does (rule B5.9). */
   get isStalled(): boolean {
     return this.#context.watch.isStalled;
+  }
+
+  /** Resolves when no log waits to be opened that waits now. */
+  woken(): Promise<void> {
+    return this.#context.loads.run(() => Promise.resolve());
   }
 
   /** All logs, in order of topic id and partition. */
@@ -124,7 +129,7 @@ export class LogDirectory {
     return this.#background.run(undefined, async () => {
       this.#leaving.add(logName(key));
       await this.#forget([key]);
-      const path = await this.#setAside(key);
+      const path = await setFolderAside(this.#context, this.#options.directory.path, key);
       await this.#context.store.commit(new LogChanges().remove(key));
       await this.#left([key]);
       return path;
@@ -136,23 +141,9 @@ export class LogDirectory {
     const log = logName(key);
     const { fs, logger } = this.#context;
     if (!this.strays.includes(log) || (await fs.stat(this.#folderOf(key))) === undefined) return;
-    const path = await this.#setAside(key);
+    const path = await setFolderAside(this.#context, this.#options.directory.path, key);
     const message = 'A folder that no record knows was set aside: a log is made at its place.';
     logger.warn('log-set-aside', message, { log, path });
-  }
-
-  /** Moves the folder of a log away, if there is one; resolves to its new path. */
-  async #setAside(key: LogKey): Promise<string> {
-    const { fs, clock, logsPath } = this.#context;
-    const aside = `${this.#options.directory.path}/quarantine`;
-    const path = `${aside}/${logName(key)}-${clock.wall()}`;
-    await this.#context.indexes.remove(key);
-    await makeDurably(fs, aside);
-    if ((await fs.stat(this.#folderOf(key))) === undefined) return path;
-    await fs.rename(this.#folderOf(key), path);
-    await fs.syncDirectory(aside);
-    await fs.syncDirectory(logsPath);
-    return path;
   }
 
   /** The stamp that the controllers last gave this storage; undefined if none was stored. */

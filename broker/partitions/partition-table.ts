@@ -21,6 +21,7 @@ import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { BrokerNews } from './broker-news.ts';
 import { FormerReplicas } from './former-replicas.ts';
 import { inTurns } from './in-turns.ts';
 import { LeavingLogs } from './leaving-logs.ts';
@@ -44,6 +45,7 @@ export class PartitionTable {
   readonly #repair: ReplicaRepair;
   readonly #former: FormerReplicas;
   readonly #leaving: LeavingLogs;
+  readonly #news: BrokerNews;
   /** Makes and removes logs, in the order of the changes that ask for it. */
   #work: Promise<void> = Promise.resolve();
 
@@ -53,6 +55,7 @@ export class PartitionTable {
     const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys, false));
     this.#former = new FormerReplicas(open);
     this.#leaving = new LeavingLogs(options, open);
+    this.#news = new BrokerNews(options.node.clock, (driver) => this.#tellAgain(driver));
     this.maintenance = new LogMaintenance({
       logs: options.logs,
       clock: options.node.clock,
@@ -82,6 +85,8 @@ export class PartitionTable {
     this.#work = opened.catch(() => undefined);
     await opened;
     await this.settled();
+    // What it has missed may wake thousands of logs. Let in before that is over, it would keep every write waiting.
+    await this.#options.logs.woken();
     this.maintenance.start();
   }
 
@@ -97,7 +102,7 @@ export class PartitionTable {
       else if (was?.config !== topic.config) this.#configure(topic);
       if (topic !== undefined) this.#applyTopic(was, topic, added);
     }
-    if (brokersDiffer(before, image)) this.#refreshAll();
+    if (brokersDiffer(before, image)) this.#news.changed(this.drivers());
     if (added.length > 0) this.#enqueue(() => this.#open(added, false));
   }
 
@@ -210,15 +215,11 @@ export class PartitionTable {
     await this.#open([{ topicId, partition }], hasForfeited);
   }
 
-  /** Brokers came, went or were fenced: who may be proposed for an in-sync set has changed. */
-  #refreshAll(): void {
-    for (const driver of this.#drivers.values()) {
-      const { metadata, self } = driver.state; // Not its role: one that waits to lead is told too.
-      if (metadata?.leader !== self || this.#image === undefined) continue;
-      const topic = this.#image.topics.get(driver.topicId);
-      const partition = topic?.partitions.get(driver.partition);
-      if (topic !== undefined && partition !== undefined) this.#tell(driver, topic, partition);
-    }
+  /** It may have left since, and another have its place. */
+  #tellAgain(driver: PartitionDriver): void {
+    const isHere = this.find(driver.topicId, driver.partition) === driver;
+    const present = isHere ? this.#present(driver) : undefined;
+    if (present !== undefined) this.#tell(driver, present.topic, present.partition);
   }
 
   #configure(topic: TopicImage): void {

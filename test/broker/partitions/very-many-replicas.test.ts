@@ -1,13 +1,17 @@
 import { expect, it } from 'vitest';
+import { loadsAtOnce } from '../../../broker/log/load-segments.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import {
   after,
   clusterOf,
   state,
+  theTopic,
   topicWith,
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
+import { batch } from '../log/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('while very many replicas are opened everything else has its turn', async () => {
@@ -25,6 +29,28 @@ it('while very many replicas are opened everything else has its turn', async () 
   await world.run(table.start(after(clusterOf(1, 2, 3), topicWith(...partitions))));
   expect(opened()).toBe(1_000);
   expect(seen.size).toBeGreaterThan(5);
+  table.stop();
+});
+
+it('the start is over only when no log waits to be opened for what it has missed', async () => {
+  const { world, table } = await tableOfNode2();
+  const keys = Array.from({ length: 2 * loadsAtOnce }, (_, at) => ({
+    topicId: theTopic,
+    partition: partitionNumber(at),
+  }));
+  const logs = await world.run(world.directory.create(keys));
+  const lists = world.disk.faults.add(onOperation('list'), hang);
+  for (const log of logs) log.append([batch({ baseOffset: 0 })]);
+  await world.settle();
+  const partitions = keys.map(({ partition }) => state([1, 2, 3], { partition }));
+  let isStarted = false;
+  const started = table.start(after(clusterOf(1, 2, 3), topicWith(...partitions)));
+  void started.then(() => (isStarted = true));
+  await world.settle(1_000);
+  expect([...table.drivers()]).toHaveLength(keys.length);
+  expect(isStarted).toBe(false);
+  lists.remove();
+  await world.run(started);
   table.stop();
 });
 
