@@ -39,6 +39,8 @@ export interface ClusterWatchOptions {
   readonly logger: Logger;
   readonly sessionMs: number;
   readonly roundRules: RoundRules | undefined;
+  /** Absent: that of `defaultUpkeep`. */
+  readonly releasedAtOnce?: number | undefined;
   /** Dials a broker whose connection broke. */
   readonly probe: (broker: BrokerImage) => Promise<ProbeResult>;
 }
@@ -65,11 +67,12 @@ export class ClusterWatch implements MetadataWatcher {
     this.#image = options.machine.image;
     this.#listenedAtMs = options.clock.now();
     this.#timer = new DueTimer(options.clock, () => this.#tick());
-    const { sessionMs, roundRules } = options;
+    const { sessionMs, roundRules, releasedAtOnce = defaultUpkeep.releasedAtOnce } = options;
     this.#tickMs = Math.min(tickMsMax, tickShare * sessionMs);
     this.upkeep = createUpkeep({
       ...defaultUpkeep,
       sessionMs,
+      releasedAtOnce,
       ...(roundRules === undefined ? {} : { roundRules }),
     });
     options.machine.watch(this);

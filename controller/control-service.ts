@@ -132,9 +132,10 @@ async function heartbeat(
     };
   }
   const renewsStamp = takeStampTurn(watch.upkeep.sessions, nodeId);
+  const terms = { renewsStamp, releasedAtOnce: watch.upkeep.options.releasedAtOnce };
   // With the revision of the decision: a fence may have been on its way to its commit when the heartbeat came.
   const { response, revision } = await queue.decide((image) =>
-    decideHeartbeat(image, request, renewsStamp),
+    decideHeartbeat(image, request, terms),
   );
   const heardAt = quorum.status.quorumHeardAt;
   const renewsLease =

@@ -69,7 +69,11 @@ export class SimulatedController {
     const { revision: at } = this.image;
     const beat = { wantsShutdown: false, storageStamp: 0, diskFailing: false };
     this.#commit(
-      decideHeartbeat(this.image, { nodeId: node, brokerEpoch, revision: at, ...beat }, false),
+      decideHeartbeat(
+        this.image,
+        { nodeId: node, brokerEpoch, revision: at, ...beat },
+        { ...this.#upkeep.options, renewsStamp: false },
+      ),
     );
   }
 
@@ -99,10 +103,13 @@ export class SimulatedController {
   loseBroker(id: number): Loss {
     const started = performance.now();
     let elsewhereMs = 0;
-    const broker = this.image.brokers.get(nodeId(id));
-    if (broker === undefined) throw new Error(`broker ${id} is registered`);
-    const { records } = fence(this.image, broker, { reason: 'bench' });
-    this.#commit({ kind: 'decided', records, response: undefined, events: [] });
+    for (let isFenced = false; !isFenced; ) {
+      const broker = this.image.brokers.get(nodeId(id));
+      if (broker === undefined) throw new Error(`broker ${id} is registered`);
+      const step = fence(this.image, broker, { ...this.#upkeep.options, reason: 'bench' });
+      this.#commit({ kind: 'decided', records: step.records, response: undefined, events: [] });
+      isFenced = step.isFenced;
+    }
     this.publish();
     const rounds = this.image.leaderlessCount;
     for (const other of this.image.brokers.values()) {

@@ -168,6 +168,7 @@ export class ControllerRole {
       logger,
       sessionMs,
       roundRules: machine.rules?.round,
+      releasedAtOnce: machine.releasedAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
     });

@@ -79,6 +79,8 @@ export interface Machine {
   readonly snapshots?: SnapshotSizes;
   /** Beyond which a log of groups is busy, where a simulation makes it so small that it is reached. */
   readonly groupBusyBytes?: number | undefined;
+  /** Partitions of one step of a fence, where a simulation makes them so few that there are several steps. */
+  readonly releasedAtOnce?: number | undefined;
   /** Writes out what was logged. */
   flushLog(): void;
 }

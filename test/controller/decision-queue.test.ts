@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { decided } from '../../controller/cluster/core/decision.ts';
 import { decideHeartbeat } from '../../controller/cluster/core/heartbeat.ts';
+import { defaultUpkeep } from '../../controller/cluster/core/upkeep.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { record } from '../../proto/metadata/records.ts';
@@ -15,7 +16,8 @@ import { loneController } from './lone-controller.ts';
 function heartbeatOf(epoch: number) {
   const from = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(epoch), revision: revision(0) };
   const request = { ...from, wantsShutdown: false, storageStamp: 0, diskFailing: false };
-  return (image: MetadataImage) => decideHeartbeat(image, request, false);
+  return (image: MetadataImage) =>
+    decideHeartbeat(image, request, { ...defaultUpkeep, renewsStamp: false });
 }
 
 it('a controller that a majority no longer confirms refuses nothing by what it knows', async () => {

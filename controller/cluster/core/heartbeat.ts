@@ -36,11 +36,19 @@ export interface HeartbeatAnswer {
   readonly nextStorageStamp: number;
 }
 
-/** Decides what follows from a heartbeat. `renewsStamp`: the last stamp is a minute old. */
+/** What the controller brings to a heartbeat. */
+interface HeartbeatTerms {
+  /** The last stamp is a minute old. */
+  readonly renewsStamp: boolean;
+  /** A fence that takes several changes makes one for each heartbeat. */
+  readonly releasedAtOnce: number;
+}
+
+/** Decides what follows from a heartbeat. */
 export function decideHeartbeat(
   image: MetadataImage,
   request: Heartbeat,
-  renewsStamp: boolean,
+  { renewsStamp, releasedAtOnce }: HeartbeatTerms,
   rules: ClusterRules = everyClusterRule,
 ): Outcome<HeartbeatAnswer> {
   const broker = registeredBroker(image, request, rules);
@@ -54,30 +62,31 @@ export function decideHeartbeat(
     mayShutDown,
     nextStorageStamp,
   });
+  const letServe = (reason: string): Outcome<HeartbeatAnswer> => {
+    const evidence = { brokerEpoch, revision: request.revision };
+    return decided(
+      answer(false),
+      [record('brokerUnfenced', named)],
+      [{ kind: 'broker-unfenced', subject, reason, evidence }, ...sharedAddress(image, broker)],
+    );
+  };
 
   if (broker.state === 'fenced') {
     const hasMetadata = request.revision >= brokerEpoch || !rules.awaitsMetadata;
     const isReady = hasMetadata && !request.diskFailing;
     if (!isReady || request.wantsShutdown) return decided(answer(true, request.wantsShutdown));
-    const { revision } = request;
-    const event = { kind: 'broker-unfenced', subject, reason: 'caught up with the metadata' };
-    return decided(
-      answer(false),
-      [record('brokerUnfenced', named)],
-      [
-        { ...event, evidence: { brokerEpoch, revision } } as EventDraft,
-        ...sharedAddress(image, broker),
-      ],
-    );
+    return letServe('caught up with the metadata');
   }
   if (request.diskFailing) {
-    const { records, event } = fence(image, broker, { reason: 'its disk is failing' }, rules);
-    return decided(answer(true), records, [event]);
+    const step = fence(image, broker, { reason: 'its disk is failing', releasedAtOnce }, rules);
+    return decided(answer(step.isFenced), step.records, step.events);
   }
   if (request.wantsShutdown && !hasMovableLeadership(image, broker)) {
-    const { records, event } = fence(image, broker, { reason: 'orderly stop' }, rules);
-    return decided(answer(true, true), records, [event]);
+    const step = fence(image, broker, { reason: 'orderly stop', releasedAtOnce }, rules);
+    return decided(answer(step.isFenced, step.isFenced), step.records, step.events);
   }
+  if (!request.wantsShutdown && broker.state === 'stopping')
+    return letServe('it is back before its fence was complete');
   if (request.wantsShutdown && broker.state === 'active') {
     const event = { kind: 'broker-stopping', subject, reason: 'asked to stop' };
     return decided(

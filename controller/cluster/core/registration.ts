@@ -60,7 +60,7 @@ export function decideRegistration(
 
   const storage = before === undefined ? 'known' : judgeStorage(before, request);
   const isSuspect = rules.suspectsAtOnce ? suspicion(request, storage) : undefined;
-  const { records, counts } = releasePartitions(image, nodeId, isSuspect, rules);
+  const { records, counts } = releasePartitions(image, nodeId, { isSuspect }, rules);
   const { rack, host, port, peerHost, peerPort, featureMin, featureMax, storageId } = request;
   records.push(
     record('brokerRegistered', {

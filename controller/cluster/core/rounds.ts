@@ -31,6 +31,11 @@ const recoveryGraceMs = 30_000;
  * (rule 6.8). Not for its session: if it hangs, nothing is written meanwhile at any level.
  */
 export const successorGraceMs = 500;
+/**
+ * A broker answers when it has applied the whole change, which takes the longer the more rounds it opens. Without
+ * this the one that is a moment quicker would lead all that a lost broker led.
+ */
+const graceMsPerRound = 0.1;
 
 /** Lives in memory: lost with the process, rebuilt from the image and by asking again. */
 export interface RoundsState {
@@ -179,10 +184,12 @@ export function electionOf(
 ): ElectionRound {
   const able: NodeId[] = [];
   const answers: RoundAnswer[] = [];
+  const lost = partition.roundPurpose === 'leader-lost' ? round.formerLeader : undefined;
   for (const node of partition.replicas) {
     const broker = image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') continue;
-    able.push(node);
+    // A leader that was lost counts as stopping until its fence is complete.
+    if (node !== lost || broker.state !== 'stopping') able.push(node);
     const answer = round.answers.get(node);
     if (answer?.brokerEpoch === broker.brokerEpoch) answers.push(answer);
   }
@@ -196,7 +203,7 @@ export function electionOf(
     // For a leader that stops or is drained any replica will do, and the first is the best.
     round.formerLeader !== undefined &&
     isStaying(image, round.formerLeader);
-  const graceMs = awaitsSuccessor ? successorGraceMs : rounds.graceMs;
+  const graceMs = awaitsSuccessor ? successorGraceMs : graceOf(rounds);
   return {
     replicas: preference(image, partition, rounds.missed, round.formerLeader),
     isr: partition.isr,
@@ -212,6 +219,10 @@ export function electionOf(
     mayLackHolders,
     uncleanRecovery: topic.settings.uncleanRecovery,
   };
+}
+
+function graceOf({ graceMs, open }: RoundsState): number {
+  return Math.max(graceMs, Math.min(successorGraceMs, Math.floor(open.size * graceMsPerRound)));
 }
 
 /**

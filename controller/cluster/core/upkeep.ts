@@ -38,6 +38,8 @@ export interface UpkeepOptions {
   readonly graceMs: number;
   /** Every rule holds, unless a test breaks one. */
   readonly roundRules?: RoundRules;
+  /** Partitions that one change takes a broker out of when it is fenced. */
+  readonly releasedAtOnce: number;
   readonly movesMax: number;
   readonly moveTimeoutMs: number;
   readonly reassignmentsMax: number;
@@ -60,6 +62,7 @@ export const defaultUpkeep: UpkeepOptions = {
   sessionMs: 2000,
   hintMs: 200,
   graceMs: 20,
+  releasedAtOnce: 2_000,
   movesMax: 100,
   moveTimeoutMs: 2000,
   reassignmentsMax: 10,
@@ -129,8 +132,13 @@ function decideExpiries(upkeep: UpkeepState, image: MetadataImage): Decided<unde
   const [first] = expiredSessions(upkeep.sessions, image);
   if (first === undefined) return decided(undefined);
   const { broker, reason, silentMs } = first;
-  const { records, event } = fence(image, broker, { reason, evidence: { silentMs } });
-  return decided(undefined, records, [event]);
+  const { releasedAtOnce } = upkeep.options;
+  const { records, events } = fence(image, broker, {
+    reason,
+    evidence: { silentMs },
+    releasedAtOnce,
+  });
+  return decided(undefined, records, events);
 }
 
 /** Until a balance goes on that had more moves than are made at once. */

@@ -181,7 +181,11 @@ describe('a heartbeat', () => {
     };
     const send = (id: number) =>
       refusal(
-        decideHeartbeat(world.image, { ...beat, nodeId: nodeId(id), brokerEpoch: old }, true),
+        decideHeartbeat(
+          world.image,
+          { ...beat, nodeId: nodeId(id), brokerEpoch: old },
+          { ...world.upkeep.options, renewsStamp: true },
+        ),
       );
     expect(send(2).code).toBe('STALE_BROKER_EPOCH');
     expect(send(9).code).toBe('UNKNOWN_BROKER');

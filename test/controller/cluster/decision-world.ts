@@ -143,7 +143,7 @@ export class DecisionWorld {
           diskFailing: false,
           ...change,
         },
-        renewsStamp,
+        { ...this.upkeep.options, renewsStamp },
       ),
     );
   }

@@ -6,6 +6,7 @@
 import type { Outcome } from '../../../controller/cluster/core/decision.ts';
 import { decideHeartbeat } from '../../../controller/cluster/core/heartbeat.ts';
 import { type ClusterRules, everyClusterRule } from '../../../controller/cluster/core/rules.ts';
+import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -105,7 +106,7 @@ function checkEarlierWord({ image, rules }: DecisionWorld, id: ReturnType<typeof
     wantsShutdown: false,
     diskFailing: true,
   };
-  const outcome = decideHeartbeat(image, request, false, rules);
+  const outcome = decideHeartbeat(image, request, { ...defaultUpkeep, renewsStamp: false }, rules);
   if (outcome.kind === 'decided' && outcome.records.length > 0) {
     throw new Violation(`B3.2 an earlier incarnation of broker ${id} had it fenced`);
   }

@@ -18,6 +18,7 @@ function run(
   visit: (world: DecisionWorld, before: MetadataImage) => void,
 ): DecisionWorld {
   const world = new DecisionWorld([1, 2, 3, 4], {
+    releasedAtOnce: 3,
     movesMax: 3,
     reassignmentsMax: 2,
     balanceMs: 500,

@@ -89,7 +89,7 @@ export function decideDraw(
         storageStamp: stamp,
         ...flags,
       };
-      return decideHeartbeat(image, request, true, rules);
+      return decideHeartbeat(image, request, { ...world.upkeep.options, renewsStamp: true }, rules);
     }
     case 4: {
       const replicas = draw.nodes.map(nodeId);

@@ -68,8 +68,9 @@ export class ProductionController {
   fence(node: NodeId): boolean {
     const broker = this.image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') return false;
-    const { records, event } = fence(this.image, broker, { reason: 'walked' }, this.#rules);
-    this.#commit({ kind: 'decided', records, events: [event], response: undefined });
+    const why = { ...this.#upkeep.options, reason: 'walked' };
+    const { records, events } = fence(this.image, broker, why, this.#rules);
+    this.#commit({ kind: 'decided', records, events, response: undefined });
     return true;
   }
 
@@ -78,7 +79,8 @@ export class ProductionController {
     const storageStamp = this.image.brokers.get(nodeId)?.storageStamp ?? 0;
     const flags = { wantsShutdown: false, diskFailing: false };
     const request = { nodeId, brokerEpoch: epoch, revision: applied, storageStamp, ...flags };
-    this.#commit(decideHeartbeat(this.image, request, false, this.#rules));
+    const terms = { ...this.#upkeep.options, renewsStamp: false };
+    this.#commit(decideHeartbeat(this.image, request, terms, this.#rules));
   }
 
   register(nodeId: NodeId, hasLostStorage: boolean): void {

@@ -22,6 +22,7 @@ export function calmCluster(
     ...{ hasSkew: false, flushMs: 1, latencyMs: 1, jitterMs: 0, crashMode: 'prefix' },
     ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300 },
     ...{ bounds: undefined, compacted: undefined, snapshots: undefined, groupBusyBytes: undefined },
+    releasedAtOnce: undefined,
     ...chosen,
   };
   return { world, cluster: new SimCluster(world, swarm, rules) };

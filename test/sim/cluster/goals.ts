@@ -31,6 +31,8 @@ export const clusterGoals: readonly string[] = [
   'reassignment-started',
   // Brokers and controllers.
   'broker-fenced',
+  'broker-stopping its session ended',
+  'broker-unfenced it is back before its fence was complete',
   'lease-lost',
   'write without a lease refused',
   'node-stopped in order',

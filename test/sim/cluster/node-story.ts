@@ -5,12 +5,14 @@ import type { World } from '../world.ts';
 
 /** The logger of one process of a node; it says nothing once the process has ended. */
 export function nodeStory(world: World, node: number, clock: VirtualClock): Logger {
-  const line = (event: string, _message: string, fields: object = {}): void => {
+  const line = (event: string, message: string, fields: object = {}): void => {
     if (clock.isStopped) return;
-    const reason = 'reason' in fields ? ` ${String(fields.reason)}` : '';
+    // What a controller decides about a broker has its reason in the sentence.
+    const reason =
+      'reason' in fields ? String(fields.reason) : /^broker \d+: (.+)/.exec(message)?.[1];
     world.note(`n${node} ${event} ${JSON.stringify(fields, plain)}`);
     world.reach(event);
-    if (reason !== '') world.reach(`${event}${reason}`);
+    if (reason !== undefined) world.reach(`${event} ${reason}`);
   };
   const logger: Logger = {
     debug() {},
