@@ -1,6 +1,6 @@
 /** From the metadata image to what one replica and its log want to know. */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { mayJoinIsr } from '../../proto/metadata/eligibility.ts';
+import { isServing, mayJoinIsr } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { minimumOf, semiSyncWanted } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -94,8 +94,8 @@ export function brokersDiffer(before: MetadataImage, after: MetadataImage): bool
   return after.brokers
     .changesSince(before.brokers)
     .some(
-      ({ before: was, after: is }) =>
-        was?.state !== is?.state || was?.brokerEpoch !== is?.brokerEpoch,
+      ({ key, before: was, after: is }) =>
+        isServing(before, key) !== isServing(after, key) || was?.brokerEpoch !== is?.brokerEpoch,
     );
 }
 
