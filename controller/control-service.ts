@@ -132,7 +132,7 @@ async function heartbeat(
     };
   }
   const renewsStamp = takeStampTurn(watch.upkeep.sessions, nodeId);
-  const terms = { renewsStamp, releasedAtOnce: watch.upkeep.options.releasedAtOnce };
+  const terms = { renewsStamp, fences: watch.upkeep.fences };
   // With the revision of the decision: a fence may have been on its way to its commit when the heartbeat came.
   const { response, revision } = await queue.decide((image) =>
     decideHeartbeat(image, request, terms),

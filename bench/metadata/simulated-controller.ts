@@ -72,7 +72,7 @@ export class SimulatedController {
       decideHeartbeat(
         this.image,
         { nodeId: node, brokerEpoch, revision: at, ...beat },
-        { ...this.#upkeep.options, renewsStamp: false },
+        { fences: this.#upkeep.fences, renewsStamp: false },
       ),
     );
   }
@@ -106,7 +106,7 @@ export class SimulatedController {
     for (let isFenced = false; !isFenced; ) {
       const broker = this.image.brokers.get(nodeId(id));
       if (broker === undefined) throw new Error(`broker ${id} is registered`);
-      const step = fence(this.image, broker, { ...this.#upkeep.options, reason: 'bench' });
+      const step = fence(this.image, broker, { fences: this.#upkeep.fences, reason: 'bench' });
       this.#commit({ kind: 'decided', records: step.records, response: undefined, events: [] });
       isFenced = step.isFenced;
     }

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { decided } from '../../controller/cluster/core/decision.ts';
+import { createFences } from '../../controller/cluster/core/fencing.ts';
 import { decideHeartbeat } from '../../controller/cluster/core/heartbeat.ts';
-import { defaultUpkeep } from '../../controller/cluster/core/upkeep.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { record } from '../../proto/metadata/records.ts';
@@ -17,7 +17,7 @@ function heartbeatOf(epoch: number) {
   const from = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(epoch), revision: revision(0) };
   const request = { ...from, wantsShutdown: false, storageStamp: 0, diskFailing: false };
   return (image: MetadataImage) =>
-    decideHeartbeat(image, request, { ...defaultUpkeep, renewsStamp: false });
+    decideHeartbeat(image, request, { fences: createFences(1), renewsStamp: false });
 }
 
 it('a controller that a majority no longer confirms refuses nothing by what it knows', async () => {

@@ -14,7 +14,7 @@ import {
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../proto/metadata/records.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { EventDraft } from './decision.ts';
 import {
   changed,
@@ -34,38 +34,31 @@ export interface FencingCounts {
   readonly suspects: number;
 }
 
-interface Release {
-  readonly isSuspect?: ((hosted: HostedPartition) => boolean) | undefined;
-  readonly recordsMax?: number;
-}
-
 /**
- * The records that take a broker out of every set that it must not be in, or the first `recordsMax` of them; the
- * counts are of all. `isSuspect` says of which replicas the storage is; without it the storage is good, and only
- * the process is gone.
+ * The records that take a broker out of every set of these that it must not be in. `isSuspect` says of which
+ * replicas the storage is; without it the storage is good, and only the process is gone.
  */
 export function releasePartitions(
-  image: MetadataImage,
+  partitions: readonly HostedPartition[],
   node: NodeId,
-  { isSuspect, recordsMax = Infinity }: Release,
+  isSuspect?: (hosted: HostedPartition) => boolean,
   rules: ClusterRules = everyClusterRule,
 ): { readonly records: MetadataRecord[]; readonly counts: FencingCounts } {
   const records: MetadataRecord[] = [];
   const counts = { leaderships: 0, inSync: 0, suspects: 0 };
-  for (const hosted of partitionsOn(image, node)) {
+  for (const hosted of partitions) {
     const { topic, partition } = hosted;
     const becomesSuspect = isSuspect?.(hosted) === true && !partition.suspects.includes(node);
     const isLeader = partition.leader === node;
     const wasInSync = partition.isr.includes(node);
     if (!becomesSuspect && !wasInSync) continue;
-    if (isLeader) counts.leaderships++;
-    if (wasInSync) counts.inSync++;
-    if (becomesSuspect) counts.suspects++;
-    if (records.length === recordsMax) continue;
     const kept = isLeader && !rules.releasesLeader ? [] : [node];
     const sets = becomesSuspect
       ? withSuspect(partition, node, rules)
       : withIsr(partition, without(partition.isr, kept), rules);
+    if (isLeader) counts.leaderships++;
+    if (wasInSync) counts.inSync++;
+    if (becomesSuspect) counts.suspects++;
     const { topicId } = topic;
     records.push(
       isLeader
@@ -84,11 +77,24 @@ export function releasePartitions(
   return { records, counts };
 }
 
-/** Why a broker is fenced, and out of how many partitions one change takes it. */
-interface Fencing {
-  readonly reason: string;
-  readonly evidence?: EventDraft['evidence'];
+/** Lives in memory. */
+export interface FencesState {
+  /** Partitions that one change takes a broker out of. */
   readonly releasedAtOnce: number;
+  /**
+   * Where each broker was still in sync when all its partitions were looked through last. It only spares the steps
+   * in between that search: the last one makes it again, so nothing rests on it.
+   */
+  readonly left: Map<NodeId, readonly Place[]>;
+}
+
+interface Place {
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+}
+
+export function createFences(releasedAtOnce: number): FencesState {
+  return { releasedAtOnce, left: new Map() };
 }
 
 /** One change on the way to a fence. */
@@ -100,25 +106,59 @@ export interface FencingStep {
   readonly isFenced: boolean;
 }
 
+interface Fencing {
+  readonly fences: FencesState;
+  readonly reason: string;
+  readonly evidence?: EventDraft['evidence'];
+}
+
 /** Fences one incarnation, or goes on with that. Its sets first: no committed state names a fenced member (invariant S10). */
 export function fence(
   image: MetadataImage,
-  broker: BrokerImage,
-  { reason, evidence, releasedAtOnce }: Fencing,
+  { nodeId, brokerEpoch, state }: BrokerImage,
+  { fences, reason, evidence }: Fencing,
   rules: ClusterRules = everyClusterRule,
 ): FencingStep {
-  const { nodeId, brokerEpoch } = broker;
-  const release = { recordsMax: releasedAtOnce };
-  const { records, counts } = releasePartitions(image, nodeId, release, rules);
-  const { leaderships, inSync } = counts;
-  const isFenced = records.length === inSync;
-  if (!isFenced && broker.state === 'stopping') return { records, events: [], isFenced };
+  const { releasedAtOnce } = fences;
+  const noted = state === 'stopping' ? takeNoted(fences, image, nodeId) : [];
+  const left = noted.length > 0 ? noted : inSyncOf(partitionsOn(image, nodeId), nodeId);
+  const { records } = releasePartitions(left.slice(0, releasedAtOnce), nodeId, undefined, rules);
+  if (noted.length > 0) return { records, events: [], isFenced: false };
+  fences.left.set(nodeId, left.slice(releasedAtOnce).map(placeOf));
+  const isFenced = left.length <= releasedAtOnce;
+  if (!isFenced && state === 'stopping') return { records, events: [], isFenced };
   records.push(record(isFenced ? 'brokerFenced' : 'brokerStopping', { nodeId, brokerEpoch }));
+  const leaderships = image.hosting.get(nodeId)?.leaders ?? 0;
   const event: EventDraft = {
     kind: isFenced ? 'broker-fenced' : 'broker-stopping',
     subject: `broker ${nodeId}`,
     reason,
-    evidence: { brokerEpoch, leaderships, inSync, ...evidence },
+    evidence: { brokerEpoch, leaderships, inSync: left.length, ...evidence },
   };
   return { records, events: [event], isFenced };
+}
+
+/** The partitions of the next step as they are by now; none if that may be the last one. */
+function takeNoted(
+  { left, releasedAtOnce }: FencesState,
+  image: MetadataImage,
+  node: NodeId,
+): HostedPartition[] {
+  const places = left.get(node) ?? [];
+  if (places.length <= releasedAtOnce) return [];
+  left.set(node, places.slice(releasedAtOnce));
+  const hosted = places.slice(0, releasedAtOnce).flatMap((place) => {
+    const topic = image.topics.get(place.topicId);
+    const partition = topic?.partitions.get(place.partition);
+    return topic === undefined || partition === undefined ? [] : [{ topic, partition }];
+  });
+  return inSyncOf(hosted, node);
+}
+
+function inSyncOf(hosted: readonly HostedPartition[], node: NodeId): HostedPartition[] {
+  return hosted.filter(({ partition }) => partition.isr.includes(node));
+}
+
+function placeOf({ topic, partition }: HostedPartition): Place {
+  return { topicId: topic.topicId, partition: partition.partition };
 }

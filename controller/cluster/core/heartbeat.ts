@@ -12,7 +12,7 @@ import { hostPort } from '../../../proto/model/host-port.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
-import { fence } from './fencing.ts';
+import { type FencesState, fence } from './fencing.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { successorFor } from './successor.ts';
 
@@ -41,14 +41,14 @@ interface HeartbeatTerms {
   /** The last stamp is a minute old. */
   readonly renewsStamp: boolean;
   /** A fence that takes several changes makes one for each heartbeat. */
-  readonly releasedAtOnce: number;
+  readonly fences: FencesState;
 }
 
 /** Decides what follows from a heartbeat. */
 export function decideHeartbeat(
   image: MetadataImage,
   request: Heartbeat,
-  { renewsStamp, releasedAtOnce }: HeartbeatTerms,
+  { renewsStamp, fences }: HeartbeatTerms,
   rules: ClusterRules = everyClusterRule,
 ): Outcome<HeartbeatAnswer> {
   const broker = registeredBroker(image, request, rules);
@@ -78,11 +78,11 @@ export function decideHeartbeat(
     return letServe('caught up with the metadata');
   }
   if (request.diskFailing) {
-    const step = fence(image, broker, { reason: 'its disk is failing', releasedAtOnce }, rules);
+    const step = fence(image, broker, { reason: 'its disk is failing', fences }, rules);
     return decided(answer(step.isFenced), step.records, step.events);
   }
   if (request.wantsShutdown && !hasMovableLeadership(image, broker)) {
-    const step = fence(image, broker, { reason: 'orderly stop', releasedAtOnce }, rules);
+    const step = fence(image, broker, { reason: 'orderly stop', fences }, rules);
     return decided(answer(step.isFenced, step.isFenced), step.records, step.events);
   }
   if (!request.wantsShutdown && broker.state === 'stopping')

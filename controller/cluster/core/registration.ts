@@ -4,7 +4,12 @@
  * A replica is suspect when its storage may lack what it once had (rules 6.6, B3.10). The verdict is
  * committed in the same change as the registration that shows it, so no election comes between.
  */
-import type { BrokerImage, HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
+import {
+  type BrokerImage,
+  type HostedPartition,
+  type MetadataImage,
+  partitionsOn,
+} from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import type {
   IncarnationId,
@@ -60,7 +65,12 @@ export function decideRegistration(
 
   const storage = before === undefined ? 'known' : judgeStorage(before, request);
   const isSuspect = rules.suspectsAtOnce ? suspicion(request, storage) : undefined;
-  const { records, counts } = releasePartitions(image, nodeId, { isSuspect }, rules);
+  const { records, counts } = releasePartitions(
+    partitionsOn(image, nodeId),
+    nodeId,
+    isSuspect,
+    rules,
+  );
   const { rack, host, port, peerHost, peerPort, featureMin, featureMax, storageId } = request;
   records.push(
     record('brokerRegistered', {

@@ -10,7 +10,7 @@ import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type Decided, decided } from './decision.ts';
 import type { RoundRules } from './election-round.ts';
 import { decideElections } from './elections.ts';
-import { fence } from './fencing.ts';
+import { createFences, type FencesState, fence } from './fencing.ts';
 import { decideRemovals } from './intents.ts';
 import { decideInternalReplicas } from './internal-replicas.ts';
 import {
@@ -51,6 +51,7 @@ export interface UpkeepOptions {
 export interface UpkeepState {
   readonly options: UpkeepOptions;
   readonly sessions: SessionsState;
+  readonly fences: FencesState;
   readonly rounds: RoundsState;
   readonly moves: MovesState;
   balancedMs: number;
@@ -62,7 +63,7 @@ export const defaultUpkeep: UpkeepOptions = {
   sessionMs: 2000,
   hintMs: 200,
   graceMs: 20,
-  releasedAtOnce: 2_000,
+  releasedAtOnce: 1_000,
   movesMax: 100,
   moveTimeoutMs: 2000,
   reassignmentsMax: 10,
@@ -75,6 +76,7 @@ export function createUpkeep(options: UpkeepOptions): UpkeepState {
   return {
     options,
     sessions: createSessions({ sessionMs, hintMs }),
+    fences: createFences(options.releasedAtOnce),
     rounds: createRounds(graceMs, roundRules, moves.missed),
     moves,
     balancedMs: 0,
@@ -132,11 +134,11 @@ function decideExpiries(upkeep: UpkeepState, image: MetadataImage): Decided<unde
   const [first] = expiredSessions(upkeep.sessions, image);
   if (first === undefined) return decided(undefined);
   const { broker, reason, silentMs } = first;
-  const { releasedAtOnce } = upkeep.options;
+  const { fences } = upkeep;
   const { records, events } = fence(image, broker, {
     reason,
     evidence: { silentMs },
-    releasedAtOnce,
+    fences,
   });
   return decided(undefined, records, events);
 }

@@ -184,7 +184,7 @@ describe('a heartbeat', () => {
         decideHeartbeat(
           world.image,
           { ...beat, nodeId: nodeId(id), brokerEpoch: old },
-          { ...world.upkeep.options, renewsStamp: true },
+          { fences: world.upkeep.fences, renewsStamp: true },
         ),
       );
     expect(send(2).code).toBe('STALE_BROKER_EPOCH');

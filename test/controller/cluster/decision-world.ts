@@ -143,7 +143,7 @@ export class DecisionWorld {
           diskFailing: false,
           ...change,
         },
-        { ...this.upkeep.options, renewsStamp },
+        { fences: this.upkeep.fences, renewsStamp },
       ),
     );
   }

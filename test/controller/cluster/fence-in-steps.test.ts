@@ -40,6 +40,16 @@ describe('a broker that is lost', () => {
     ]);
   });
 
+  it('leaves those too whose step was never committed', () => {
+    const { world, kill, step, left } = hosting(9, [2, 1, 3]);
+    kill();
+    step();
+    expect(decideUpkeep(world.upkeep, world.image, world.nowMs).records).toHaveLength(2);
+    world.settle();
+    expect(world.broker(1).state).toBe('fenced');
+    expect(left()).toBe(0);
+  });
+
   it('is fenced in one change where that takes all of them', () => {
     const { world, kill, step } = hosting(2, [1, 2, 3]);
     kill();

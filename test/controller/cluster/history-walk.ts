@@ -6,7 +6,6 @@
 import type { Outcome } from '../../../controller/cluster/core/decision.ts';
 import { decideHeartbeat } from '../../../controller/cluster/core/heartbeat.ts';
 import { type ClusterRules, everyClusterRule } from '../../../controller/cluster/core/rules.ts';
-import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -95,7 +94,10 @@ function checkMoves(image: MetadataImage, outcome: Outcome<unknown>, isOwn: bool
 }
 
 /** B3.2, B3.9: a word of an earlier incarnation, late by any time, changes nothing. */
-function checkEarlierWord({ image, rules }: DecisionWorld, id: ReturnType<typeof nodeId>): void {
+function checkEarlierWord(
+  { image, rules, upkeep }: DecisionWorld,
+  id: ReturnType<typeof nodeId>,
+): void {
   const broker = image.brokers.get(id);
   if (broker === undefined) return;
   const request = {
@@ -106,7 +108,12 @@ function checkEarlierWord({ image, rules }: DecisionWorld, id: ReturnType<typeof
     wantsShutdown: false,
     diskFailing: true,
   };
-  const outcome = decideHeartbeat(image, request, { ...defaultUpkeep, renewsStamp: false }, rules);
+  const outcome = decideHeartbeat(
+    image,
+    request,
+    { fences: upkeep.fences, renewsStamp: false },
+    rules,
+  );
   if (outcome.kind === 'decided' && outcome.records.length > 0) {
     throw new Violation(`B3.2 an earlier incarnation of broker ${id} had it fenced`);
   }

@@ -89,7 +89,12 @@ export function decideDraw(
         storageStamp: stamp,
         ...flags,
       };
-      return decideHeartbeat(image, request, { ...world.upkeep.options, renewsStamp: true }, rules);
+      return decideHeartbeat(
+        image,
+        request,
+        { fences: world.upkeep.fences, renewsStamp: true },
+        rules,
+      );
     }
     case 4: {
       const replicas = draw.nodes.map(nodeId);

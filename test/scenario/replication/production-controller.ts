@@ -68,7 +68,7 @@ export class ProductionController {
   fence(node: NodeId): boolean {
     const broker = this.image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') return false;
-    const why = { ...this.#upkeep.options, reason: 'walked' };
+    const why = { fences: this.#upkeep.fences, reason: 'walked' };
     const { records, events } = fence(this.image, broker, why, this.#rules);
     this.#commit({ kind: 'decided', records, events, response: undefined });
     return true;
@@ -79,7 +79,7 @@ export class ProductionController {
     const storageStamp = this.image.brokers.get(nodeId)?.storageStamp ?? 0;
     const flags = { wantsShutdown: false, diskFailing: false };
     const request = { nodeId, brokerEpoch: epoch, revision: applied, storageStamp, ...flags };
-    const terms = { ...this.#upkeep.options, renewsStamp: false };
+    const terms = { fences: this.#upkeep.fences, renewsStamp: false };
     this.#commit(decideHeartbeat(this.image, request, terms, this.#rules));
   }
 
