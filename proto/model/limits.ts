@@ -123,9 +123,9 @@ export const limits = {
   /** Partitions of one topic. */
   topicPartitionsMax: 100_000,
   /**
-   * Partitions and replicas of all topics together; more are refused. The fence of a broker is one change with a
-   * record for each of its partitions, which has to stay below `quorumPendingBytesMax`; the snapshot of a quorum
-   * has a bound too.
+   * Partitions and replicas of all topics together; more are refused. The registration of a broker may be one
+   * change with a record for each of its partitions, which has to stay below `quorumPendingBytesMax`; the snapshot
+   * of a quorum has a bound too.
    */
   clusterPartitionsMax: 120_000,
   clusterReplicasMax: 400_000,
