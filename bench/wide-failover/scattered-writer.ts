@@ -14,7 +14,7 @@ export class ScatteredWriter {
   #timer: NodeJS.Timeout | undefined;
   #sent = 0;
   /** The time of each send since the last look. */
-  #times: Promise<number>[] = [];
+  readonly #times: Promise<number>[] = [];
 
   constructor(client: Client, { topic, valueBytes }: LoadTopic, partitions: number) {
     this.#topic = topic;
