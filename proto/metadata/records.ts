@@ -52,12 +52,10 @@ export function encodeRecords(records: Iterable<MetadataRecord>): Uint8Array {
   return bytes.slice(0, at);
 }
 
-/** The records of a change. Throws INVALID_REQUEST for bytes that are none. */
-export function decodeRecords(bytes: Uint8Array): MetadataRecord[] {
-  return [...eachRecord(bytes)];
-}
-
-/** The same, one after the other, so that replay never holds all of a large change. */
+/**
+ * The records of a change, one after the other, so that replay never holds all of a large one. Throws
+ * INVALID_REQUEST when it comes to bytes that are none.
+ */
 export function* eachRecord(bytes: Uint8Array): IterableIterator<MetadataRecord> {
   for (let at = 0; at < bytes.length; ) {
     const { value, next } = readVarint(bytes, at);

@@ -10,8 +10,8 @@ import { frameType, readClose, readCredit, readOpen } from '../../proto/link/fra
 import { FrameDecoder } from '../../proto/link/frame-decoder.ts';
 import { readHello } from '../../proto/link/hello.ts';
 import { decodeEnvelope, envelopeKind } from '../../proto/link/request-envelope.ts';
-import { decodeRecords } from '../../proto/metadata/records.ts';
 import type { LinkStreamKind } from '../../proto/ports/link.ts';
+import { decodeRecords } from '../support/decode-records.ts';
 
 interface Frame {
   readonly type: number;

@@ -4,9 +4,9 @@
  */
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
-import { decodeRecords } from '../../proto/metadata/records.ts';
 import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { decodeRecords } from './decode-records.ts';
 import type { MetadataHistory } from './metadata-writer.ts';
 
 /** What one log says of the writers' changes. */

@@ -1,4 +1,5 @@
-import { decodeRecords, encodeRecords } from '../../../proto/metadata/records.ts';
+import { encodeRecords } from '../../../proto/metadata/records.ts';
+import { decodeRecords } from '../../support/decode-records.ts';
 import { seededRandom } from '../random.ts';
 import type { FuzzTarget } from '../target.ts';
 import { checkDecoder } from './decoder-promises.ts';

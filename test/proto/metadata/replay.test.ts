@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import { emptyImage, partitionsOn, topicNamed } from '../../../proto/metadata/image.ts';
-import { decodeRecords, encodeRecords, record } from '../../../proto/metadata/records.ts';
+import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { replay, replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { nodeId, partitionNumber, producerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { brokerEpoch, leaderEpoch, partitionEpoch, revision } from '../../../proto/model/offset.ts';
+import { decodeRecords } from '../../support/decode-records.ts';
 import {
   after,
   clusterOf,
