@@ -174,7 +174,8 @@ export function judgeRound(
 
 /**
  * The round as the election function wants it. A fenced broker has not caught up with the metadata or is
- * gone: its answer does not count, and it is not waited for.
+ * gone: its answer does not count, and it is not waited for. Nor does that of one that stops, where it is out of
+ * the in-sync set: elected, it would be in again, and a fence of several steps would never come to its last (rule B3.8).
  */
 export function electionOf(
   rounds: RoundsState,
@@ -184,12 +185,11 @@ export function electionOf(
 ): ElectionRound {
   const able: NodeId[] = [];
   const answers: RoundAnswer[] = [];
-  const lost = partition.roundPurpose === 'leader-lost' ? round.formerLeader : undefined;
   for (const node of partition.replicas) {
     const broker = image.brokers.get(node);
     if (broker === undefined || broker.state === 'fenced') continue;
-    // A leader that was lost counts as stopping until its fence is complete.
-    if (node !== lost || broker.state !== 'stopping') able.push(node);
+    if (broker.state === 'stopping' && !partition.isr.includes(node)) continue;
+    able.push(node);
     const answer = round.answers.get(node);
     if (answer?.brokerEpoch === broker.brokerEpoch) answers.push(answer);
   }

@@ -99,6 +99,17 @@ it.each([
   expect(left()).toBe(0);
 });
 
+it('two brokers that stop do not elect each other into the sets that they have left', () => {
+  const { world } = hosting(5, [1, 2]);
+  for (let beat = 0; beat < 10; beat++) {
+    for (const id of [1, 2]) {
+      world.heartbeat(id, { wantsShutdown: true });
+      world.electAll(3 - id);
+    }
+  }
+  expect([1, 2].map((id) => world.broker(id).state)).toEqual(['fenced', 'fenced']);
+});
+
 it('of thousands of rounds the broker that answers a moment sooner does not win all', () => {
   const { world, kill } = hosting(2_000, [1, 2, 3], 2_000);
   kill();

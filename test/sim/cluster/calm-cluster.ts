@@ -10,7 +10,9 @@ import { SimCluster } from './sim-cluster.ts';
 export function calmCluster(
   roles: ClusterSwarm['roles'],
   rules?: NodeRules,
-  chosen?: Partial<Pick<ClusterSwarm, 'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots'>>,
+  chosen?: Partial<
+    Pick<ClusterSwarm, 'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots' | 'releasedAtOnce'>
+  >,
 ): {
   readonly world: World;
   readonly cluster: SimCluster;
