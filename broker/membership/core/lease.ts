@@ -61,7 +61,10 @@ export function hearSession(
     if (grant.nowMs >= state.leaseUntilMs) state.grantedAt = grant.revision;
     state.leaseFromMs = Math.max(state.leaseFromMs ?? 0, grant.fromMs);
   }
-  if (state.leaseFromMs !== undefined) state.leaseUntilMs = state.leaseFromMs + shortest(state);
+  if (state.leaseFromMs === undefined) return;
+  const untilMs = state.leaseFromMs + shortest(state);
+  // Only a grant makes it longer: the shorter session may have ended already.
+  if (grant !== undefined || untilMs < state.leaseUntilMs) state.leaseUntilMs = untilMs;
 }
 
 export function holdsLease(state: LeaseState, nowMs: number): boolean {

@@ -82,6 +82,18 @@ describe('membership of a broker', () => {
     expect(applied(30, 5310)).toEqual([{ kind: 'lease', isHeld: true }]);
   });
 
+  it('does not get back a lease that had run out by hearing of a longer session', () => {
+    const state = registered();
+    answered(state, 0, 10, { ...fine, sessionMs: 500 });
+    stepMembership(state, { kind: 'tick', nowMs: 1000 });
+    // That controller has fenced it, and was started again with another setting.
+    answered(state, 1000, 1010, { ...fine, isActive: false, renewsLease: false });
+    stepMembership(state, { kind: 'tick', nowMs: 1020 });
+    expect(state.isLeaseHeld).toBe(false);
+    answered(state, 1100, 1110, { ...fine, revision: revision(30) });
+    expect(state.isLeaseHeld).toBe(false);
+  });
+
   it('counts the lease from the sending of the heartbeat, not from its answer', () => {
     const state = registered();
     answered(state, 100, 1900);
