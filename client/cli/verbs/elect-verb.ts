@@ -145,7 +145,7 @@ async function awaitHandOver(
   }
   const instead = leader === undefined ? 'it has no leader' : `node ${leader} does`;
   input.output.note(
-    `node ${wanted} does not lead ${name} after ${handOverMsMax / 1_000} s: ${instead}. highwater events tells why; asking again may help`,
+    `node ${wanted} does not lead ${name} after ${handOverMsMax / 1_000} s: ${instead}. highwater cluster events tells why; asking again may help`,
   );
   return exitCodes.failed;
 }
