@@ -10,7 +10,7 @@ import type { UnaryMethod } from '../../proto/ports/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { checkedOptions } from '../connection/checked-input.ts';
-import { endOfAttempts } from '../connection/failure.ts';
+import { endOfAttempts, moreTelling } from '../connection/failure.ts';
 import { pause, throwIfAborted } from '../connection/waiting.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';
 
@@ -133,14 +133,9 @@ function nobodyToAsk(cause: HighwaterError | undefined): HighwaterError {
 
 /** What several attempts say together: an answer rather than silence, and unsure if one of them is. */
 function told(before: HighwaterError | undefined, error: HighwaterError): HighwaterError {
-  const said = before !== undefined && isSilence(error) && !isSilence(before) ? before : error;
+  const said = moreTelling(before, error);
   const isUnsure = before?.mayHaveBeenApplied === true || error.mayHaveBeenApplied;
   if (said.mayHaveBeenApplied === isUnsure) return said;
   const { code, message, facts } = said;
   return new HighwaterError(code, message, { cause: said, facts, outcome: 'maybe-written' });
-}
-
-/** True if no broker has said this: the next one was not there, or did not answer in time. */
-function isSilence({ code }: HighwaterError): boolean {
-  return code === 'CONNECTION_LOST' || code === 'DEADLINE_EXCEEDED';
 }

@@ -13,6 +13,19 @@ export function endOfAttempts(isUnsure: boolean, caught: unknown): HighwaterErro
   return new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' });
 }
 
+/** Of the failures of two attempts the later one; but an answer rather than silence. */
+export function moreTelling(
+  before: HighwaterError | undefined,
+  error: HighwaterError,
+): HighwaterError {
+  return before !== undefined && isSilence(error) && !isSilence(before) ? before : error;
+}
+
+/** True if no broker has said this: the next one was not there, or did not answer in time. */
+function isSilence({ code }: HighwaterError): boolean {
+  return code === 'CONNECTION_LOST' || code === 'DEADLINE_EXCEEDED';
+}
+
 /** A code of a later version is told as INTERNAL, with its name in the facts. */
 export function errorOfFailure(failure: Failure): HighwaterError {
   const outcome = failure.maybeWritten ? 'maybe-written' : 'not-written';

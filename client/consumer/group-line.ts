@@ -7,7 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/ports/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { type BackoffBounds, drawBackoff } from '../connection/backoff.ts';
-import { endOfAttempts } from '../connection/failure.ts';
+import { endOfAttempts, moreTelling } from '../connection/failure.ts';
 import { pause } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 
@@ -68,6 +68,7 @@ export class GroupLine {
     const deadlineMs = clock.now() + timeoutMs;
     const leftMs = (): number => Math.max(1, deadlineMs - clock.now());
     let isUnsure = false;
+    let last: HighwaterError | undefined;
     try {
       for (let failures = 1; ; failures++) {
         this.#parts.channels.checkOpen();
@@ -85,11 +86,15 @@ export class GroupLine {
           // What was asked of nobody yet is not done.
           if (channel !== undefined && error.mayHaveBeenApplied) isUnsure = true;
           const isPassing = error.retriable || error.code === 'CLOSED';
-          if (!isPassing || clock.now() >= deadlineMs || this.#signal.aborted) throw error;
+          if (!isPassing || this.#signal.aborted) throw error;
+          last = moreTelling(last, error);
+          if (clock.now() >= deadlineMs) throw last;
           if (channel !== undefined) this.lost(channel, error);
           if (busy.has(error.code)) bounds = busyBackoff(partitions);
         }
         await pause(clock, Math.min(drawBackoff(random, failures, bounds), leftMs()), this.#signal);
+        // An attempt without time would tell nothing, and leave in doubt what had certainly been refused.
+        if (clock.now() >= deadlineMs) throw last;
       }
     } catch (caught) {
       throw endOfAttempts(isUnsure, caught);
