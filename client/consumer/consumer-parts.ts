@@ -174,7 +174,7 @@ export class ConsumerParts {
       onLeft: () => this.rearrange(),
       onHeld: () => this.membership.tellHeld(),
       onCommitFailed: (error) => this.#tellFailed(error),
-      onFailure: (error) => this.source.finish(error),
+      onFailure: (error, retry) => this.source.fail(error, retry),
     });
   }
 

@@ -98,7 +98,6 @@ export class GroupMembership {
         const error = HighwaterError.from(caught);
         if (this.#isEnding) return;
         if (!error.retriable && error.code !== 'CLOSED' && error.code !== 'OUTCOME_UNKNOWN') {
-          this.#lose();
           this.#refuse(error);
           return;
         }
@@ -258,6 +257,7 @@ export class GroupMembership {
   }
 
   #refuse(error: HighwaterError): void {
+    this.#lose();
     this.#isLeaving = true;
     this.#listener.onRefused(error);
   }

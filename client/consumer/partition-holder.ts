@@ -38,7 +38,8 @@ export interface PartitionHolderOptions {
   /** What is held has changed. */
   readonly onHeld: () => void;
   readonly onCommitFailed: (error: HighwaterError) => void;
-  readonly onFailure: (error: HighwaterError) => void;
+  /** It is not found where some partitions begin, and to ask again at once would not help. */
+  readonly onFailure: (error: HighwaterError, retry: () => void) => void;
 }
 
 const retryMs = 250;
@@ -258,7 +259,7 @@ export class PartitionHolder {
       for (const { topicId, partition } of wanted)
         this.#taking.delete(partitionKeyOf(topicId, partition));
       if (!error.retriable && !passing.has(error.code)) {
-        this.#options.onFailure(error);
+        this.#options.onFailure(error, () => this.#reconcile());
         return;
       }
       await pause(this.#options.parts.machine.clock, retryMs, this.#options.signal).catch(

@@ -87,11 +87,15 @@ it('a consumer that is given up from the start joins no group', async () => {
   expect(cluster.knownGenerations).toEqual([]);
 });
 
-it('a member that may not ask where its partitions begin says so, and does not wait for ever', async () => {
+it('a member that may not ask where its partitions begin says so, and the next loop asks again', async () => {
   const { cluster, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 1);
   cluster.broker(1).refusal = 'PERMISSION_DENIED';
-  const error = await cluster.run(rejection(nextRecord(hw.consumer(billing))), 1_000);
+  const consumer = hw.consumer(billing);
+  const error = await cluster.run(rejection(nextRecord(consumer)), 1_000);
   expect(error.code).toBe('PERMISSION_DENIED');
+  cluster.broker(1).refusal = undefined;
+  expect((await cluster.run(nextRecord(consumer), 1_000)).text()).toBe('0');
 });
 
 it('a member that cannot learn where to begin again says why, and the next loop tries again', async () => {
@@ -121,11 +125,12 @@ it.each([
     new HighwaterError('UNKNOWN_MEMBER', 'replaced', { facts: { replaced: 'true' } }),
   ],
   ['that its group refuses', new HighwaterError('PERMISSION_DENIED', 'not this group')],
-])('a member %s says so, and does not come again', async (_, error) => {
-  const { cluster, third } = await afterTwo();
+])('a member %s says so, holds nothing, and does not come again', async (_, error) => {
+  const { cluster, consumer, third } = await afterTwo();
   cluster.dismiss(error);
   expect((await cluster.run(rejection(third), 100)).code).toBe(error.code);
   await cluster.time.advance(5_000);
+  expect(consumer.assignment).toEqual([]);
   expect(cluster.knownGenerations).toEqual([0]);
 });
 
@@ -140,6 +145,16 @@ it.each([
   await cluster.time.advance(100);
   cluster.commitRefusal = 'STALE_GENERATION';
   expect(await cluster.run(failed, 1_000)).toMatchObject({ code: 'STALE_GENERATION', outcome });
+});
+
+it('a commit that is refused until its time is up says why, and that it was not written', async () => {
+  const { cluster, consumer, told } = await afterTwo({ autoCommit: false });
+  cluster.takesCommits = false;
+  cluster.commitRefusal = 'COORDINATOR_LOADING';
+  cluster.latencyMs = 2;
+  const error = await cluster.run(rejection(consumer.commit()), 60_000);
+  expect(error).toMatchObject({ code: 'COORDINATOR_LOADING', outcome: 'not-written' });
+  expect(told).toEqual(['assigned']);
 });
 
 it('a record is tried so many times more as was said, and then goes to the dead-letter topic', async () => {
