@@ -5,7 +5,7 @@
  */
 import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock, Timer } from '../../proto/ports/clock.ts';
 
 export interface MoveRules {
   /** Over all moves from this node; 0: no limit. */
@@ -34,7 +34,7 @@ export class MovePace {
   /** Everything sent so far is paid for at this time. */
   #paidMs: number;
   readonly #waiting: (() => void)[] = [];
-  #isArmed = false;
+  #timer: Timer | undefined;
 
   constructor(clock: Clock, bytesPerSecond: number) {
     this.#clock = clock;
@@ -59,11 +59,15 @@ export class MovePace {
     this.#arm();
   }
 
+  /** Nobody waits any more. At a low rate the next turn is minutes away, and would keep the process. */
+  close(): void {
+    this.#timer?.cancel();
+  }
+
   #arm(): void {
-    if (this.#isArmed || this.#waiting.length === 0) return;
-    this.#isArmed = true;
-    this.#clock.after(Math.max(0, this.#paidMs - this.#clock.now()), () => {
-      this.#isArmed = false;
+    if (this.#timer !== undefined || this.#waiting.length === 0) return;
+    this.#timer = this.#clock.after(Math.max(0, this.#paidMs - this.#clock.now()), () => {
+      this.#timer = undefined;
       this.#waiting.shift()?.();
       this.#arm();
     });

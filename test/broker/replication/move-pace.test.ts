@@ -1,9 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { moveRules } from '../../../broker/replication/move-pace.ts';
+import { MovePace, moveRules } from '../../../broker/replication/move-pace.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import * as metadata from '../../proto/metadata/metadata-builders.ts';
 import { batchBytes, fed, follower, rate } from './fed-follower.ts';
+
+it('a turn that is far away does not keep a node that has stopped', () => {
+  const time = new VirtualTime();
+  const pace = new MovePace(time.clock, 1);
+  pace.sent(batchBytes);
+  pace.whenFree(() => undefined);
+  expect(time.isIdle).toBe(false);
+  pace.close();
+  expect(time.isIdle).toBe(true);
+});
 
 describe('a follower that a reassignment adds', () => {
   it('is sent what was there before at the rate, whatever it could take', async () => {
