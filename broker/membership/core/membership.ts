@@ -173,6 +173,8 @@ function tick(state: MembershipState, nowMs: number): MembershipEffect[] {
 
 /** Between heartbeats while no active controller is known. */
 const searchMs = 50;
+/** From an answer to the next heartbeat of a broker that stops: each takes its fence one step further. */
+const stopStepMs = 100;
 
 function judgeLease(state: MembershipState, nowMs: number): MembershipEffect[] {
   const isHeld = holdsLease(state, nowMs);
@@ -240,11 +242,11 @@ function heartbeatAnswered(
     state.isFenced = answer.fenced;
     effects.push({ kind: 'fenced', isFenced: answer.fenced });
   }
-  if (state.phase === 'stopping' && answer.mayShutDown) {
-    state.phase = 'stopped';
-    effects.push({ kind: 'may-stop' });
-  }
-  return effects;
+  if (state.phase !== 'stopping') return effects;
+  state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + stopStepMs);
+  if (!answer.mayShutDown) return effects;
+  state.phase = 'stopped';
+  return [...effects, { kind: 'may-stop' }];
 }
 
 /** Tells where to go, and grants nothing: the lease waits for the answer to a heartbeat. */

@@ -214,6 +214,16 @@ describe('membership of a broker', () => {
     expect(stepMembership(other, { kind: 'stop-deadline' })).toEqual([{ kind: 'may-stop' }]);
   });
 
+  it('that stops asks again soon after each answer, however rare its heartbeats are', () => {
+    const state = registered();
+    stepMembership(state, { kind: 'tick', nowMs: 0 });
+    answered(state, 0, 10);
+    expect(dueAt(state)).toBe(250);
+    stepMembership(state, { kind: 'stop' });
+    answered(state, 20, 30);
+    expect(dueAt(state)).toBe(130);
+  });
+
   it('stops at once when its lease ends meanwhile: nobody is left to move its leaderships', () => {
     const state = registered();
     answered(state, 0, 1);
