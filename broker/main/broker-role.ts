@@ -277,6 +277,7 @@ export class BrokerRole {
       node: this.#surroundings,
       logger: machine.logger,
       rules: machine.rules?.replica,
+      toldAtOnce: machine.partitionsAtOnce,
       isLeaseHeld: () => this.#membership.isLeaseHeld,
     });
     this.table = table;

@@ -168,7 +168,7 @@ export class ControllerRole {
       logger,
       sessionMs,
       roundRules: machine.rules?.round,
-      releasedAtOnce: machine.releasedAtOnce,
+      releasedAtOnce: machine.partitionsAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
     });

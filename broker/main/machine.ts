@@ -79,8 +79,8 @@ export interface Machine {
   readonly snapshots?: SnapshotSizes;
   /** Beyond which a log of groups is busy, where a simulation makes it so small that it is reached. */
   readonly groupBusyBytes?: number | undefined;
-  /** Partitions of one step of a fence, where a simulation makes them so few that there are several steps. */
-  readonly releasedAtOnce?: number | undefined;
+  /** Of one step of a broker's fence or return, where a simulation makes them so few that there are several. */
+  readonly partitionsAtOnce?: number | undefined;
   /** Writes out what was logged. */
   flushLog(): void;
 }

@@ -16,15 +16,23 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 export const toldAtOnce = 200;
 const lookEveryMs = 10;
 
+export interface BrokerNewsOptions {
+  readonly node: { readonly clock: Clock };
+  /** Of one portion, where a simulation has so few that there are several. */
+  readonly toldAtOnce?: number | undefined;
+}
+
 export class BrokerNews {
   readonly #clock: Clock;
+  readonly #atOnce: number;
   readonly #tell: (driver: PartitionDriver) => void;
   /** In the order in which they became due. */
   readonly #untold = new Set<PartitionDriver>();
   #isWaiting = false;
 
-  constructor(clock: Clock, tell: (driver: PartitionDriver) => void) {
-    this.#clock = clock;
+  constructor(options: BrokerNewsOptions, tell: (driver: PartitionDriver) => void) {
+    this.#clock = options.node.clock;
+    this.#atOnce = options.toldAtOnce ?? toldAtOnce;
     this.#tell = tell;
   }
 
@@ -41,7 +49,7 @@ export class BrokerNews {
   #tellPortion(): void {
     const portion: PartitionDriver[] = [];
     for (const driver of this.#untold) {
-      if (portion.length === toldAtOnce) break;
+      if (portion.length === this.#atOnce) break;
       portion.push(driver);
       this.#untold.delete(driver);
       this.#tell(driver);

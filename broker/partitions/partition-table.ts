@@ -21,7 +21,7 @@ import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { BrokerNews } from './broker-news.ts';
+import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
 import { FormerReplicas } from './former-replicas.ts';
 import { inTurns } from './in-turns.ts';
 import { LeavingLogs } from './leaving-logs.ts';
@@ -30,7 +30,7 @@ import { openReplica, type ReplicaHost } from './open-replica.ts';
 import { brokersDiffer, keyOfHosted, logConfigOf, partitionMetadata } from './partition-facts.ts';
 import { ReplicaRepair } from './replica-repair.ts';
 
-export interface PartitionTableOptions extends ReplicaHost {
+export interface PartitionTableOptions extends ReplicaHost, Pick<BrokerNewsOptions, 'toldAtOnce'> {
   readonly logs: LogDirectory;
   readonly logger: Logger;
 }
@@ -55,7 +55,7 @@ export class PartitionTable {
     const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys, false));
     this.#former = new FormerReplicas(open);
     this.#leaving = new LeavingLogs(options, open);
-    this.#news = new BrokerNews(options.node.clock, (driver) => this.#tellAgain(driver));
+    this.#news = new BrokerNews(options, (driver) => this.#tellAgain(driver));
     this.maintenance = new LogMaintenance({
       logs: options.logs,
       clock: options.node.clock,

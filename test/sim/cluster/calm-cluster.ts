@@ -11,7 +11,10 @@ export function calmCluster(
   roles: ClusterSwarm['roles'],
   rules?: NodeRules,
   chosen?: Partial<
-    Pick<ClusterSwarm, 'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots' | 'releasedAtOnce'>
+    Pick<
+      ClusterSwarm,
+      'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots' | 'partitionsAtOnce'
+    >
   >,
 ): {
   readonly world: World;
@@ -24,7 +27,7 @@ export function calmCluster(
     ...{ hasSkew: false, flushMs: 1, latencyMs: 1, jitterMs: 0, crashMode: 'prefix' },
     ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300 },
     ...{ bounds: undefined, compacted: undefined, snapshots: undefined, groupBusyBytes: undefined },
-    releasedAtOnce: undefined,
+    partitionsAtOnce: undefined,
     ...chosen,
   };
   return { world, cluster: new SimCluster(world, swarm, rules) };

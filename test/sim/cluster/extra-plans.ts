@@ -58,8 +58,8 @@ export interface ExtraPlans {
   readonly snapshots?: SnapshotSizes | undefined;
   /** Small groups have their spreads put off as large ones do. */
   readonly groupBusyBytes?: number | undefined;
-  /** So few partitions in a step of a fence that it takes several. */
-  readonly releasedAtOnce?: number | undefined;
+  /** So few partitions in a step of a fence, or of a return, that it takes several. */
+  readonly partitionsAtOnce?: number | undefined;
   readonly reshaping?: ReshapingPlan | undefined;
   readonly moving?: MovingPlan | undefined;
 }
@@ -77,7 +77,7 @@ export function drawExtraPlans(random: SeededRandom, roles: Roles): ExtraPlans {
     bounds: drawBounds(random.fork('bounds')),
     snapshots: drawSnapshots(random.fork('snapshots')),
     groupBusyBytes: random.fork('busy groups').below(2) === 0 ? 0 : undefined,
-    releasedAtOnce: random.fork('fences in steps').below(3) === 0 ? 1 : undefined,
+    partitionsAtOnce: random.fork('fences in steps').below(3) === 0 ? 1 : undefined,
     reshaping: drawReshaping(random.fork('reshaping')),
     moving: brokers < 2 ? undefined : drawMoving(random.fork('moving')),
   };

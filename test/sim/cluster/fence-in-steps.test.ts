@@ -7,7 +7,7 @@ import type { SimNode } from './sim-node.ts';
 /** Broker 2 has more partitions for itself than one step takes. */
 async function holdingAlone() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-  const { world, cluster } = calmCluster(roles, undefined, { releasedAtOnce: 2 });
+  const { world, cluster } = calmCluster(roles, undefined, { partitionsAtOnce: 2 });
   const { time } = world;
   for (const node of cluster.nodes) node.start();
   await time.advance(2_000);

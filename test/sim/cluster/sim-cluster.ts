@@ -53,7 +53,7 @@ export class SimCluster {
           logLimits: swarm.bounds ?? {},
           snapshots: swarm.snapshots ?? snapshotSizes,
           groupBusyBytes: swarm.groupBusyBytes,
-          releasedAtOnce: swarm.releasedAtOnce,
+          partitionsAtOnce: swarm.partitionsAtOnce,
         },
         clockRate: rate,
         wallSkewMs,

@@ -31,7 +31,10 @@ export interface SimNodeOptions {
   /** Undefined: every rule holds. */
   readonly rules: NodeRules | undefined;
   /** Where absent, those of the product. */
-  readonly bounds?: Pick<Machine, 'logLimits' | 'snapshots' | 'groupBusyBytes' | 'releasedAtOnce'>;
+  readonly bounds?: Pick<
+    Machine,
+    'logLimits' | 'snapshots' | 'groupBusyBytes' | 'partitionsAtOnce'
+  >;
   /** How fast the node's clock runs, and how far its wall clock is off. */
   readonly clockRate: number;
   readonly wallSkewMs: number;
