@@ -129,20 +129,62 @@ export function decideMoveTimeouts(
   return decided(undefined, records, events);
 }
 
-/** Moves leaderships off the brokers that are to lead nothing. */
+/**
+ * Moves leaderships off the brokers that are to lead nothing. Between two brokers whose last move was not done they
+ * come last, in turns, and get half of the room: asked again at once they would soon have all of it, for ever.
+ */
 export function decideDrains(moves: MovesState, image: MetadataImage): Decided<undefined> {
   const plan = new MovePlan(moves);
+  const doubtful: Doubtful = new Map();
   for (const broker of image.brokers.values()) {
     const isGoing = broker.state === 'stopping' || broker.intent !== 'serve';
     if (!isGoing || (image.hosting.get(broker.nodeId)?.leaders ?? 0) === 0) continue;
-    const reason = broker.state === 'stopping' ? 'its leader stops' : 'its leader is drained';
+    const reason = whyDrained(image, broker.nodeId);
     for (const hosted of partitionsOn(image, broker.nodeId)) {
       if (hosted.partition.leader !== broker.nodeId) continue;
       const successor = successorFor(image, hosted.partition, plan.added, moves.missed);
-      if (!plan.add(hosted, successor, reason)) break;
+      if (successor === undefined || isPutOff(moves, doubtful, hosted, successor)) continue;
+      if (!plan.add(hosted, successor, reason)) return plan.decided();
     }
   }
+  const share = Math.ceil(moves.limit / 2 / doubtful.size);
+  for (const [undone, waiting] of doubtful) {
+    for (const hosted of inTurn(undone, waiting).slice(0, share))
+      plan.add(hosted, undone.successor, whyDrained(image, undone.leader));
+  }
   return plan.decided();
+}
+
+function whyDrained({ brokers }: MetadataImage, leader: NodeId | undefined): string {
+  const isStopping = leader !== undefined && brokers.get(leader)?.state === 'stopping';
+  return isStopping ? 'its leader stops' : 'its leader is drained';
+}
+
+/** Moves that are wanted, by the last one between the same two brokers that was not done. */
+type Doubtful = Map<Move, HostedPartition[]>;
+
+/** True if the move is doubtful, and was added to those. */
+function isPutOff(
+  moves: MovesState,
+  doubtful: Doubtful,
+  hosted: HostedPartition,
+  successor: NodeId,
+): boolean {
+  const undone = moves.undone.get(pairOf({ leader: hosted.partition.leader, successor }));
+  if (undone === undefined) return false;
+  const others = doubtful.get(undone);
+  if (others === undefined) doubtful.set(undone, [hosted]);
+  else others.push(hosted);
+  return true;
+}
+
+/** Others than last time come first: that one may be alone with what hinders it. */
+function inTurn(undone: Move, waiting: readonly HostedPartition[]): HostedPartition[] {
+  const last = waiting.findIndex(
+    ({ topic, partition }) =>
+      topic.topicId === undone.topicId && partition.partition === undone.partition,
+  );
+  return [...waiting.slice(last + 1), ...waiting.slice(0, last + 1)];
 }
 
 /**
@@ -152,7 +194,7 @@ export function decideDrains(moves: MovesState, image: MetadataImage): Decided<u
  */
 export function decideBalance(moves: MovesState, image: MetadataImage): Decided<boolean> {
   const plan = new MovePlan(moves);
-  const doubtful = new Map<Move, HostedPartition[]>();
+  const doubtful: Doubtful = new Map();
   for (const topic of image.topics.values()) {
     for (const partition of topic.partitions.values()) {
       const isMoving = partition.adding.length + partition.removing.length > 0;
@@ -161,24 +203,14 @@ export function decideBalance(moves: MovesState, image: MetadataImage): Decided<
       if (preferred === undefined || preferred === partition.leader) continue;
       if (!partition.isr.includes(preferred)) continue;
       if (!mayBePlannedLeader(image, partition, preferred)) continue;
-      const { leader } = partition;
-      const undone = moves.undone.get(pairOf({ leader, successor: preferred }));
-      if (undone !== undefined) {
-        const others = doubtful.get(undone);
-        if (others === undefined) doubtful.set(undone, [{ topic, partition }]);
-        else others.push({ topic, partition });
-      } else if (!plan.add({ topic, partition }, preferred, backToPreferred)) {
+      if (isPutOff(moves, doubtful, { topic, partition }, preferred)) continue;
+      if (!plan.add({ topic, partition }, preferred, backToPreferred))
         return { ...plan.decided(), response: false };
-      }
     }
   }
   for (const [undone, waiting] of doubtful) {
-    // One shows whether the move can be made by now; another one than last time, which may be alone with it.
-    const last = waiting.findIndex(
-      ({ topic, partition }) =>
-        topic.topicId === undone.topicId && partition.partition === undone.partition,
-    );
-    const next = waiting[(last + 1) % waiting.length];
+    // One shows whether the move can be made by now.
+    const [next] = inTurn(undone, waiting);
     if (next !== undefined) plan.add(next, undone.successor, backToPreferred);
   }
   return { ...plan.decided(), response: true };
