@@ -3,6 +3,7 @@ import type { RegisterBrokerRequest } from '../../proto/generated/highwater/peer
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import type { BrokerMemory } from './broker-state.ts';
@@ -53,7 +54,7 @@ export function registrationOf(
     peerPort: peers.port,
     ...featureLevels,
     // Also what an earlier start or a scrub found, if nothing has refilled it since. And what was written at
-    // flush=os: the topic may have changed to flush=ack since the power failed.
-    damaged: logs.damaged(kernelChanged && !cleanStop),
+    // flush=os: the topic may have changed to flush=ack since the power failed. A full list stands for all.
+    damaged: logs.damaged(kernelChanged && !cleanStop).slice(0, limits.repeatedElementsMax),
   };
 }

@@ -18,6 +18,7 @@ import type {
   StorageId,
   TopicId,
 } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
 import { type BrokerEpoch, brokerEpoch } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { releasePartitions } from './fencing.ts';
@@ -143,7 +144,9 @@ function suspicion(
   request: Registration,
   storage: StorageVerdict,
 ): (hosted: HostedPartition) => boolean {
-  if (storage !== 'known') return () => true;
+  // A message names no more than that: any other may be damaged too.
+  const isCutShort = request.damaged.length >= limits.repeatedElementsMax;
+  if (storage !== 'known' || isCutShort) return () => true;
   const damaged = new Set(request.damaged.map((one) => `${one.topicId}/${one.partition}`));
   const lostPageCache = request.kernelChanged && !request.cleanStop;
   return ({ topic, partition }) =>

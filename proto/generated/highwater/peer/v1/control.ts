@@ -34,7 +34,7 @@ export interface RegisterBrokerRequest {
   readonly peerPort: number;
   readonly featureMin: number;
   readonly featureMax: number;
-  /** Replicas whose bytes are damaged below what was stored. */
+  /** Replicas whose bytes are damaged below what was stored. With 20,000 the list is full, and stands for all. */
   readonly damaged: readonly DamagedReplica[];
 }
 
