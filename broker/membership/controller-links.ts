@@ -8,11 +8,13 @@ import { ActiveNotice } from '../../proto/generated/highwater/peer/v1/control.ts
 import {
   type ControlMethod,
   callControl,
+  controlMethods,
   controlNotices,
 } from '../../proto/link/control-methods.ts';
 import { type LinkRequests, openRequests } from '../../proto/link/requests.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import type { Term } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
@@ -31,6 +33,15 @@ export interface ControllerLinksOptions {
 
 /** Before a controller is called again that closed the stream at once; dials are paced by the link. */
 const retryMs = 100;
+
+/** Made as often as clients like. */
+const forClients: ReadonlySet<unknown> = new Set([
+  controlMethods.forward,
+  controlMethods.readCommitted,
+  controlMethods.readEvents,
+]);
+/** The rest of what may wait on a stream is for this broker's own calls: without heartbeats it would be fenced. */
+const forClientsMax = limits.linkRequestsMax * 0.75;
 
 /** Failures of one attempt that say nothing of what was asked. */
 const passing: ReadonlySet<string> = new Set([
@@ -90,6 +101,10 @@ export class ControllerLinks {
       return Promise.reject(
         new HighwaterError('CONTROLLER_NOT_AVAILABLE', `controller ${at} cannot be reached now`),
       );
+    }
+    if (forClients.has(method) && requests.waitingCount >= forClientsMax) {
+      const text = `${forClientsMax} calls wait for controller ${at}`;
+      return Promise.reject(new HighwaterError('OVERLOADED', text));
     }
     return callControl(requests, method, message, deadlineMs);
   }

@@ -63,6 +63,8 @@ export interface LinkService {
 }
 
 export interface LinkRequests {
+  /** Calls that are not answered yet. */
+  readonly waitingCount: number;
   call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage>;
   /** False: wait before sending more bulk; the notice itself is accepted. */
   notify(method: number, message: LinkMessageOut): boolean;
@@ -129,6 +131,10 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   constructor(service: LinkService | undefined, options: LinkRequestsOptions) {
     this.service = service ?? {};
     this.#options = options;
+  }
+
+  get waitingCount(): number {
+    return this.#waiting.size;
   }
 
   call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage> {
