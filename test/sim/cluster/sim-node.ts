@@ -31,10 +31,7 @@ export interface SimNodeOptions {
   /** Undefined: every rule holds. */
   readonly rules: NodeRules | undefined;
   /** Where absent, those of the product. */
-  readonly bounds?: Pick<
-    Machine,
-    'logLimits' | 'snapshots' | 'groupBusyBytes' | 'partitionsAtOnce'
-  >;
+  readonly bounds?: Partial<Machine>;
   /** How fast the node's clock runs, and how far its wall clock is off. */
   readonly clockRate: number;
   readonly wallSkewMs: number;
