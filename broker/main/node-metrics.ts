@@ -4,7 +4,7 @@ import { partitionsOn } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
 import { MetricsRegistry } from '../metrics/registry.ts';
 import type { MaintenanceCounts } from '../partitions/log-maintenance.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { isDegraded } from '../replication/core/semi-sync.ts';
 import type { NodeMetricsSource } from './metrics-source.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';
 import { addTrafficMetrics } from './traffic-metrics.ts';
@@ -47,7 +47,7 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   registry.gauge(
     'highwater_partitions_semi_sync_degraded',
     'Partitions led here whose acks=semi-sync is acknowledged as leader for the time being.',
-    () => [...source.replicas()].filter(isDegraded).length,
+    () => [...source.replicas()].filter(({ state }) => isDegraded(state)).length,
   );
   addReplicationMetrics(registry, source);
   addDiskGauges(registry, source);
@@ -142,10 +142,6 @@ function addPartitionGauges(registry: MetricsRegistry, source: NodeMetricsSource
     'Partitions led here below min.insync.replicas: acks=all is refused.',
     () => count((one) => one.isLed && one.isUnderMin),
   );
-}
-
-function isDegraded({ state: { role } }: PartitionDriver): boolean {
-  return role.kind === 'leader' && role.semiSync.degradedUntil !== undefined;
 }
 
 interface PartitionHealth {

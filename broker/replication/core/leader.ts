@@ -41,7 +41,12 @@ export function becomeLeader(
       semiSyncReplicas: metadata.semiSyncReplicas,
     },
     pending: undefined,
-    semiSync: { acknowledgedEnd: epochStart, usedMs: 0, degradedUntil: undefined },
+    semiSync: {
+      acknowledgedEnd: epochStart,
+      usedMs: 0,
+      degradedUntil: undefined,
+      outlasted: undefined,
+    },
     waiting: { leader: [], semiSync: [], all: [] },
     weakEnd: epochStart,
     handOver: undefined,

@@ -113,3 +113,10 @@ function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset 
   if (mustBeMember && !committed.semiSyncMembers.includes(node)) return undefined;
   return countedEnd(state, leader, node);
 }
+
+/** Writes at the level are acknowledged by the leader alone at present. */
+export function isDegraded({ role, metadata }: PartitionState): boolean {
+  const settings = metadata?.settings;
+  if (settings?.semiSyncOnTimeout !== 'degrade' || settings.semiSyncReplicas === 0) return false;
+  return role.kind === 'leader' && role.semiSync.degradedUntil !== undefined;
+}

@@ -195,6 +195,11 @@ interface SemiSyncUse {
   usedMs: number;
   /** Acks are degraded until k members have stored this much; undefined: not degraded. */
   degradedUntil: Offset | undefined;
+  /**
+   * The first write whose request was over before its time to degrade had come, until k replicas have it. Each retry
+   * begins that time anew: without this a level that may take longer than a request would never degrade.
+   */
+  outlasted: Waiter | undefined;
 }
 
 /** A produce request that waits for its level. */

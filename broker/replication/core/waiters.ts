@@ -58,6 +58,7 @@ export function acknowledge(
 /** Fails what has waited too long, or degrades it where the topic allows. */
 export function expireWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting, nowMs } = leader;
+  noteOutlasted(state, leader);
   degradeLate(state, leader, effects);
   expireQueue(waiting.leader, nowMs, 'ACK_TIMEOUT', effects);
   expireQueue(waiting.semiSync, nowMs, 'SEMI_SYNC_TIMEOUT', effects);
@@ -118,12 +119,24 @@ function acknowledgeDegraded(state: PartitionState, leader: Leader, effects: Eff
   if (count > 0) queue.splice(0, count);
 }
 
+function noteOutlasted(state: PartitionState, leader: Leader): void {
+  const { semiSync, waiting, nowMs } = leader;
+  const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
+  const end = semiSync.outlasted?.endOffset;
+  if (end !== undefined && storedBy(state, leader, end).length < wanted) return;
+  semiSync.outlasted = waiting.semiSync.find(
+    ({ deadlineMs, degradeAtMs }) => deadlineMs <= nowMs && degradeAtMs < Infinity,
+  );
+}
+
 /** The first late waiter switches the level to degraded; it stays so until k members caught up. */
 function degradeLate(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { semiSync, waiting, nowMs } = leader;
   if (!state.isLeaseHeld) return;
+  const isOverdue = (semiSync.outlasted?.degradeAtMs ?? Infinity) <= nowMs;
   const isLate = waiting.semiSync.some(
-    (waiter) => waiter.degradeAtMs <= nowMs && waiter.endOffset <= state.log.stored,
+    ({ degradeAtMs, endOffset }) =>
+      (isOverdue ? degradeAtMs < Infinity : degradeAtMs <= nowMs) && endOffset <= state.log.stored,
   );
   if (!isLate) return;
   if (semiSync.degradedUntil === undefined) {

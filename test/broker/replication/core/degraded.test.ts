@@ -1,5 +1,6 @@
 /** `semi-sync` on a topic that lets it degrade after a second. No follower answers. */
 import { expect, test } from 'vitest';
+import { isDegraded } from '../../../../broker/replication/core/semi-sync.ts';
 import {
   committed,
   events,
@@ -31,6 +32,29 @@ test('a write is given its time, and one that is late takes along those that the
   expect(replies(stored(state, 3))).toEqual(['3 acked degraded']);
 });
 
+/** A write whose request is over after 600 ms, and the next one, which has as long. */
+function outlasted() {
+  const state = leader(sets, { semiSyncOnTimeout: 'degrade' });
+  produce(state, { acks: 'semi-sync', deadlineMs: 600 });
+  stored(state, 1);
+  expect(replies(tick(state, 600))).toEqual([expect.stringContaining('SEMI_SYNC_TIMEOUT')]);
+  produce(state, { token: 2, acks: 'semi-sync', nowMs: 700, deadlineMs: 1_300 });
+  stored(state, 2);
+  return state;
+}
+
+test('the time runs on where requests are shorter than it', () => {
+  const state = outlasted();
+  expect(replies(tick(state, 999))).toEqual([]);
+  expect(replies(tick(state, 1_000, 1))).toEqual(['2 acked degraded']);
+});
+
+test('a write that has reached the level behind its request shortens the time of no other', () => {
+  const state = outlasted();
+  report(state, 2, 1);
+  expect(replies(tick(state, 1_000))).toEqual([]);
+});
+
 test('a slow disk of the leader does not degrade the level', () => {
   expect(tick(waiting(), 1_000)).toEqual([]);
 });
@@ -46,7 +70,9 @@ test('a write that came after the topic was set to fail is never degraded', () =
   const state = waiting();
   stored(state, 1);
   tick(state, 1_000);
+  expect(isDegraded(state)).toBe(true);
   take(state, committed(1, sets));
+  expect(isDegraded(state)).toBe(false);
   produce(state, { token: 2, acks: 'semi-sync', nowMs: 1_000 });
   expect(replies(stored(state, 2))).toEqual([]);
 });
