@@ -20,6 +20,11 @@ const waitMsMax = 120_000;
 /** Stored ends move without the watermark: they are looked at, the less often the longer they are waited for. */
 const lookMs = { min: 10, max: 250, shareOfWait: 0.25 };
 
+interface Waiting {
+  readonly clock: Clock;
+  readonly signal: AbortSignal | undefined;
+}
+
 /** Resolves when the level is reached or the time has ended; `signal` tells that nobody waits any more. */
 export function awaitStored(
   replica: PartitionDriver,
@@ -30,15 +35,32 @@ export function awaitStored(
   const deadlineMs = clock.now() + Math.min(request.timeoutMs, waitMsMax);
   const isSemiSync = request.replicas === 0 && request.acks === 'semi-sync';
   return isSemiSync
-    ? awaitSemiSync(replica, request, deadlineMs)
+    ? awaitSemiSync(replica, request, deadlineMs, { clock, signal })
     : watchStored(replica, request, deadlineMs, { clock, signal });
+}
+
+/** While the level is degraded a write is answered at once, and so would be whoever then asks again, and again. */
+async function awaitSemiSync(
+  replica: PartitionDriver,
+  request: AwaitStoredRequest,
+  deadlineMs: number,
+  { clock, signal }: Waiting,
+): Promise<AwaitStoredResponse> {
+  for (;;) {
+    const answer = await awaitAsWrite(replica, request, deadlineMs);
+    const leftMs = deadlineMs - clock.now();
+    if (answer.reached || leftMs <= 0) return answer;
+    await watchMoves([], clock, Math.min(leftMs, lookMs.max), signal).over;
+    signal?.throwIfAborted();
+    if (clock.now() >= deadlineMs) return answer;
+  }
 }
 
 /**
  * The level needs its members committed before it counts them, or the next election would not ask them
  * (rule 6.5): it is waited for as a write at this level is.
  */
-async function awaitSemiSync(
+async function awaitAsWrite(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
   deadlineMs: number,
@@ -63,7 +85,7 @@ async function watchStored(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
   deadlineMs: number,
-  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal | undefined },
+  { clock, signal }: Waiting,
 ): Promise<AwaitStoredResponse> {
   const sinceMs = clock.now();
   for (;;) {

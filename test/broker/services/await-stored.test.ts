@@ -59,13 +59,15 @@ it('semi-sync is refused where the topic has none', async () => {
   await expect(world.run(answer)).rejects.toMatchObject({ code: 'SEMI_SYNC_OFF' });
 });
 
-it('semi-sync that degrades is not reached', async () => {
+it('semi-sync that degrades is not reached, and is waited for as long as was asked', async () => {
   const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
   const { world, driver } = await leaderOfOne(degrades);
   const answer = awaitStored(driver, asked, world.clock);
+  const untilMs = world.clock.now() + asked.timeoutMs;
   await world.settle(200);
   driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
   expect(await world.run(answer)).toEqual({ reached: false, storedBy: [1], isrSize: 2 });
+  expect(world.clock.now()).toBeGreaterThanOrEqual(untilMs);
 });
 
 it('under the next leader what it holds is judged, and what it does not hold is lost', async () => {
