@@ -19,6 +19,7 @@ import {
   invalidRequest,
   shown,
 } from '../connection/checked-input.ts';
+import { endOfAttempts } from '../connection/failure.ts';
 import { pause, throwIfAborted } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
@@ -37,8 +38,9 @@ export type WantedLevel = { readonly acks: Acks } | { readonly replicas: number 
 /** How far it came. */
 export interface StoredLevel {
   readonly isReached: boolean;
-  /** Nodes that have stored it. */
+  /** Nodes that have stored it, as the leader said last; none if it never answered. */
   readonly storedBy: readonly number[];
+  /** 0 if the leader never answered. */
   readonly isrSize: number;
 }
 
@@ -71,6 +73,19 @@ export async function awaitStoredLevel(
   limits: StoredLimits = {},
 ): Promise<StoredLevel> {
   checkWanted(wanted, limits);
+  try {
+    return await askUntilReached(parts, place, wanted, limits);
+  } catch (caught) {
+    throw ofRecords(HighwaterError.from(caught));
+  }
+}
+
+async function askUntilReached(
+  parts: ClientParts,
+  place: WrittenPlace,
+  wanted: WantedLevel,
+  limits: StoredLimits,
+): Promise<StoredLevel> {
   const { clock, random } = parts.machine;
   const deadlineMs = clock.now() + (limits.timeoutMs ?? storedMsDefault);
   let last: StoredLevel = { isReached: false, storedBy: [], isrSize: 0 };
@@ -86,7 +101,7 @@ export async function awaitStoredLevel(
       failures = 0;
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      if (!error.retriable || error.code === 'LEADERSHIP_LOST') throw ofRecords(error);
+      if (!error.retriable || error.code === 'LEADERSHIP_LOST') throw error;
       parts.metadata.suspect();
     }
     if (last.isReached || clock.now() >= deadlineMs) return last;
@@ -96,10 +111,10 @@ export async function awaitStoredLevel(
   }
 }
 
-/** Who has lost the right to ask has not lost the records: told `not-written`, it would send them again. */
+/** A question that fails has not undone the records: told `not-written`, their sender would write them again. */
 function ofRecords(error: HighwaterError): HighwaterError {
   const { code, message, facts } = error;
-  if (code !== 'PERMISSION_DENIED' && code !== 'UNAUTHENTICATED') return error;
+  if (code !== 'PERMISSION_DENIED' && code !== 'UNAUTHENTICATED') return endOfAttempts(true, error);
   return new HighwaterError(code, `${message}: how far the records are stored cannot be asked`, {
     cause: error,
     outcome: 'maybe-written',

@@ -31,7 +31,7 @@ describe('certainty in stages', () => {
     expect(error.code).toBe('LEADERSHIP_LOST');
   });
 
-  it.each(['PERMISSION_DENIED', 'UNAUTHENTICATED'] as const)(
+  it.each(['PERMISSION_DENIED', 'UNAUTHENTICATED', 'SEMI_SYNC_OFF'] as const)(
     'that is refused with %s does not call the acknowledged records not written',
     async (code) => {
       const { producer } = await open();
