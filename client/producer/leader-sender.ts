@@ -24,7 +24,7 @@ import { BrokerSilence } from '../connection/broker-silence.ts';
 import { errorOfFailure } from '../connection/failure.ts';
 import { isWindowFull, mayLeave } from './core/leaving.ts';
 import { Gathering } from './gathering.ts';
-import { lostWith } from './lost-stream.ts';
+import { isRefusal, lostWith } from './lost-stream.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
 import { writeOf } from './partition-write.ts';
 import { ProduceStream } from './produce-stream.ts';
@@ -282,8 +282,8 @@ export class LeaderSender {
     if (this.#open?.channel !== channel) return;
     this.#open = undefined;
     this.#hasRoom = true;
-    // After an orderly end other producers may still be owed answers on the same channel.
-    if (reason !== undefined) this.#options.channels.drop(channel);
+    // After an orderly end or a refusal other producers may still be owed answers on the same channel.
+    if (reason !== undefined && !isRefusal(reason)) this.#options.channels.drop(channel);
     this.#options.suspect();
     const error = lostWith(reason, this.address);
     const requests = this.#requests.values();

@@ -9,12 +9,17 @@ const refusals: ReadonlySet<string> = new Set([
   'UNSUPPORTED_VERSION',
 ]);
 
+/** True if the broker has answered, and takes nothing on that stream. */
+export function isRefusal({ code }: HighwaterError): boolean {
+  return refusals.has(code);
+}
+
 /**
  * A broker that ends a stream in order, without a reason, has answered all that it took. A stream that ended
  * for any other reason may have been heard: its requests may be written.
  */
 export function lostWith(reason: HighwaterError | undefined, address: string): HighwaterError {
-  if (reason !== undefined && refusals.has(reason.code)) return reason;
+  if (reason !== undefined && isRefusal(reason)) return reason;
   const isUnheard =
     reason === undefined || (reason.code === 'CONNECTION_LOST' && !reason.mayHaveBeenApplied);
   return new HighwaterError(

@@ -115,3 +115,16 @@ it('the live stream of a dashboard ends with its token', async () => {
   renew(kept);
   await expect(live.text()).rejects.toThrow('terminated');
 });
+
+it('every producer of a client whose token is gone is told so, and writes again once it is back', async () => {
+  await using hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
+  await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+  const producers = [1, 2].map(() => hw.producer({ idempotent: false }));
+  const sendAll = () => Promise.allSettled(producers.map((one) => one.send({ topic: 'orders' })));
+  const written = { status: 'fulfilled' };
+  renew(kept);
+  const refused = { reason: { code: 'UNAUTHENTICATED', outcome: 'not-written' } };
+  expect(await sendAll()).toMatchObject([refused, refused]);
+  renew(`${kept}leaked bert admin\n`);
+  expect(await sendAll()).toMatchObject([written, written]);
+});
