@@ -8,14 +8,15 @@
  * the sequence was lost it fails as maybe written, while those that were certainly not written go on
  * under the next epoch (rule B6.3); (4) a batch fails as not written only if each attempt was.
  */
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/wire/compression/codec.ts';
+import { deadlineError, isUncertain, sequenceLostError, withOutcome } from './batch-errors.ts';
 import { type Divisible, halve } from './halving.ts';
 import { ProducerSequence, usesUpSequences } from './producer-sequence.ts';
 import { type BatchPlan, QueuedBatch } from './queued-batch.ts';
-import { decideRetry } from './retry.ts';
+import { decideRetry, isOutOfSequence } from './retry.ts';
 import { everyProducerRule, type ProducerRules } from './rules.ts';
 
 /** What is to be told to those who wait for a batch. */
@@ -194,7 +195,7 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return failed;
   }
 
-  /** Fails everything, since the producer closes. */
+  /** Fails everything: the producer closes, or is given no id. */
   failAll(error: HighwaterError): readonly BatchFailed<Waiters>[] {
     const failed = this.#batches
       .filter((batch) => !batch.isTold)
@@ -202,6 +203,7 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     for (const batch of this.#batches) batch.state = 'over';
     this.#batches = [];
     this.#inFlight = 0;
+    this.#isSettling = false;
     return failed;
   }
 
@@ -214,6 +216,7 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     this.#isSettling = false;
     const failed: BatchFailed<Waiters>[] = [];
     let isFirst = true;
+    let reason: HighwaterError | undefined;
     for (const batch of [...this.#batches]) {
       if (batch.state !== 'answered') continue;
       const { failure } = batch;
@@ -229,6 +232,9 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
         // What failed for good says nothing against the next batch: only a retry waits.
         this.#notBeforeMs = notBeforeMs;
         isFirst = false;
+        // Should its time run out, it is to tell what held up the one before it.
+        if (failure !== undefined && isOutOfSequence(failure)) batch.failure = reason ?? failure;
+        else reason ??= failure;
         continue;
       }
       if (verdict === 'sequence-lost' && !batch.mayBeWritten) {
@@ -268,33 +274,4 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     if (this.#batches[0] === batch) this.#batches.shift();
     else this.#batches = this.#batches.filter((one) => one !== batch);
   }
-}
-
-function isUncertain(batch: QueuedBatch<unknown>): boolean {
-  return batch.mayBeWritten || batch.state === 'in-flight';
-}
-
-function withOutcome(error: HighwaterError, mayBeWritten: boolean): HighwaterError {
-  const outcome = mayBeWritten ? 'maybe-written' : 'not-written';
-  if (error.outcome === outcome) return error;
-  const { code, message, facts, cause } = error;
-  return new HighwaterError(code, message, { facts, cause, outcome });
-}
-
-function deadlineError(batch: QueuedBatch<unknown>): HighwaterError {
-  const last = batch.failure;
-  return new HighwaterError(
-    'DEADLINE_EXCEEDED',
-    `not delivered in time after ${batch.attempts} attempts${last === undefined ? '' : `; the last one: ${last.message}`}`,
-    {
-      outcome: isUncertain(batch) ? 'maybe-written' : 'not-written',
-      facts: { attempts: batch.attempts, ...(last === undefined ? {} : { lastCode: last.code }) },
-      ...(last === undefined ? {} : { cause: last }),
-    },
-  );
-}
-
-function sequenceLostError(batch: QueuedBatch<unknown>): HighwaterError {
-  const reason = 'records before it were lost';
-  return withOutcome(batch.failure ?? new HighwaterError('LEADERSHIP_LOST', reason), true);
 }

@@ -13,7 +13,7 @@ export function decideRetry(
 ): RetryVerdict {
   const { code } = failure;
   if (code === 'PRODUCER_FENCED') return 'sequence-lost';
-  if (code === 'OUT_OF_ORDER_SEQUENCE' || code === 'UNKNOWN_PRODUCER') {
+  if (isOutOfSequence(failure)) {
     // Behind a batch that was refused this is only the echo of it.
     return isFirst ? 'sequence-lost' : 'again';
   }
@@ -24,4 +24,9 @@ export function decideRetry(
   if (!failure.retriable) return 'fail';
   // Without a sequence a second copy of what was perhaps written would be another record.
   return batch.sequence !== undefined || !failure.mayHaveBeenApplied ? 'again' : 'fail';
+}
+
+/** The log lacks what came before the batch. */
+export function isOutOfSequence({ code }: HighwaterError): boolean {
+  return code === 'OUT_OF_ORDER_SEQUENCE' || code === 'UNKNOWN_PRODUCER';
 }

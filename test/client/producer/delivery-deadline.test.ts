@@ -204,3 +204,15 @@ it('a record that has waited for room gets no new time to wait for its topic', a
   expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'not-written' });
   expect(error.message).toContain('unheard');
 });
+
+it('a record that is late behind one that was refused tells of that refusal, and not of its sequence', async () => {
+  cluster = new FakeCluster();
+  const [partition] = cluster.createTopic('orders').partitions;
+  const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 2_000 });
+  await cluster.run(producer.send(record));
+  const round = ['NOT_ENOUGH_REPLICAS', 'OUT_OF_ORDER_SEQUENCE'] as const;
+  partition?.refusals.push(...Array.from({ length: 100 }, () => round).flat());
+  const sent = [1, 2].map(() => rejection(producer.sendBatch([record], { atomic: true })));
+  const errors = await cluster.run(Promise.all(sent), 2_500);
+  expect(errors.map(({ facts }) => facts['lastCode'])).toEqual([round[0], round[0]]);
+});
