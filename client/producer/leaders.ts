@@ -106,7 +106,7 @@ export class Leaders {
     for (const timer of this.#timers) timer.cancel();
     for (const partition of this.#partitions) {
       partition.sender = undefined;
-      partition.close(error);
+      partition.failAll(error);
     }
     for (const sender of this.#senders.values()) sender.close();
     this.#partitions.clear();
@@ -125,7 +125,7 @@ export class Leaders {
     if (!view.topicsById.has(topicId)) {
       this.#partitions.delete(partition);
       partition.sender = undefined;
-      partition.close(new HighwaterError('UNKNOWN_TOPIC', `${partition.topic.name} was deleted`));
+      partition.failAll(new HighwaterError('UNKNOWN_TOPIC', `${partition.topic.name} was deleted`));
       return;
     }
     const leader = leaderOf(view, topicId, partition.partition);

@@ -41,7 +41,7 @@ export interface PartitionHost {
   batchOver(batch: WaitedBatch): void;
   /** Records are sent again, or wait for a leader, because of this. */
   retried(partition: PartitionProducer, error: HighwaterError): void;
-  /** The epochs of this partition's producer id are used up. */
+  /** This partition has no producer id, or its epochs are used up. */
   identityWanted(partition: PartitionProducer): void;
   /** The producer id has taken long enough to be worth telling. */
   isIdentityLate(): boolean;
@@ -109,6 +109,7 @@ export class PartitionProducer {
     const { batch } = open;
     if (batch.state === 'open' && !batch.plan.isExclusive) this.#open[this.partition] = open;
     this.recount(batch);
+    if (this.queue.waitsForIdentity) this.#host.identityWanted(this);
     this.wake();
   }
 
@@ -197,8 +198,8 @@ export class PartitionProducer {
     this.tell(this.queue.expire(nowMs));
   }
 
-  /** Nothing more is sent; the rest fails. */
-  close(error: HighwaterError): void {
+  /** None of the batches that are here is sent any more. */
+  failAll(error: HighwaterError): void {
     this.#timer?.cancel();
     this.tell(this.queue.failAll(error));
   }

@@ -1,4 +1,4 @@
-/** The producer id of one producer: asked for once, before the first write that needs it. */
+/** The producer id of one producer: asked for before the first write that needs it. */
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -7,7 +7,6 @@ import type { PartitionProducer } from './partition-producer.ts';
 
 export class ProducerIdentities {
   readonly #parts: ClientParts;
-  readonly #onRefused: (error: HighwaterError) => void;
   readonly #stop = new AbortController();
   readonly #waiting = new Set<PartitionProducer>();
   /** Partitions whose epochs of the present id are used up must not get it again. */
@@ -16,10 +15,8 @@ export class ProducerIdentities {
   /** When the question was asked that is under way. */
   #askedMs: number | undefined;
 
-  /** `onRefused` is called when the cluster gives out no ids: nothing that waits can be sent. */
-  constructor(parts: ClientParts, onRefused: (error: HighwaterError) => void) {
+  constructor(parts: ClientParts) {
     this.#parts = parts;
-    this.#onRefused = onRefused;
   }
 
   /** Gives the partition an id, at once or when there is one. */
@@ -45,6 +42,7 @@ export class ProducerIdentities {
   async #ask(): Promise<void> {
     this.#askedMs = this.#parts.machine.clock.now();
     let given: ProducerIdentity | undefined;
+    let refusal: HighwaterError | undefined;
     try {
       const { producerId, producerEpoch } = await this.#parts.calls.call(
         produceService.initProducer,
@@ -55,13 +53,15 @@ export class ProducerIdentities {
       this.#identity = given;
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      if (!error.retriable && !this.#stop.signal.aborted) this.#onRefused(refusalOf(error));
+      if (!error.retriable) refusal = refusalOf(error);
     }
     this.#askedMs = undefined;
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const partition of waiting) {
       if (given !== undefined) this.#give(partition, given);
+      // The next record asks again: a role, or a token, may reach this broker a moment after the others.
+      else if (refusal !== undefined) partition.failAll(refusal);
       // Time alone ran out: what waits asks again, until its own deadline.
       else if (!partition.queue.isEmpty) this.provide(partition);
     }

@@ -68,7 +68,6 @@ export class Producer implements AsyncDisposable {
       unresolved: this.#unresolved,
       isCodecLoaded: () => this.#isCodecLoaded,
       placeWanted: (place) => void this.#resolvePlace(place),
-      refused: (error) => this.#refuse(error),
     });
     this.#identities = writing.identities;
     this.#leaders = writing.leaders;
@@ -219,12 +218,6 @@ export class Producer implements AsyncDisposable {
     this.#onClosed();
   }
 
-  /** The cluster will take nothing from this producer. */
-  #refuse(error: HighwaterError): void {
-    this.#refusal ??= error;
-    this.#end(error);
-  }
-
   #end(error: HighwaterError): void {
     this.#stop.abort();
     this.#stopWatching();
@@ -290,7 +283,9 @@ export class Producer implements AsyncDisposable {
       this.#isCodecLoaded = true;
       for (const partition of this.#leaders.partitions()) partition.wake();
     } catch (caught) {
-      this.#refuse(HighwaterError.from(caught));
+      const error = HighwaterError.from(caught);
+      this.#refusal ??= error;
+      this.#end(error);
     }
   }
 }

@@ -39,8 +39,6 @@ export interface WritingHooks {
   readonly unresolved: UnresolvedBatches;
   readonly isCodecLoaded: () => boolean;
   readonly placeWanted: (place: UnknownPlace) => void;
-  /** The cluster takes nothing from this producer. */
-  readonly refused: (error: HighwaterError) => void;
 }
 
 /** Builds the parts of a producer. */
@@ -52,7 +50,7 @@ export function createWriting(
   const settings = producerSettings(options);
   const { machine, metadata } = parts;
   const tellRetry = retryTeller(options);
-  const identities = new ProducerIdentities(parts, hooks.refused);
+  const identities = new ProducerIdentities(parts);
   const line = new WaitingLine();
   const { batchBytesTarget, bufferBytesMax } = settings;
   const bytesLeft = (): number => bufferBytesMax - buffer.bytesHeld;
@@ -85,10 +83,7 @@ export function createWriting(
     host,
     random: machine.random,
     partitioner: options.partitioner,
-    onAdded: (partition) => {
-      if (settings.idempotent) identities.provide(partition);
-      leaders.add(partition);
-    },
+    onAdded: (partition) => leaders.add(partition),
   });
   const buffer: RecordBuffer = new RecordBuffer(
     {

@@ -64,7 +64,7 @@ function writeWith(
   act(partition, send, freed);
   const deliver = partition.queue.batches()[0];
   if (deliver !== undefined) partition.written(deliver, deliver.attempts, answer);
-  partition.close(new HighwaterError('CLOSED', 'the end'));
+  partition.failAll(new HighwaterError('CLOSED', 'the end'));
   return freed;
 }
 

@@ -39,3 +39,16 @@ it('a partition whose epochs are used up goes on under another id, however long 
     [1, 1],
   ]);
 });
+
+it('an id that was refused is asked for again by the next record, of whichever partition', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders', 2);
+  const producer = (await cluster.connect()).producer();
+  const send = (partition: number) => producer.send({ topic: 'orders', partition });
+  cluster.givesProducerIds = false;
+  const refused = await cluster.run(Promise.all([rejection(send(0)), rejection(send(1))]));
+  expect(refused).toMatchObject([{ outcome: 'not-written' }, { outcome: 'not-written' }]);
+  cluster.givesProducerIds = true;
+  expect(await cluster.run(send(1))).toMatchObject({ offset: 0n });
+  expect(await cluster.run(send(0))).toMatchObject({ offset: 0n });
+});
