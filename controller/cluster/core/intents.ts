@@ -7,6 +7,7 @@ import {
   type MetadataImage,
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
+import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import {
   type MetadataRecord,
   type PartitionState,
@@ -85,7 +86,7 @@ export function decideRemovals(image: MetadataImage, roomMax: number): Decided<u
       // A move to this broker may never end, if it is dead. Without it the next one finds another place.
       const isTarget = partition.adding.includes(nodeId);
       if ((isGoing && !isTarget) || started.has(partition)) {
-        room[kind]--;
+        if (!waitsForFenced(image, hosted)) room[kind]--;
         continue;
       }
       const move = isTarget
@@ -99,6 +100,19 @@ export function decideRemovals(image: MetadataImage, roomMax: number): Decided<u
     }
   }
   return decided(undefined, records, events);
+}
+
+/** Such a move copies nothing, perhaps never again, and must not keep the others waiting. */
+function waitsForFenced(
+  { brokers }: MetadataImage,
+  { topic, partition }: HostedPartition,
+): boolean {
+  const { leader, adding, removing, isr } = partition;
+  if (leader === undefined) return false;
+  const isFenced = (node: NodeId): boolean => brokers.get(node)?.state === 'fenced';
+  if (adding.length > 0) return adding.some(isFenced);
+  const isShort = without(isr, removing).length < minimumOf(topic, partition);
+  return isShort && stayingReplicas(partition).some(isFenced);
 }
 
 /**
