@@ -87,7 +87,7 @@ function decodeField(field: Field): string {
     const push = `${check(`${at}.length`)}; ${at}.push(${readValue(field)});`;
     if (!isPackable(field)) return `        case ${tagOf(field)}: ${push} break;`;
     return [
-      `        case ${((field.id << 3) | 2) >>> 0}: { const stop = nested(reader); while (reader.pos < stop) { ${push} } arrived(reader, stop); break; }`,
+      `        case ${((field.id << 3) | 2) >>> 0}: { const stop = packed(reader); while (reader.pos < stop) { ${push} } arrived(reader, stop); break; }`,
       `        case ${tagOf(field)}: ${push} break;`,
     ].join('\n');
   }

@@ -104,6 +104,7 @@ function imports(file: SchemaFile, body: string): string {
     'guarded',
     'nested',
     'noBytes',
+    'packed',
     'parts',
     'whole',
     'writeWhole',

@@ -129,12 +129,21 @@ export function parts(reader: Reader): readonly Uint8Array[] {
   return bytes.length === 0 ? [] : [bytes];
 }
 
-/** Reads the length of a nested message, map entry or packed list and returns where it ends. */
+/** Reads the length of a nested message or map entry and returns where it ends. */
 export function nested(reader: Reader): number {
   messagesRead += 1;
   if (messagesRead > limits.nestedMessagesMax) {
     throw new RangeError(`more than ${limits.nestedMessagesMax} nested messages`);
   }
+  return endOf(reader);
+}
+
+/** The same of a packed list. It is no message: each partition of a topic has several. */
+export function packed(reader: Reader): number {
+  return counted(endOf(reader));
+}
+
+function endOf(reader: Reader): number {
   const length = reader.size();
   const end = reader.pos + length;
   if (end > reader.len) throw new RangeError(`a nested message of ${length} bytes passes the end`);
