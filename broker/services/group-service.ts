@@ -15,6 +15,7 @@ import {
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
+import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Operation } from '../access/authorizer.ts';
@@ -164,10 +165,17 @@ async function fetchOffsets(
         facts: { generation: state?.generation ?? 0 },
       });
     }
-    const keys = request.partitions.length === 0 ? (state?.offsets.keys() ?? []) : wanted;
+    const keys = request.partitions.length === 0 ? committedKeys(image(), state) : wanted;
     return [...keys].flatMap((key) => offsetOf(image(), state, key));
   });
   return { offsets };
+}
+
+/** Commits outlive their topic, and add up where topics come and go: they give way where not all fit an answer. */
+function committedKeys(image: MetadataImage, state: GroupState | undefined): PartitionKey[] {
+  const keys = [...(state?.offsets.keys() ?? [])];
+  if (keys.length <= limits.readPartitionsMax) return keys;
+  return keys.filter((key) => image.topics.has(placeOf(key).topicId));
 }
 
 function offsetOf(image: MetadataImage, state: GroupState | undefined, key: PartitionKey) {

@@ -1,0 +1,52 @@
+/** Groups that have to do with more partitions than a group takes at a time. */
+import { expect, it, onTestFinished } from 'vitest';
+import { openAuthorizer } from '../../../broker/access/authorizer.ts';
+import {
+  emptyGroup,
+  type GroupState,
+  partitionKey,
+} from '../../../broker/group/core/group-state.ts';
+import type { GroupCoordinator } from '../../../broker/group/group-coordinator.ts';
+import { registerGroups } from '../../../broker/services/group-service.ts';
+import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
+import { imageWithTopics, topicNumber } from '../group/group-builders.ts';
+
+const limit = { deadlineMs: 5_000 };
+
+/** With commits of so many partitions of each topic. */
+function groupWith(commits: Readonly<Record<string, number>>): GroupState {
+  const group = emptyGroup('g');
+  const commit = { offset: offset(7), leaderEpoch: leaderEpoch(1), note: '', committedAtMs: 0 };
+  for (const [name, count] of Object.entries(commits))
+    for (let at = 0; at < count; at++)
+      group.offsets.set(partitionKey(topicNumber(name), at), commit);
+  return group;
+}
+
+async function served(group: GroupState, image: MetadataImage) {
+  const bed = new MemoryBed();
+  onTestFinished(() => bed.close());
+  const read = (_: string, look: (state: GroupState) => unknown) => Promise.resolve(look(group));
+  registerGroups(bed.server, {
+    coordinator: { shardOf: () => ({ read }) } as unknown as GroupCoordinator,
+    authorizer: openAuthorizer,
+    clock: bed.serverClock,
+    image: () => image,
+    isStale: () => false,
+    caughtUp: () => Promise.resolve(),
+    find: () => undefined,
+  });
+  return { bed, channel: await bed.start() };
+}
+
+it('commits of topics that are gone do not keep a consumer from learning the others', async () => {
+  const group = groupWith({ a: 4, b: limits.readPartitionsMax });
+  const { bed, channel } = await served(group, imageWithTopics({ a: 4 }));
+  const request = { group: 'g', generation: 0, partitions: [] };
+  const { offsets } = await bed.settled(channel.unary(groupService.fetchOffsets, request, limit));
+  expect(offsets.map(({ topic }) => topic)).toEqual(['a', 'a', 'a', 'a']);
+});
