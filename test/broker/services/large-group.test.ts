@@ -50,3 +50,11 @@ it('commits of topics that are gone do not keep a consumer from learning the oth
   const { offsets } = await bed.settled(channel.unary(groupService.fetchOffsets, request, limit));
   expect(offsets.map(({ topic }) => topic)).toEqual(['a', 'a', 'a', 'a']);
 });
+
+it('a group whose topics have grown to all that a cluster takes is described', async () => {
+  const half = limits.clusterPartitionsMax / 2;
+  const image = imageWithTopics({ a: half, b: half });
+  const { bed, channel } = await served(groupWith({ a: 1, b: 1 }), image);
+  const described = channel.unary(groupService.describeGroup, { group: 'g' }, limit);
+  expect((await bed.settled(described)).lags).toHaveLength(2 * half);
+});

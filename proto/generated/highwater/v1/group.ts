@@ -761,6 +761,7 @@ export interface DescribeGroupResponse {
   readonly generation: number;
   readonly assignor: string;
   readonly members: readonly GroupMember[];
+  /** Also of partitions that the group has no room for: as many as a cluster takes. */
   readonly lags: readonly GroupLag[];
 }
 
@@ -792,7 +793,7 @@ export const DescribeGroupResponse = {
         case 24: generation_ = whole(reader, 'uint64', 'generation'); break;
         case 34: assignor_ = counted(reader.string()); break;
         case 42: bounded(members_.length, 'members'); members_.push(GroupMember.read(reader, nested(reader))); break;
-        case 50: bounded(lags_.length, 'lags', 100000); lags_.push(GroupLag.read(reader, nested(reader))); break;
+        case 50: bounded(lags_.length, 'lags', 120000); lags_.push(GroupLag.read(reader, nested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
