@@ -70,6 +70,24 @@ it('semi-sync that degrades is not reached, and is waited for as long as was ask
   expect(world.clock.now()).toBeGreaterThanOrEqual(untilMs);
 });
 
+it('a question about records that there are not takes from no write its time to degrade', async () => {
+  const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
+  const { world, driver } = await leaderOfOne(degrades);
+  const tick = () => driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
+  const beyond = { ...asked, endOffset: offset(1_000_000), timeoutMs: 10 };
+  const answer = awaitStored(driver, beyond, world.clock);
+  await world.settle(200);
+  tick();
+  expect(await world.run(answer)).toMatchObject({ reached: false });
+  const told: unknown[] = [];
+  driver.awaitLevel(offset(1), { acks: 'semi-sync', deadlineMs: Infinity }, (one) =>
+    told.push(one),
+  );
+  tick();
+  await world.settle();
+  expect(told).toEqual([]);
+});
+
 it('under the next leader what it holds is judged, and what it does not hold is lost', async () => {
   const { world, driver, produce } = await leaderOfOne();
   const isr = { isr: nodes(1, 3), partitionEpoch: partitionEpoch(2) };
