@@ -87,7 +87,7 @@ export class GroupLine {
           if (channel !== undefined && error.mayHaveBeenApplied) isUnsure = true;
           const isPassing = error.retriable || error.code === 'CLOSED';
           if (!isPassing || this.#signal.aborted) throw error;
-          last = moreTelling(last, error);
+          last = moreTelling(last, this.#parts.channels.failureAt('the coordinator', error));
           if (clock.now() >= deadlineMs) throw last;
           if (channel !== undefined) this.lost(channel, error);
           if (busy.has(error.code)) bounds = busyBackoff(partitions);

@@ -157,6 +157,13 @@ it('a commit that is refused until its time is up says why, and that it was not 
   expect(told).toEqual(['assigned']);
 });
 
+it('a commit to a cluster that has fallen silent is not told that something was closed', async () => {
+  const { cluster, consumer } = await afterTwo({ autoCommit: false, sessionTimeoutMs: 120_000 });
+  for (const id of cluster.brokers.keys()) cluster.hang(id);
+  const error = await cluster.run(rejection(consumer.commit()), 60_000);
+  expect(error).toMatchObject({ retriable: true, outcome: 'maybe-written' });
+});
+
 it('a record is tried so many times more as was said, and then goes to the dead-letter topic', async () => {
   const { cluster, hw } = await ordersCluster();
   const consumer = hw.consumer(billing);
