@@ -1,7 +1,6 @@
 /** The parts of one producer, put together: each knows the others only by what it is given here. */
 
 import type { ProduceResponse } from '../../proto/generated/highwater/v1/produce.ts';
-import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { findCodec } from '../../proto/wire/compression/codecs.ts';
 import { compressionId } from '../../proto/wire/compression-id.ts';
