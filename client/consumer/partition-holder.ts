@@ -58,6 +58,8 @@ export class PartitionHolder {
   /** Counts losses: what was begun before one is void. */
   #life = 0;
   #isReconciling = false;
+  /** A failure to begin waits for the next loop: one is enough, whatever is assigned meanwhile. */
+  #hasFailed = false;
 
   constructor(options: PartitionHolderOptions) {
     this.#options = options;
@@ -258,15 +260,21 @@ export class PartitionHolder {
       const wanted = coming.filter(isWanted);
       for (const { topicId, partition } of wanted)
         this.#taking.delete(partitionKeyOf(topicId, partition));
-      if (!error.retriable && !passing.has(error.code)) {
-        this.#options.onFailure(error, () => this.#reconcile());
-        return;
-      }
+      if (!error.retriable && !passing.has(error.code)) return this.#fail(error);
       await pause(this.#options.parts.machine.clock, retryMs, this.#options.signal).catch(
         () => undefined,
       );
     }
     if (life === this.#life && !this.#options.signal.aborted) this.#reconcile();
+  }
+
+  #fail(error: HighwaterError): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    this.#options.onFailure(error, () => {
+      this.#hasFailed = false;
+      this.#reconcile();
+    });
   }
 
   #close(owned: OwnedPartition): void {

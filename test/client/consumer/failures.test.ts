@@ -87,11 +87,14 @@ it('a consumer that is given up from the start joins no group', async () => {
   expect(cluster.knownGenerations).toEqual([]);
 });
 
-it('a member that may not ask where its partitions begin says so, and the next loop asks again', async () => {
+it('a member that may not ask where its partitions begin says so once, and the next loop asks again', async () => {
   const { cluster, hw } = await ordersCluster();
   await write({ cluster, hw }, 0, 1);
   cluster.broker(1).refusal = 'PERMISSION_DENIED';
   const consumer = hw.consumer(billing);
+  await cluster.time.advance(100);
+  cluster.dismiss(new HighwaterError('UNKNOWN_MEMBER', 'it is given its partitions again'));
+  await cluster.time.advance(100);
   const error = await cluster.run(rejection(nextRecord(consumer)), 1_000);
   expect(error.code).toBe('PERMISSION_DENIED');
   cluster.broker(1).refusal = undefined;
