@@ -7,6 +7,7 @@ import { isCertifiedFor } from '../../proto/link/node/certified-name.ts';
 import { isEveryAddress, isLoopback } from '../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import { hostAndPort, parseQuorum } from './addresses.ts';
+import { type CertificatePath, isValidAt } from './certificate-path.ts';
 
 /** A setting that says where this node is found, and the host in it. */
 type Place = readonly [setting: string, host: string];
@@ -14,30 +15,39 @@ type Place = readonly [setting: string, host: string];
 /** Why no other node would accept this one; undefined: they would. */
 export function certificateFault(
   certificate: Buffer,
+  path: CertificatePath,
   settings: NodeSettings,
   nowMs: number,
 ): string | undefined {
-  const { validFrom, validTo } = new X509Certificate(certificate);
-  const now = new Date(nowMs).toISOString();
-  if (nowMs > Date.parse(validTo)) return `tls-cert expired on ${validTo}; it is ${now} here`;
-  if (nowMs < Date.parse(validFrom))
-    return `tls-cert is valid from ${validFrom} on; it is ${now} here`;
-  return nameFault(certificate, peerPlaces(settings));
+  return (
+    dateFault(path, nowMs) ??
+    nameFault(certificate, peerPlaces(settings)) ??
+    linkFault(certificate, path, settings)
+  );
+}
+
+function dateFault({ certificates }: CertificatePath, nowMs: number): string | undefined {
+  const wrong = certificates.find((one) => !isValidAt(one, nowMs));
+  if (wrong === undefined) return undefined;
+  const { subject, validFrom, validTo } = wrong;
+  const what =
+    wrong === certificates[0]
+      ? 'tls-cert'
+      : `tls-cert depends on ${subject.replaceAll('\n', ',')}, which`;
+  const when =
+    nowMs > Date.parse(validTo) ? `expired on ${validTo}` : `is valid from ${validFrom} on`;
+  return `${what} ${when}; it is ${new Date(nowMs).toISOString()} here`;
 }
 
 /** Why no link with this node would come about, whatever its name; undefined: one would. */
-export function linkFault(
+function linkFault(
   certificate: Buffer,
-  authority: Buffer | undefined,
+  { isTrusted }: CertificatePath,
   settings: NodeSettings,
 ): string | undefined {
-  if (authority === undefined || peerPlaces(settings).length === 0) return undefined;
+  if (peerPlaces(settings).length === 0) return undefined;
   const own = new X509Certificate(certificate);
-  const signers = certificatesIn(authority);
-  const isSigned = certificatesIn(certificate).some((link) =>
-    signers.some(({ publicKey }) => link.verify(publicKey)),
-  );
-  if (!isSigned)
+  if (!isTrusted)
     return `no authority in tls-ca has signed the chain in tls-cert, whose issuer is ${own.issuer}`;
   const uses = own.toLegacyObject().ext_key_usage;
   if (uses === undefined && isSharedWithClients(settings))
@@ -55,11 +65,6 @@ export function isSharedWithClients(settings: NodeSettings): boolean {
 
 /** `serverAuth` and `clientAuth`. */
 const nodeUses = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
-
-function certificatesIn(file: Buffer): X509Certificate[] {
-  const blocks = file.toString().match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]+-----END[^\n]+/g);
-  return (blocks ?? []).map((block) => new X509Certificate(block));
-}
 
 /** Why clients may refuse this node. No more than a warning: what they dial may have a certificate of its own. */
 export function clientNameFault(certificate: Buffer, settings: NodeSettings): string | undefined {

@@ -12,7 +12,8 @@ import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { hostAndPort } from './addresses.ts';
-import { certificateFault, clientNameFault, linkFault, settingText } from './certificate-check.ts';
+import { certificateFault, clientNameFault, settingText } from './certificate-check.ts';
+import { type CertificatePath, endMsOf, pathInUse } from './certificate-path.ts';
 import { type Renewable, renewable } from './renewable.ts';
 
 export interface Certificates {
@@ -20,12 +21,11 @@ export interface Certificates {
   readonly key: Buffer;
   /** Who may connect; undefined where nodes do not prove themselves to each other. */
   readonly authority: Buffer | undefined;
-}
-
-export interface NodeCertificates extends Renewable<Certificates> {
-  /** When the node's own certificate expires. */
+  /** When the first certificate expires on the path from the node's own to its authority. */
   readonly expiresMs: number;
 }
+
+export type NodeCertificates = Renewable<Certificates>;
 
 /** Undefined for a node without TLS. Throws INVALID_CONFIG for settings that would protect half of it. */
 export function openCertificates(
@@ -52,15 +52,7 @@ export function openCertificates(
     },
   });
   warnOfName(files.current, settings, logger);
-  return {
-    ...files,
-    get current() {
-      return files.current;
-    },
-    get expiresMs() {
-      return Date.parse(new X509Certificate(files.current.certificate).validTo);
-    },
-  };
+  return files;
 }
 
 /** On loopback nothing crosses a network, and tools on the machine need not know the authority. */
@@ -94,7 +86,9 @@ function faultOf(settings: NodeSettings): string | undefined {
 
 function read(settings: NodeSettings): Certificates {
   const file = (name: string): Buffer => readFileSync(settingText(settings, name));
-  let found: Certificates;
+  const nowMs = nodeClock.wall();
+  let found: Omit<Certificates, 'expiresMs'>;
+  let path: CertificatePath;
   let fits: boolean;
   try {
     found = {
@@ -105,6 +99,7 @@ function read(settings: NodeSettings): Certificates {
     // TLS itself takes a file without any certificate for an authority that has signed nobody.
     if (found.authority !== undefined) void new X509Certificate(found.authority);
     fits = new X509Certificate(found.certificate).checkPrivateKey(createPrivateKey(found.key));
+    path = pathInUse(found.certificate, found.authority, nowMs);
   } catch (cause) {
     throw new HighwaterError(
       'INVALID_CONFIG',
@@ -113,11 +108,10 @@ function read(settings: NodeSettings): Certificates {
     );
   }
   const fault = fits
-    ? (certificateFault(found.certificate, settings, nodeClock.wall()) ??
-      linkFault(found.certificate, found.authority, settings))
+    ? certificateFault(found.certificate, path, settings, nowMs)
     : 'tls-key is not the key of the chain in tls-cert';
   if (fault !== undefined) throw new HighwaterError('INVALID_CONFIG', fault);
-  return found;
+  return { ...found, expiresMs: endMsOf(path.certificates) };
 }
 
 function isSame(one: Certificates, other: Certificates): boolean {

@@ -59,7 +59,7 @@ export function metricsSource(
     isReady: () => readiness.isReady,
     isController: () => controller?.quorum.status.isActive ?? false,
     isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
-    certificateExpiresMs: () => certificates?.expiresMs,
+    certificateExpiresMs: () => certificates?.current.expiresMs,
     traffic: () => traffic,
   };
 }

@@ -36,7 +36,7 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   );
   registry.gauge(
     'highwater_certificate_expires_seconds',
-    'When the certificate of the node expires, in seconds since 1970; none without TLS.',
+    'When the certificate of the node or one that it depends on expires, in seconds since 1970; none without TLS.',
     () => {
       const expiresMs = source.certificateExpiresMs();
       return expiresMs === undefined ? [] : [[{}, expiresMs / 1_000]];

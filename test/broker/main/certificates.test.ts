@@ -5,6 +5,7 @@ import tls from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { certificateFault } from '../../../broker/main/certificate-check.ts';
+import { pathInUse } from '../../../broker/main/certificate-path.ts';
 import { type Certificates, openCertificates } from '../../../broker/main/certificates.ts';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
@@ -47,7 +48,7 @@ function open(more: Record<string, string> = {}) {
 }
 
 it('tells when the certificate in use expires, for the metrics', () => {
-  expect(open()?.expiresMs).toBe(Date.parse('2126-10-28T10:15:54Z'));
+  expect(open()?.current.expiresMs).toBe(Date.parse('2126-10-28T10:15:54Z'));
 });
 
 it('half of TLS is refused, with the name of what is missing', () => {
@@ -126,7 +127,8 @@ it('a certificate that other nodes would refuse is refused here, by the name or 
   // Without an authority the links between nodes have no TLS.
   expect(open({ quorum: linked.quorum })).toBeDefined();
   const later = Date.parse('2200-01-01');
-  const fault = certificateFault(readFileSync(pem('server')), settingsWith({}), later);
+  const own = readFileSync(pem('server'));
+  const fault = certificateFault(own, pathInUse(own, undefined, later), settingsWith({}), later);
   expect(fault).toMatch(/expired on Oct 28 .* 2126 GMT; it is 2200-01-01/);
 });
 
