@@ -128,11 +128,11 @@ function unclean(
   const answer = answers.find(({ nodeId }) => nodeId === wanted);
   if (answer === undefined) {
     const answered = answers.map(({ nodeId }) => nodeId).join(',');
-    return refused(
-      'INELIGIBLE_REPLICA',
-      `${subject}: broker ${wanted ?? 'none'} has not answered; these have: ${answered || 'none'}`,
-      { answered },
-    );
+    const why =
+      answers.length === 0
+        ? 'no replica has answered; one has to be up to be elected'
+        : `broker ${wanted} has not answered; these have: ${answered}`;
+    return refused('INELIGIBLE_REPLICA', `${subject}: ${why}`, { answered });
   }
   const { nodeId: leader, brokerEpoch } = answer;
   const state = electedState(hosted, {

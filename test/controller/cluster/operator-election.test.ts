@@ -44,6 +44,17 @@ describe('an operator’s election', () => {
     expect(world.events.at(-1)).toMatchObject({ evidence: { recordsLostAtLeast: 20 } });
   });
 
+  it('says that no replica has answered, or who has', () => {
+    const world = leaderless();
+    expect(refusal(asked(world, { unclean: true })).message).toMatch(
+      /^orders\/0: no replica has answered/,
+    );
+    world.answer('orders', 2, 1, 30);
+    expect(refusal(asked(world, { unclean: true, leader: nodeId(1) })).message).toBe(
+      'orders/0: broker 1 has not answered; these have: 2',
+    );
+  });
+
   it('of the replica that a reassignment adds lets that end', () => {
     const world = new DecisionWorld();
     world.createTopic('orders', { assignment: [[nodeId(1)]] });
