@@ -90,10 +90,15 @@ export const produceVerb: Verb = {
       if (written === 0) await client.admin.describeTopic(topic, { signal: input.signal });
       const how = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
       if (input.output.isJson) input.output.value({ topic, written, degraded });
-      else input.output.note(`${written} records ${how}`);
+      else input.output.note(`${written} records ${how}${degradedNote(degraded)}`);
       return input.signal.aborted ? exitCodes.interrupted : exitCodes.done;
     }),
 };
+
+/** Who asked for semi-sync would take these for as safe as the others. */
+function degradedNote(degraded: number): string {
+  return degraded === 0 ? '' : `, ${degraded} of them acknowledged by the leader alone`;
+}
 
 /** Whoever mends the input has to know where to go on; lines behind a record that fails may be written. */
 function writtenSoFar({ writtenCount, failedCount }: BulkWriter): string {

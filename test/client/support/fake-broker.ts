@@ -224,7 +224,7 @@ export class FakeBroker {
               leaderEpoch: epoch,
               storedBy: [this.id],
               isrSize: 3,
-              degraded: false,
+              degraded: partition.isDegraded,
               duplicate: again,
             },
           });

@@ -28,6 +28,8 @@ export class FakePartition {
   readonly refusals: ErrorCode[] = [];
   /** While set, writes are stored and not acknowledged. */
   isAckHeld = false;
+  /** While set, receipts say that the leader alone has acknowledged. */
+  isDegraded = false;
   /** What lay below is not kept any more. */
   start: Offset = offset(0);
   /** The same for replicas that have deleted more. */

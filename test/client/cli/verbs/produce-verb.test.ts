@@ -45,6 +45,19 @@ it('at acks none it does not end by saying that records are written', async () =
   expect(err).toBe('2 records sent to copy, unacknowledged\n');
 });
 
+it('at acks semi-sync it says how many records the leader alone has acknowledged', async () => {
+  for (const partition of cluster.createTopic('thin', 2).partitions.slice(1))
+    partition.isDegraded = true;
+  const lines = [0, 1, 1].map((partition) => `{"value":"a","partition":${partition}}\n`).join('');
+  const { err } = await runTyped(
+    cluster,
+    produceVerb,
+    'thin --format ndjson --acks semi-sync',
+    lines,
+  );
+  expect(err).toBe('3 records written to thin, 2 of them acknowledged by the leader alone\n');
+});
+
 it('a header that is given twice is written twice', async () => {
   await runTyped(cluster, produceVerb, 'copy --headers a=1 --headers a=2', 'v\n');
   const { out } = await runTyped(cluster, consumeVerb, 'copy --json');
