@@ -88,6 +88,12 @@ export class Client implements AsyncDisposable {
     return this.#parts.metadata.outage;
   }
 
+  /** Whether a broker was fenced when the cluster was last heard of. Nobody is asked. */
+  isFenced(node: number): boolean {
+    const { brokers } = this.#parts.metadata.view;
+    return [...brokers.values()].some(({ nodeId, fenced }) => nodeId === node && fenced);
+  }
+
   /** A producer; it shares the client's connections. */
   producer(options: ProducerOptions = {}): Producer {
     this.#checkOpen();

@@ -1,5 +1,8 @@
-/** What a verb that reads says while partitions have no leader: a reader waits for one in silence. */
+/** What a verb that reads says while there is no leader, or the node that it reads from is fenced: a reader waits in silence. */
+import type { Client } from '../client.ts';
+import { askedOf } from '../reader/partition-reads-options.ts';
 import type { Reader } from '../reader/reader.ts';
+import { type ReaderOptions, readerSettings } from '../reader/reader-options.ts';
 import { eachSecond } from './each-second.ts';
 import type { VerbInput } from './verb.ts';
 
@@ -17,5 +20,19 @@ export function leaderNotes(input: VerbInput, topic: string, reader: Reader): Di
         ? 'waits: the partition has'
         : `and ${others.length} more wait: the partitions have`;
     input.output.note(`${topic}/${first} ${what} no leader [LEADER_NOT_AVAILABLE]; trying again`);
+  });
+}
+
+/** Until it is disposed of, tells once for each time that the node which is asked is found fenced. */
+export function fencedNotes(input: VerbInput, options: ReaderOptions, client: Client): Disposable {
+  const node = askedOf(readerSettings(options));
+  let isTold = false;
+  return eachSecond(input, () => {
+    const isFenced = typeof node === 'number' && client.isFenced(node);
+    if (isFenced && !isTold)
+      input.output.note(
+        `${options.topic} waits for node ${node}, which is fenced; --read-from nearest takes another replica`,
+      );
+    isTold = isFenced;
   });
 }

@@ -5,7 +5,7 @@ import type { ReadRecord } from '../../reader/read-record.ts';
 import type { ReaderOptions } from '../../reader/reader-options.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
 import { choiceOf, clusterOptions, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
-import { leaderNotes } from '../leader-notes.ts';
+import { fencedNotes, leaderNotes } from '../leader-notes.ts';
 import { jsonOfRecord } from '../record-json.ts';
 import { typedTime } from '../typed-time.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
@@ -65,6 +65,7 @@ async function printAll(client: Client, input: VerbInput): Promise<void> {
   const options = { ...readerOptions(input), ...end };
   const reader = client.reader(options);
   using _notes = leaderNotes(input, options.topic, reader);
+  using _fenced = fencedNotes(input, options, client);
   for await (const batch of reader.batches()) {
     const lines: (string | Buffer)[] = [];
     for (const record of batch) {

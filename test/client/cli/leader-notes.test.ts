@@ -1,4 +1,4 @@
-/** What `consume` says while a partition has no leader. */
+/** What `consume` says while a partition has no leader, or the node that it reads from is fenced. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
 import { produceVerb } from '../../../client/cli/verbs/produce-verb.ts';
@@ -50,3 +50,30 @@ it('a partition that was read to its end is not waited for', async () => {
   await cluster.time.advance(100);
   expect(reader.withoutLeader).toEqual([]);
 });
+
+it('a fenced node that is read from is told of once, and read when it is back', async () => {
+  cluster.fence(3);
+  cluster.hang(3);
+  cluster.clientClock.after(20_000, () => {
+    cluster.fenced.clear();
+    cluster.goOn(3);
+    cluster.changed();
+  });
+  expect(await runTyped(cluster, consumeVerb, 'orders --partition 0 --read-from 3')).toEqual({
+    code: 0,
+    out: 'a\n',
+    err: 'orders waits for node 3, which is fenced; --read-from nearest takes another replica\n',
+  });
+});
+
+it.each(['--read-from 2', '--read-from 3 --level leader'])(
+  'a fenced node that is not asked is not told of: %s',
+  async (choice) => {
+    cluster.fence(3);
+    const stop = new AbortController();
+    cluster.clientClock.after(5_000, () => stop.abort());
+    const line = `orders --partition 0 --follow ${choice}`;
+    const typed = await runTyped(cluster, consumeVerb, line, { signal: stop.signal });
+    expect(typed).toMatchObject({ out: 'a\n', err: '' });
+  },
+);
