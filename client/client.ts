@@ -73,13 +73,20 @@ export class Client implements AsyncDisposable {
       );
     const cause = metadata.lastError;
     const brokers = options.brokers.join(', ');
+    const { hasCertificate = false } = machine;
     // Without a cause the first attempt was still under way: the time may be what is wrong.
     const why =
-      cause === undefined ? ` within ${connectTimeoutMs} ms` : `: ${probableCause(cause.message)}`;
+      cause === undefined
+        ? ` within ${connectTimeoutMs} ms`
+        : `: ${probableCause(cause.message, hasCertificate)}`;
     throw new HighwaterError(
       cause?.retriable === false ? cause.code : 'CONNECTION_LOST',
       `none of ${brokers} answered${why}`,
-      { cause, outcome: 'not-written', facts: { brokers } },
+      {
+        cause,
+        outcome: 'not-written',
+        facts: hasCertificate ? { brokers, hasCertificate } : { brokers },
+      },
     );
   }
 

@@ -37,7 +37,11 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     ...(tls === undefined ? {} : { tls: () => tls }),
   });
   const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
-  const machine = { clock: nodeClock, random: nodeRandom };
+  const machine = {
+    clock: nodeClock,
+    random: nodeRandom,
+    hasCertificate: tls?.certificate !== undefined,
+  };
   return openClient(
     { ...machine, connector: isTokenPlain ? warningOfToken(connector) : connector },
     options,

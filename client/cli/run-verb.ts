@@ -103,9 +103,13 @@ function tellFailure(caught: unknown, { verb, words, host, output }: Typed): num
     output.note('The cluster was reached, this broker was not: see highwater cluster describe.');
     return exitCodes.failed;
   }
+  const doubt =
+    error.facts['hasCertificate'] === 'true'
+      ? 'does it accept the certificate of this client (--tls-cert)'
+      : 'with TLS (--tls-ca)';
   if (words.includes('--brokers') || host.environment['HIGHWATER_BROKERS'] !== undefined)
     output.note(
-      'Does a broker listen for clients there (port 9092 unless said otherwise), and with TLS (--tls-ca)?',
+      `Does a broker listen for clients there (port 9092 unless said otherwise), and ${doubt}?`,
     );
   else
     output.note(

@@ -24,6 +24,8 @@ export interface ClientMachine {
   readonly clock: Clock;
   readonly random: Random;
   readonly connector: RpcConnector;
+  /** The connector shows brokers a certificate, which they may refuse. */
+  readonly hasCertificate?: boolean;
 }
 
 /** `control` for questions and changes, `produce` for bulk to a broker, `fetch` for bulk from it. */
