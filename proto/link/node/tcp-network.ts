@@ -17,7 +17,7 @@ import type { PeerAddress } from '../../ports/link.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { type ConnectionBounds, shareConnections } from '../../ports/node/connection-shares.ts';
 import { NameLookups } from '../../ports/node/name-lookups.ts';
-import { tlsRules } from '../../ports/node/tls-rules.ts';
+import { certificateRefusal, tlsRules } from '../../ports/node/tls-rules.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 
@@ -155,7 +155,7 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
   );
   server.on('tlsClientError', (error, socket) => {
     // What ended with the listener was not refused.
-    if (server.listening) refuse(socket, error.message);
+    if (server.listening) refuse(socket, certificateRefusal(socket) ?? error.message);
     else socket.destroy();
   });
   return server;

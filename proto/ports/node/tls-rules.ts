@@ -30,3 +30,14 @@ export function subjectOf(certificate: ShownCertificate | undefined): string | u
 function escaped(value: string): string {
   return value.replaceAll(/[\\,]/g, '\\$&');
 }
+
+/**
+ * Why the certificate of who connected was refused; undefined if a handshake failed for something else. The
+ * error that Node tells of then is only that the socket hung up.
+ */
+export function certificateRefusal(socket: {
+  readonly authorizationError?: unknown;
+}): string | undefined {
+  const code = socket.authorizationError;
+  return typeof code === 'string' ? `its certificate was refused: ${code}` : undefined;
+}

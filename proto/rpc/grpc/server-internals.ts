@@ -4,7 +4,7 @@
  * - Window: a server ignores `grpc-node.flow_control_window`; without this its receiving side is held
  *   to 64 KiB per connection. The stream window is a setting that must be given before it listens, the
  *   connection window is set on each session.
- * - Number of connections, and who they are from.
+ * - Number of connections, who they are from, and why a certificate was refused.
  * - The HTTP/2 stream of a call: to reset it, to count what it has received, and to inflate that.
  * - The timeout of a call, where it is longer than the library can keep.
  *
@@ -14,6 +14,7 @@
 import type { Server } from '@grpc/grpc-js';
 import type { Listener } from '../../ports/node/connection-shares.ts';
 import type { ClosingSocket } from './linger.ts';
+import type { Handshakes } from './refused-certificates.ts';
 import { dropFarTimeout } from './timeouts.ts';
 
 /** What is used of an HTTP/2 session. */
@@ -46,10 +47,11 @@ export interface ServerHttp2Stream {
 
 type StreamListener = (stream: ServerHttp2Stream, headers: Record<string, unknown>) => void;
 
-type Http2Server = Listener & {
-  on(event: 'session', listener: (session: ServerSession) => void): unknown;
-  prependListener(event: 'stream', listener: StreamListener): unknown;
-};
+type Http2Server = Listener &
+  Handshakes & {
+    on(event: 'session', listener: (session: ServerSession) => void): unknown;
+    prependListener(event: 'stream', listener: StreamListener): unknown;
+  };
 
 interface Internals {
   commonServerOptions?: { settings?: Record<string, unknown> };
@@ -65,7 +67,7 @@ export function setStreamWindow(server: Server, bytes: number): boolean {
 }
 
 export interface SessionHooks {
-  onServer(server: Listener): void;
+  onServer(server: Listener & Handshakes): void;
   readonly windowBytes: number;
   onSession(session: ServerSession): void;
   /** Called before grpc-js sees the stream, in the same turn. */

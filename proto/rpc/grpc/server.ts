@@ -33,6 +33,7 @@ import { HealthService } from './health.ts';
 import { HeldBytes } from './held-bytes.ts';
 import { Inflation } from './inflation.ts';
 import { addReflection } from './reflection.ts';
+import { logRefusedCertificates } from './refused-certificates.ts';
 import { proveRopeSupport } from './rope-support.ts';
 import { ReloadableServerCredentials, type ServerTls } from './server-credentials.ts';
 import { hookSessions, setStreamWindow } from './server-internals.ts';
@@ -156,6 +157,7 @@ export class GrpcServer implements RpcServer {
             logger: this.#logger,
           });
           this.#connections.push(open);
+          logRefusedCertificates(server, this.#options.clock, this.#logger);
         },
         onSession: (session) => this.#sessions.opened(session),
         onStream: (http2Stream, headers) => {

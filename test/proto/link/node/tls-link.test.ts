@@ -48,6 +48,7 @@ describe('mutual TLS keeps strangers out', () => {
     // In TLS 1.3 the dialler believes itself secured before the other side has judged it.
     expect([seen.closed, seen.opened]).toEqual([['closed'], []]);
     expect(refusals()[0]?.fields['reason']).toBe('mismatch');
+    expect(refusals()[0]?.fields['detail']).toMatch(/certificate was refused: UNABLE_TO_/);
     expect(accepted).toEqual([]);
   });
 

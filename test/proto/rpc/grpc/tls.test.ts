@@ -5,6 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { type ClientTls, GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import type { ServerTls } from '../../../../proto/rpc/grpc/server-credentials.ts';
+import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { deadlineMs, text } from '../rpc-bed.ts';
 import { GrpcBed, realClock } from './grpc-bed.ts';
@@ -95,6 +96,18 @@ describe('TLS', () => {
     expect(await ask(trusting)).toMatch(/^CONNECTION_LOST/);
     expect(await ask(stranger)).toMatch(/^CONNECTION_LOST/);
     expect(await ask(alice)).toBe('O=example,CN=alice');
+  });
+
+  it('logs why it refuses a certificate, and not for each attempt', async () => {
+    const lines: LogLine[] = [];
+    const clock = { ...realClock, now: () => 0 };
+    bed = new GrpcBed({ tls: mutualTls, clock, logger: recordingLogger(lines) });
+    bed.server.unary(echo, async (request) => request);
+    await bed.start();
+    for (const tls of [stranger, stranger, trusting, alice]) await ask(tls);
+    const told = lines.filter(({ event }) => event === 'rpc-certificate-refused');
+    expect(told).toHaveLength(1);
+    expect(told[0]?.fields['detail']).toMatch(/certificate was refused: UNABLE_TO_/);
   });
 
   it('does not talk plaintext on a TLS port, nor TLS on a plaintext one', async () => {

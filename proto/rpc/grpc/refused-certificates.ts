@@ -1,0 +1,26 @@
+/** A client is not told why its certificate is refused, so the log says it: rarely, as strangers can cause it. */
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import { certificateRefusal } from '../../ports/node/tls-rules.ts';
+
+/** What is used of a server. One without TLS never tells of this. */
+export interface Handshakes {
+  on(
+    event: 'tlsClientError',
+    listener: (error: Error, socket: { readonly authorizationError?: unknown }) => void,
+  ): unknown;
+}
+
+const repeatMs = 10_000;
+
+/** Each reason has its own pace; TLS knows a few dozen. */
+export function logRefusedCertificates(server: Handshakes, clock: Clock, logger: Logger): void {
+  const toldMs = new Map<string, number>();
+  server.on('tlsClientError', (_error, socket) => {
+    const detail = certificateRefusal(socket);
+    if (detail === undefined) return;
+    if (clock.now() - (toldMs.get(detail) ?? Number.NEGATIVE_INFINITY) < repeatMs) return;
+    toldMs.set(detail, clock.now());
+    logger.warn('rpc-certificate-refused', 'The connection of a client was closed.', { detail });
+  });
+}
