@@ -249,6 +249,11 @@ function eventOf(
     k: state.semiSyncReplicas,
     leaderEpoch: state.leaderEpoch,
   };
-  const kind = isSame ? 'semi-sync-changed' : 'isr-changed';
-  return { kind, subject: subjectOf(hosted), reason: proposal.reason, evidence };
+  const subject = subjectOf(hosted);
+  if (!isSame) return { kind: 'isr-changed', subject, reason: proposal.reason, evidence };
+  const reason =
+    state.semiSyncMembers.length === 0
+      ? 'nothing rests on semi-sync alone any more'
+      : 'an election asks those who may count for semi-sync';
+  return { kind: 'semi-sync-changed', subject, reason, evidence };
 }

@@ -144,7 +144,11 @@ describe('a proposal', () => {
         evidence: { lagMs: '900', before: '1,2,3', isr: '1,2' },
       },
       { kind: 'isr-changed', evidence: { isr: '1,3' } },
-      { kind: 'semi-sync-changed', evidence: { semiSyncMembers: '1,3', k: 2 } },
+      {
+        kind: 'semi-sync-changed',
+        reason: expect.stringContaining('election'),
+        evidence: { semiSyncMembers: '1,3', k: 2 },
+      },
       { kind: 'round-opened', reason: 'a write failed' },
     ]);
   });
