@@ -6,7 +6,7 @@
  * makes the queue close a batch is followed by `#forgetClosed`, before anybody is told of it.
  */
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
-import type { HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import type { Random } from '../../proto/ports/random.ts';
@@ -174,8 +174,9 @@ export class PartitionProducer {
     this.tell(failed);
   }
 
-  refused(batch: WaitedBatch, attempt: number, error: HighwaterError): void {
+  refused(batch: WaitedBatch, attempt: number, answer: HighwaterError): void {
     if (batch.state !== 'in-flight' || batch.attempts !== attempt) return;
+    const error = this.#reasonOf(answer);
     const { clock, random } = this.#host;
     const pauseMs = drawBackoff(random, this.queue.failures + 1, backoff);
     this.tell(this.queue.refused(batch, error, clock.now(), pauseMs));
@@ -215,6 +216,17 @@ export class PartitionProducer {
     }
     if (this.queue.waitsForIdentity && !this.queue.isEmpty) this.#host.identityWanted(this);
     this.wake();
+  }
+
+  /** The last leader is asked on while there is none: that it does not lead is not why nothing is written. */
+  #reasonOf(answer: HighwaterError): HighwaterError {
+    const isLed = this.topic.partitions[this.partition]?.leader !== undefined;
+    if (isLed || answer.code !== 'NOT_LEADER') return answer;
+    const { facts, outcome } = answer;
+    return new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader', {
+      facts,
+      outcome,
+    });
   }
 
   #obstacle(obstacles: Obstacles): HighwaterError | undefined {

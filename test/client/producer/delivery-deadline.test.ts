@@ -216,3 +216,13 @@ it('a record that is late behind one that was refused tells of that refusal, and
   const errors = await cluster.run(Promise.all(sent), 2_500);
   expect(errors.map(({ facts }) => facts['lastCode'])).toEqual([round[0], round[0]]);
 });
+
+it('a record that is late for want of a leader says so, though the last one was asked', async () => {
+  cluster = new FakeCluster();
+  const topic = cluster.createTopic('orders');
+  const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 2_000 });
+  await cluster.run(producer.send(record));
+  cluster.elect(topic, 0, undefined);
+  const { facts } = await cluster.run(rejection(producer.send(record)), 2_500);
+  expect(facts['lastCode']).toBe('LEADER_NOT_AVAILABLE');
+});
