@@ -49,7 +49,7 @@ function addLagGauges(registry: MetricsRegistry, source: NodeMetricsSource): voi
   };
   registry.gauge(
     'highwater_follower_lag_records',
-    'Records that a follower has not stored, by partition led here.',
+    'Records that a follower has not stored, by partition led here; of one that this leader never heard, only those written under it.',
     () => samples('records'),
   );
   registry.gauge(
