@@ -25,7 +25,7 @@ export interface LogMaintenanceOptions {
   readonly troubled: ReplicaNode['troubled'];
   /** Bad bytes were found and copied aside. */
   onDamage(driver: PartitionDriver, damage: FoundDamage): void;
-  /** The log of a replica that had failed would take something again. */
+  /** The log of a replica that had failed would take something again, or has only to answer an election. */
   onRoom(driver: PartitionDriver): void;
 }
 
@@ -194,7 +194,10 @@ export class LogMaintenance {
     for (const driver of this.#troubled()) {
       if (!isStoppedByLog(driver)) continue;
       if (driver.log.badFiles.hasNew && mayOthersHaveIt(driver)) continue;
-      if (driver.log.refusalOf(roomBytes) === undefined) this.#options.onRoom(driver);
+      const refusal = driver.log.refusalOf(roomBytes);
+      // An election may wait for it, and nothing is read or deleted without a leader.
+      const isAsked = refusal === 'DISK_FULL' && driver.state.metadata?.leader === undefined;
+      if (refusal === undefined || isAsked) this.#options.onRoom(driver);
     }
   }
 

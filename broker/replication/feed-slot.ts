@@ -92,14 +92,14 @@ export class FeedSlot {
     this.#fetched = undefined;
   }
 
-  /** The stream is at its end, or its link. A read that is under way brings nothing any more. */
-  close(): void {
+  /** The stream is at its end, or its link; `hasLeft`: by the follower's word. A read under way brings nothing any more. */
+  close(hasLeft: boolean): void {
     this.stop();
     const { replica, brokerEpoch, stream } = this;
     const { follower } = this.#feed;
     const { nowMs } = replica;
     replica.feedSlots = replica.feedSlots.filter((slot) => slot !== this);
-    replica.step({ kind: 'follower-closed', follower, brokerEpoch, stream, nowMs });
+    replica.step({ kind: 'follower-closed', follower, brokerEpoch, stream, nowMs, hasLeft });
   }
 
   /** True while there is something to send and the window is open. */

@@ -118,7 +118,7 @@ export class FollowerFeed implements SlotFeed {
     }
     for (const open of frame.open) this.#onOpen(open);
     for (const report of frame.reports) this.#onReport(report);
-    for (const number of frame.close) this.#forget(number);
+    for (const number of frame.close) this.#forget(number, true);
   }
 
   #onOpen(open: OpenReplica): void {
@@ -169,12 +169,12 @@ export class FollowerFeed implements SlotFeed {
     if (slot?.stream === report.stream) slot.reported(report);
   }
 
-  #forget(number: number): void {
+  #forget(number: number, hasLeft = false): void {
     const slot = this.#slots.get(number);
     if (slot === undefined) return;
     this.#slots.delete(number);
     this.#byReplica.delete(slot.replica);
-    slot.close();
+    slot.close(hasLeft);
   }
 
   get #keepsTooMuch(): boolean {

@@ -23,7 +23,7 @@ export function offerLead(
   if (metadata === undefined || !state.isLeaseHeld) return undefined;
   const minimum = metadata.settings.minInsyncReplicas;
   const cutOff = metadata.replicas.filter(
-    ({ nodeId, isEligible }) => isEligible && !kept.includes(nodeId) && !hasStream(leader, nodeId),
+    ({ nodeId, isEligible }) => isEligible && !kept.includes(nodeId) && isCutOff(leader, nodeId),
   );
   if (kept.length >= minimum || cutOff.length < minimum) return undefined;
   const owed = owedEnd(state, leader);
@@ -50,6 +50,7 @@ function owedEnd({ watermark, rules }: PartitionState, leader: Leader): Offset {
   return offset(Math.max(watermark, leader.semiSync.acknowledgedEnd, leader.weakEnd));
 }
 
-function hasStream(leader: Leader, node: NodeId): boolean {
-  return (leader.followers.get(node)?.phase ?? 'closed') !== 'closed';
+function isCutOff(leader: Leader, node: NodeId): boolean {
+  const progress = leader.followers.get(node);
+  return progress === undefined || (progress.phase === 'closed' && !progress.hasLeft);
 }

@@ -167,6 +167,8 @@ export interface FollowerClosed {
   readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly nowMs: number;
+  /** The follower said so itself, as one does whose disk is full. */
+  readonly hasLeft?: boolean;
 }
 
 /** What became of a `propose` effect. */

@@ -38,6 +38,7 @@ export function onFollowerOpened(
     brokerEpoch,
     stream,
     phase: answer.kind === 'start' ? 'started' : 'diverged',
+    hasLeft: false,
     behindSinceMs: role.unheard.includes(follower) ? -Infinity : before?.behindSinceMs,
     logEnd: opened.logEnd < state.log.end ? opened.logEnd : state.log.end,
     storedEnd: undefined,
@@ -97,6 +98,7 @@ export function onFollowerClosed(
   if (progress.stream !== closed.stream) return;
   progress.behindSinceMs = behindSinceMs(state, progress) ?? closed.nowMs;
   progress.phase = 'closed';
+  progress.hasLeft = closed.hasLeft === true;
   if (state.role.awaited?.node === closed.follower) advance(state, state.role, effects);
 }
 

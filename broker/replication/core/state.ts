@@ -126,6 +126,8 @@ export interface Progress {
   readonly stream: number;
   /** `diverged`: it must cut and open again. `closed`: what it had stored, it still has. */
   phase: 'diverged' | 'started' | 'closed';
+  /** It has closed the stream itself: so it reaches this leader, and would follow no other either. */
+  hasLeft: boolean;
   /**
    * By the node's clock, and only to be told: when it last had everything. Undefined: it had when last looked
    * at, however long ago. -Infinity: not since this one leads.

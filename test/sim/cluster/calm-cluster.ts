@@ -13,7 +13,7 @@ export function calmCluster(
   chosen?: Partial<
     Pick<
       ClusterSwarm,
-      'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots' | 'partitionsAtOnce'
+      'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots' | 'partitionsAtOnce' | 'bounds'
     >
   >,
 ): {
