@@ -26,7 +26,7 @@ export interface CallTransport {
 export interface ClientTransport extends CallTransport {
   /** The request is complete with what was written before. */
   halfClose(): void;
-  /** Ends the call here and there at once; `onStatus` follows. */
+  /** Ends the call here and there, in this turn or the next; `onStatus` follows. */
   cancel(status: RpcStatus): void;
 }
 

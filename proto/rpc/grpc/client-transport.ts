@@ -4,6 +4,7 @@ import type { ClientTransport, ClientTransportListener, OutgoingCall } from '../
 import type { RpcStatus } from '../status.ts';
 import { type DirectStream, http2StreamOf, writeDirectly } from './direct-write.ts';
 import { grpcStatusOf, metadataOf, receivedStatus } from './metadata.ts';
+import { resetSoon } from './reset-soon.ts';
 import { ropeSupport } from './rope-support.ts';
 import { timeoutMsMax } from './timeouts.ts';
 import { messageOf } from './write-batch.ts';
@@ -71,7 +72,11 @@ export class GrpcClientTransport implements ClientTransport {
 
   cancel(status: RpcStatus): void {
     this.#call.setCredentials(noPassage);
-    this.#call.cancelWithStatus(grpcStatusOf(status.code), status.message);
+    const cancel = () => this.#call.cancelWithStatus(grpcStatusOf(status.code), status.message);
+    const stream = http2StreamOf(this.#call);
+    // What has no stream yet must not get one meanwhile.
+    if (stream === undefined) cancel();
+    else resetSoon(stream, cancel);
   }
 
   /**
