@@ -146,7 +146,7 @@ describe('a proposal', () => {
       { kind: 'isr-changed', evidence: { isr: '1,3' } },
       {
         kind: 'semi-sync-changed',
-        reason: expect.stringContaining('election'),
+        reason: 'an election asks those who may count for semi-sync',
         evidence: { semiSyncMembers: '1,3', k: 2 },
       },
       { kind: 'round-opened', reason: 'a write failed' },
