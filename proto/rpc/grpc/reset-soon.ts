@@ -1,8 +1,8 @@
 /**
- * The reset of a caller's HTTP/2 stream, at a moment and in an order that are safe.
+ * The reset of an HTTP/2 stream, at a moment and in an order that are safe.
  *
  * Promises and ticks run within the callbacks of Node's HTTP/2 parser, and a reset makes Node send there and then.
- * Within the callback for a stream that the server has reset, it sends empty frames for that one until memory is used
+ * Within the callback for a stream that the peer has reset, it sends empty frames for that one until memory is used
  * up (Node 20.20); it may also abort the process. So a reset comes from the event loop.
  */
 import { Writable } from 'node:stream';

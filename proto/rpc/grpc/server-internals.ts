@@ -30,6 +30,8 @@ export interface ServerSession {
   readonly state?: { readonly effectiveLocalWindowSize?: number } | undefined;
   setLocalWindowSize?(bytes: number): void;
   destroy(...given: readonly unknown[]): void;
+  goaway(code?: number, lastStreamId?: number): void;
+  once(event: 'goaway', listener: () => void): unknown;
 }
 
 /** What is used of an HTTP/2 stream of a server. */

@@ -20,6 +20,7 @@ import type { HeldBytes, HeldShare } from './held-bytes.ts';
 import type { Inflate } from './inflation.ts';
 import { headBytes, MessageFlags } from './message-flags.ts';
 import { grpcStatusOf, headersOf, trailersOf } from './metadata.ts';
+import { resetSoon } from './reset-soon.ts';
 import { ropeSupport } from './rope-support.ts';
 import type { ServerHttp2Stream } from './server-internals.ts';
 import type { StrangerPace } from './stranger-pace.ts';
@@ -119,9 +120,10 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   write(batch: readonly RpcBytes[], done: () => void): void {
-    if (this.#isClosed) return;
-    if (!this.#isStream && this.#options.http2Stream !== undefined)
+    if (!this.#isClosed && !this.#isStream && this.#options.http2Stream !== undefined)
       this.#answer.hold(bytesOf(batch));
+    // Also where that was too much, and this call is the one that is cut.
+    if (this.#isClosed) return;
     if (this.#direct === undefined) {
       this.#hasSentHeaders = true;
       this.#call.sendMessage(messageOf(batch), done);
@@ -261,7 +263,9 @@ export class GrpcServerTransport implements ServerTransport {
   #cut(): void {
     this.#stranger?.place.release();
     this.#answer.release();
-    this.#options.http2Stream?.close(enhanceYourCalm);
+    this.#isClosed = true;
+    const stream = this.#options.http2Stream;
+    if (stream !== undefined) resetSoon(stream, () => stream.close(enhanceYourCalm));
   }
 
   #incoming(metadata: Metadata): IncomingCall {

@@ -33,6 +33,7 @@ export class Sessions {
     const socket = session.socket?.once('close', () => this.#open.delete(session));
     if (socket === undefined) return;
     this.#open.add(session);
+    session.once('goaway', () => spareLaterStreams(session));
     // So the keepalive ends a session, and no event tells of it before the socket has closed.
     const destroy = session.destroy.bind(session);
     session.destroy = (...given) => {
@@ -50,4 +51,16 @@ function reset(session: ServerSession): void {
   // A socket of TLS cannot be reset, and throws.
   if (socket?.encrypted !== true) socket?.resetAndDestroy?.();
   session.destroy();
+}
+
+const streamIdMax = 2 ** 31 - 1;
+
+/**
+ * Node answers a GOAWAY with its own, which ends every later stream as it leaves. If one begins before that, Node
+ * sends it from within the parser, which then writes to the stream that was freed (Node 20.20): anybody could abort
+ * the process. So this one ends no stream; Node refuses them all the same.
+ */
+function spareLaterStreams(session: ServerSession): void {
+  const goaway = session.goaway.bind(session);
+  session.goaway = (code) => goaway(code, streamIdMax);
 }

@@ -23,7 +23,7 @@ export function h2Frame(
   return bytes;
 }
 
-const preface = Buffer.concat([
+export const preface = Buffer.concat([
   Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
   h2Frame({ type: frameTypes.settings }, Buffer.alloc(0)),
 ]);
