@@ -1,19 +1,16 @@
 /** Groups that have to do with more partitions than a group takes at a time. */
-import { expect, it, onTestFinished } from 'vitest';
-import { openAuthorizer } from '../../../broker/access/authorizer.ts';
+import { expect, it } from 'vitest';
 import {
   emptyGroup,
   type GroupState,
   partitionKey,
 } from '../../../broker/group/core/group-state.ts';
-import type { GroupCoordinator } from '../../../broker/group/group-coordinator.ts';
-import { registerGroups } from '../../../broker/services/group-service.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { imageWithTopics, topicNumber } from '../group/group-builders.ts';
+import { servedGroups } from './served-groups.ts';
 
 const limit = { deadlineMs: 5_000 };
 
@@ -27,20 +24,9 @@ function groupWith(commits: Readonly<Record<string, number>>): GroupState {
   return group;
 }
 
-async function served(group: GroupState, image: MetadataImage) {
-  const bed = new MemoryBed();
-  onTestFinished(() => bed.close());
+function served(group: GroupState, image: MetadataImage) {
   const read = (_: string, look: (state: GroupState) => unknown) => Promise.resolve(look(group));
-  registerGroups(bed.server, {
-    coordinator: { shardOf: () => ({ read }) } as unknown as GroupCoordinator,
-    authorizer: openAuthorizer,
-    clock: bed.serverClock,
-    image: () => image,
-    isStale: () => false,
-    caughtUp: () => Promise.resolve(),
-    find: () => undefined,
-  });
-  return { bed, channel: await bed.start() };
+  return servedGroups({ read }, image);
 }
 
 it('commits of topics that are gone do not keep a consumer from learning the others', async () => {
