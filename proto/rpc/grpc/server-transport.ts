@@ -100,7 +100,7 @@ export class GrpcServerTransport implements ServerTransport {
       onReceiveHalfClose: () => this.#halfClosed(),
       onCancel: () => {
         // The library has given a status by itself, as it does at the caller's deadline.
-        if (!this.#isClosed && !this.#isHalfClosed) this.#resetSoon();
+        if (!this.#isClosed && !this.#isHalfClosed) this.#reset(noErrorCode);
         this.#isClosed = true;
         this.#received.release();
         this.#listener?.onGone();
@@ -220,14 +220,15 @@ export class GrpcServerTransport implements ServerTransport {
   #resetAfterStatus(): void {
     // A status without anything before it leaves as one header block: there are no trailers to wait for.
     if (this.#hasSentHeaders)
-      this.#options.http2Stream?.once('wantTrailers', () => this.#resetSoon());
-    else this.#resetSoon();
+      this.#options.http2Stream?.once('wantTrailers', () => this.#reset(noErrorCode));
+    else this.#reset(noErrorCode);
   }
 
-  #resetSoon(): void {
+  #reset(code: number): void {
     const stream = this.#options.http2Stream;
-    setImmediate(() => {
-      if (stream !== undefined && !stream.destroyed && !stream.closed) stream.close(noErrorCode);
+    if (stream === undefined) return;
+    resetSoon(stream, () => {
+      if (!stream.destroyed && !stream.closed) stream.close(code);
     });
   }
 
@@ -264,8 +265,7 @@ export class GrpcServerTransport implements ServerTransport {
     this.#stranger?.place.release();
     this.#answer.release();
     this.#isClosed = true;
-    const stream = this.#options.http2Stream;
-    if (stream !== undefined) resetSoon(stream, () => stream.close(enhanceYourCalm));
+    this.#reset(enhanceYourCalm);
   }
 
   #incoming(metadata: Metadata): IncomingCall {
