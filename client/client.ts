@@ -1,6 +1,7 @@
 /** One client of one cluster: its connections, its view of the metadata, and what it opened. */
 import { HighwaterError } from '../proto/model/errors.ts';
 import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
+import type { NodeId } from '../proto/model/ids.ts';
 import type { RpcHeaders } from '../proto/ports/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
@@ -97,8 +98,7 @@ export class Client implements AsyncDisposable {
 
   /** Whether a broker was fenced when the cluster was last heard of. Nobody is asked. */
   isFenced(node: number): boolean {
-    const { brokers } = this.#parts.metadata.view;
-    return [...brokers.values()].some(({ nodeId, fenced }) => nodeId === node && fenced);
+    return this.#parts.metadata.view.brokers.get(node as NodeId)?.fenced === true;
   }
 
   /** A producer; it shares the client's connections. */

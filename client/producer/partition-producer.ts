@@ -6,7 +6,7 @@
  * makes the queue close a batch is followed by `#forgetClosed`, before anybody is told of it.
  */
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import type { Random } from '../../proto/ports/random.ts';
@@ -18,7 +18,7 @@ import type { BatchWaiters } from './batch-waiters.ts';
 import { type BatchFailed, PartitionQueue } from './core/partition-queue.ts';
 import type { QueuedBatch } from './core/queued-batch.ts';
 import type { LeaderSender } from './leader-sender.ts';
-import type { Obstacles } from './obstacles.ts';
+import { noLeader, type Obstacles } from './obstacles.ts';
 import { OpenBatch } from './open-batch.ts';
 import { type BatchReceipt, positionAfter } from './receipt.ts';
 
@@ -222,11 +222,7 @@ export class PartitionProducer {
   #reasonOf(answer: HighwaterError): HighwaterError {
     const isLed = this.topic.partitions[this.partition]?.leader !== undefined;
     if (isLed || answer.code !== 'NOT_LEADER') return answer;
-    const { facts, outcome } = answer;
-    return new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader', {
-      facts,
-      outcome,
-    });
+    return noLeader({ facts: answer.facts, outcome: answer.outcome });
   }
 
   #obstacle(obstacles: Obstacles): HighwaterError | undefined {

@@ -23,6 +23,7 @@ import { endOfAttempts } from '../connection/failure.ts';
 import { pause, throwIfAborted } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
+import { noLeader } from './obstacles.ts';
 
 /** Everything of a partition below an offset, as written under one leader epoch. */
 export interface WrittenPlace {
@@ -133,8 +134,7 @@ function askLeader(
   if (!view.topicsById.has(topicId))
     throw new HighwaterError('UNKNOWN_TOPIC', 'the topic was deleted, and the record with it');
   const leader = leaderOf(view, topicId, partition);
-  if (leader === undefined)
-    throw new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader');
+  if (leader === undefined) throw noLeader();
   return parts.channels.ask(
     addressOf(leader.broker),
     produceService.awaitStored,
