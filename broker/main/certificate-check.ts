@@ -48,7 +48,7 @@ function linkFault(
   if (peerPlaces(settings).length === 0) return undefined;
   const own = new X509Certificate(certificate);
   if (!isTrusted)
-    return `no authority in tls-ca has signed the chain in tls-cert, whose issuer is ${own.issuer}`;
+    return `no authority in tls-ca has signed the chain in tls-cert, whose issuer is ${own.issuer}; an intermediate in tls-ca counts only with its root there`;
   const uses = own.toLegacyObject().ext_key_usage;
   if (uses === undefined && isSharedWithClients(settings))
     return 'clients have certificates of tls-ca too, and only its uses tell that of a node from theirs: tls-cert has to say extendedKeyUsage=serverAuth,clientAuth';

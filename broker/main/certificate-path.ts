@@ -7,7 +7,7 @@ import { X509Certificate } from 'node:crypto';
 export interface CertificatePath {
   /** The node's own first, then each one's signer. */
   readonly certificates: readonly X509Certificate[];
-  /** It ends at an authority of `tls-ca`. */
+  /** It ends at a root in `tls-ca`. */
   readonly isTrusted: boolean;
 }
 
@@ -47,12 +47,11 @@ function pathsOn(path: Path, shown: Path, authorities: Path): Path[] {
   ];
 }
 
-/** An authority that another one has signed is good no longer than that one. */
+/** An authority that another one has signed is good only with that one, and no longer. */
 function toRoots(path: Path, authorities: Path): Path[] {
   const isRoot = path.slice(-1).every((last) => isSignedBy(last, last));
-  const signers = isRoot ? [] : signersOf(path, authorities);
-  if (signers.length === 0) return [path];
-  return signers.flatMap((signer) => toRoots([...path, signer], authorities));
+  if (isRoot) return [path];
+  return signersOf(path, authorities).flatMap((signer) => toRoots([...path, signer], authorities));
 }
 
 /** Of the last of a path. None comes twice: authorities may have signed each other. */

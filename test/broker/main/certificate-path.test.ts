@@ -72,6 +72,8 @@ it.each([
   ['leaf middle crossed-root', 'other-root', /depends on CN=root, which expired/],
   ['leaf middle other-root', 'other-root', /no authority in tls-ca has signed/],
   ['leaf root', 'root', /no authority in tls-ca has signed/],
+  ['leaf', 'middle', /an intermediate in tls-ca counts only with its root/],
+  ['leaf middle root', 'middle other-root', /an intermediate in tls-ca counts only with its root/],
 ])('the chain "%s" under "%s" is refused, renewed or at the start', async (chain, ca, why) => {
   expect(await isTakenByTls(chain, ca)).toBe(false);
   const lines: LogLine[] = [];
