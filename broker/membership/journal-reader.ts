@@ -8,6 +8,7 @@ import type {
   ReadEventsResponse,
   RecordedEvent,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
+import { type EventPlace, isBefore } from '../../proto/model/event-order.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 
 export interface JournalSource {
@@ -38,10 +39,10 @@ export class JournalReader {
   #next: number;
   /** Whose numbers `#next` counts in, and since when it is the active one. */
   #journal: { readonly node: NodeId; readonly term: number } | undefined;
-  /** Everything up to this revision has been read. */
-  #readTo = 0;
-  /** Events up to this revision were another journal's to tell. */
-  #toldRevision = 0;
+  /** Everything before this place has been read; a page may end within a revision. */
+  #readTo: EventPlace = { revision: 0, sequence: 0 };
+  /** Events before this place were another journal's to tell. */
+  #toldTo = this.#readTo;
 
   constructor(source: JournalSource, filter: EventFilter, fromSequence: number) {
     this.#source = source;
@@ -57,7 +58,7 @@ export class JournalReader {
     const before = this.#journal;
     if (before !== undefined && (before.node !== node || before.term !== term)) {
       this.#next = 0;
-      this.#toldRevision = this.#readTo;
+      this.#toldTo = this.#readTo;
     }
     this.#journal = { node, term };
     const { kind, subject } = this.#filter;
@@ -65,8 +66,10 @@ export class JournalReader {
     const page = await this.#source.read(node, { ...from, kind, subject, limit: pageMax });
     this.#next = page.nextSequence;
     // One of an earlier version does not tell its revision.
-    this.#readTo = Math.max(this.#readTo, page.revision, page.events.at(-1)?.revision ?? 0);
-    const events = page.events.filter(({ revision }) => revision > this.#toldRevision);
+    const revision = Math.max(page.revision, page.events.at(-1)?.revision ?? 0);
+    const end = { revision, sequence: page.nextSequence };
+    if (isBefore(this.#readTo, end)) this.#readTo = end;
+    const events = page.events.filter((event) => !isBefore(event, this.#toldTo));
     return { events, isCaughtUp: page.caughtUp, term };
   }
 }

@@ -5,6 +5,7 @@ import {
   type WatchEventsRequest,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { isBefore } from '../../proto/model/event-order.ts';
 import type { RpcStream } from '../../proto/ports/rpc.ts';
 import { abortWith, listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -115,7 +116,7 @@ async function* eventsOfAll(
     try {
       const from = last === undefined ? options : { ...options, fromSequence: 0 };
       for await (const event of eventsOfOne(parts, from, queue)) {
-        if (last !== undefined && !isBehind(event, last)) continue;
+        if (last !== undefined && !isBefore(last, event)) continue;
         yield event;
         last = event;
         failingSinceMs = undefined;
@@ -136,12 +137,6 @@ async function* eventsOfAll(
     parts.metadata.suspect();
     await pause(clock, drawBackoff(random, failures, backoff), signal);
   }
-}
-
-/** Controllers share no revision: within one the numbers are of one journal. */
-function isBehind(event: ClusterEvent, last: ClusterEvent): boolean {
-  if (event.revision !== last.revision) return event.revision > last.revision;
-  return event.sequence > last.sequence;
 }
 
 /** Reads events from the broker that the metadata comes from, as long as that lives. */

@@ -22,6 +22,7 @@ let changes: number;
 let told: string[];
 let caughtUp: boolean[];
 let closedWith: string[];
+let afterPage: (() => void) | undefined;
 
 beforeEach(() => {
   bed = new MemoryBed();
@@ -30,8 +31,10 @@ beforeEach(() => {
   told = [];
   caughtUp = [];
   closedWith = [];
+  afterPage = undefined;
   const call = (_to: unknown, _method: unknown, { fromSequence, limit }: JournalQuery) => {
     const { events: kept, ...page } = active.journal.read({ fromSequence, limit });
+    if (kept.length > 0) afterPage?.();
     const events = kept.map((event) => ({ ...event, evidence: new Map() }));
     const answer = { events, ...page, caughtUp: page.isCaughtUp };
     return new Promise((resolve) => bed.serverClock.after(1, () => resolve(answer)));
@@ -86,6 +89,23 @@ it('tells nothing from before its number when the same controller is elected aga
   record('c');
   await bed.time.advance(1_000);
   expect(told).toEqual(['c']);
+  stream.cancel();
+  await bed.close();
+});
+
+it('tells the rest of a change when the controller is replaced between two of its pages', async () => {
+  const subjects = Array.from({ length: 600 }, (_, at) => String(at));
+  const drafts = subjects.map((subject) => ({
+    kind: 'topic-created',
+    subject,
+    reason: '',
+    evidence: {},
+  }));
+  const stream = await asking({});
+  active.journal.append(drafts, { wallMs: 0, revision: revision(1) });
+  afterPage = () => void (active.term = term(2));
+  await bed.time.advance(1_000);
+  expect(told).toEqual(subjects);
   stream.cancel();
   await bed.close();
 });
