@@ -95,12 +95,8 @@ it('tells nothing from before its number when the same controller is elected aga
 
 it('tells the rest of a change when the controller is replaced between two of its pages', async () => {
   const subjects = Array.from({ length: 600 }, (_, at) => String(at));
-  const drafts = subjects.map((subject) => ({
-    kind: 'topic-created',
-    subject,
-    reason: '',
-    evidence: {},
-  }));
+  const created = { kind: 'topic-created', reason: '', evidence: {} } as const;
+  const drafts = subjects.map((subject) => ({ ...created, subject }));
   const stream = await asking({});
   active.journal.append(drafts, { wallMs: 0, revision: revision(1) });
   afterPage = () => void (active.term = term(2));
