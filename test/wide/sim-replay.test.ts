@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { simulateCluster } from './simulate-cluster.ts';
+import { simulateCluster } from '../sim/cluster/simulate-cluster.ts';
 
 describe('a seed of a whole cluster', () => {
   it('gives the same trace each time it is run', async () => {

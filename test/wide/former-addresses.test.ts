@@ -1,9 +1,9 @@
 /** A client that outlives many addresses, as where each start of a broker is on another machine. */
 import { expect, it, onTestFinished } from 'vitest';
-import { openClient } from '../../../client/client.ts';
-import { LeaderSender } from '../../../client/producer/leader-sender.ts';
-import { liveCount } from '../../support/live-heap.ts';
-import { FakeCluster } from '../support/fake-cluster.ts';
+import { openClient } from '../../client/client.ts';
+import { LeaderSender } from '../../client/producer/leader-sender.ts';
+import { FakeCluster } from '../client/support/fake-cluster.ts';
+import { liveCount } from '../support/live-heap.ts';
 
 /** Broker 2 leads, and is written to and asked at each of twenty addresses. */
 async function moveAround() {

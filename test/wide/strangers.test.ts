@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
-import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { healthCheck, healthWatch } from '../../../proto/rpc/grpc/health.ts';
-import { endOf, frame, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
-import { startLoneNode } from './lone-node.ts';
+import type { RunningNode } from '../../broker/main/running-node.ts';
+import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { limits } from '../../proto/model/limits.ts';
+import { healthCheck, healthWatch } from '../../proto/rpc/grpc/health.ts';
+import { startLoneNode } from '../broker/main/lone-node.ts';
+import { endOf, frame, RawClient } from '../proto/rpc/grpc/raw-client.ts';
 
 const nothing = frame(Buffer.alloc(0));
 const known = { authorization: 'Bearer s3cret' };

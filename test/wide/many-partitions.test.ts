@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
-import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { FakeCluster } from '../client/support/fake-cluster.ts';
+import { nextRecord } from '../client/support/next-record.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
