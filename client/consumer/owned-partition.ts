@@ -3,7 +3,7 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { partitionKeyOf } from '../metadata/partition-names.ts';
-import type { PartitionCursor } from '../reader/partition-cursor.ts';
+import { cursorAt, type PartitionCursor } from '../reader/partition-cursor.ts';
 import type { StartPlace } from '../reader/start-offsets.ts';
 import type { TopicPartition } from './consumer-options.ts';
 import { type HandledUpTo, OffsetTracker } from './core/offset-tracker.ts';
@@ -76,23 +76,9 @@ export class OwnedPartition {
 
   /** A cursor that begins at the next record to hand out. */
   openCursor(nowMs: number, drawn: number): PartitionCursor {
-    this.cursor = {
-      topic: this.topic,
-      partition: partitionNumber(this.partition),
-      to: undefined,
-      next: this.next.offset,
-      epoch: this.next.epoch,
-      stretch: this.epochs.below(this.next.offset),
-      connection: undefined,
-      isHeard: false,
-      startedMs: nowMs,
-      failures: 0,
-      unknownSinceMs: undefined,
-      avoided: new Map(),
-      drawn,
-      isMoving: false,
-      isDone: false,
-    };
+    const place = { topic: this.topic, partition: partitionNumber(this.partition) };
+    this.cursor = cursorAt(place, this.next, nowMs, drawn);
+    this.cursor.stretch = this.epochs.below(this.next.offset);
     return this.cursor;
   }
 

@@ -7,16 +7,17 @@ import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session/session.ts';
 import type { FetchConnection } from './fetch-connection.ts';
+import type { StartPlace } from './start-offsets.ts';
 
 export interface PartitionCursor {
   readonly topic: TopicView;
   readonly partition: PartitionNumber;
   /** Exclusive end of a bounded read. */
-  readonly to: Offset | undefined;
+  to: Offset | undefined;
   /** Had begun when that was told to be the end; undefined where nobody said. */
-  readonly toEpoch?: LeaderEpoch | undefined;
+  toEpoch?: LeaderEpoch | undefined;
   /** The end is given as a token too: a replica serves nothing before it has reached it. */
-  readonly isEndAwaited?: boolean;
+  isEndAwaited?: boolean;
   /** The next offset to be received; behind what is queued. */
   next: Offset;
   /** Epoch of the record before it, where it is known. */
@@ -44,13 +45,46 @@ export interface PartitionCursor {
   readonly avoided: Map<NodeId, number>;
   /** Draws the replica among several. */
   readonly drawn: number;
-  /** What it stands at is not kept, and where it goes on is being asked. */
+  /** Where it begins is being asked, or where it goes on because what it stands at is not kept. */
   isMoving: boolean;
   isDone: boolean;
 }
 
 /** A replica that has told nothing by then lags behind the session: the leader does not. */
 const laggingMs = 1_000;
+
+/** A cursor without an end, for which nobody has been asked yet. */
+export function cursorAt(
+  { topic, partition }: Pick<PartitionCursor, 'topic' | 'partition'>,
+  start: StartPlace,
+  nowMs: number,
+  drawn: number,
+): PartitionCursor {
+  return {
+    topic,
+    partition,
+    to: undefined,
+    next: start.offset,
+    epoch: start.epoch,
+    connection: undefined,
+    isHeard: false,
+    startedMs: nowMs,
+    failures: 0,
+    unknownSinceMs: undefined,
+    avoided: new Map(),
+    drawn,
+    isMoving: false,
+    isDone: false,
+  };
+}
+
+/** What was asked for is not kept: goes on where the reader's user wants, and the replica can. */
+export function restartAt(cursor: PartitionCursor, place: StartPlace, keptFrom: number): void {
+  const isKept = place.offset >= keptFrom;
+  cursor.next = isKept ? place.offset : offset(keptFrom);
+  cursor.epoch = isKept ? place.epoch : undefined;
+  cursor.stretch = undefined;
+}
 
 /**
  * Epochs rise along a log. Where an older one follows, a replica leads that has never heard of the later one,

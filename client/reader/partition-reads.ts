@@ -7,7 +7,6 @@
  */
 import type { FetchResponse, PartitionBatches } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
-import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type { ClusterView } from '../metadata/cluster-view.ts';
@@ -19,6 +18,7 @@ import {
   type PartitionCursor,
   readOf,
   received,
+  restartAt,
 } from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
 import { ChunkQueue, endOf, scanBatches, shareOf } from './read-chunk.ts';
@@ -32,7 +32,6 @@ import {
 } from './read-failure.ts';
 import { knownOf, mayStay, newlyNear, replicaFor } from './replica-candidates.ts';
 import { SharedPauses } from './shared-pauses.ts';
-import type { StartPlace } from './start-offsets.ts';
 
 const backoff = { minMs: 20, maxMs: 1_000 };
 const sweepMs = 500;
@@ -50,6 +49,7 @@ export class PartitionReads {
   readonly #pauses: SharedPauses;
   /** Each broker gets its share once the partitions of this turn are placed. */
   readonly #replenishSoon: () => void;
+  readonly #finishSoon: () => void;
   readonly #stopWatching: () => void;
   /** Of the last change. */
   #view: ClusterView;
@@ -67,21 +67,30 @@ export class PartitionReads {
     });
     this.#pauses = new SharedPauses(parts.machine, backoff, this.#stop.signal);
     this.#replenishSoon = oncePerTurn(parts.machine.clock, () => this.replenish());
+    this.#finishSoon = oncePerTurn(parts.machine.clock, () => this.#finishIfDone());
     this.#view = parts.metadata.view;
     this.#stopWatching = parts.metadata.onChange(() => this.#reassign());
     this.#sweepLater();
   }
 
-  /** Begins to read; called once with all partitions. */
-  begin(cursors: readonly PartitionCursor[]): void {
-    for (const cursor of cursors) this.add(cursor);
-    this.#finishIfDone();
-  }
-
-  /** Reads one more partition; for reads that are told of failures one by one. */
+  /** Reads one more partition. */
   add(cursor: PartitionCursor): void {
     this.#cursors.add(cursor);
     this.#assign(cursor);
+  }
+
+  /** Reads a partition from where its cursor stands once that is settled; the others go on meanwhile. */
+  async addSettled(cursor: PartitionCursor, settled: Promise<void>): Promise<void> {
+    this.#cursors.add(cursor);
+    cursor.isMoving = true;
+    try {
+      await settled;
+      cursor.isMoving = false;
+      this.#assign(cursor);
+      this.#finishSoon();
+    } catch (caught) {
+      this.#giveUp(cursor, withPlace(HighwaterError.from(caught), cursor));
+    }
   }
 
   /** Reads a partition no longer; what is queued of it is left to the consumer to pass over. */
@@ -191,12 +200,9 @@ export class PartitionReads {
     connection?.stop({ topicId: cursor.topic.topicId, partition: cursor.partition });
     const { restart } = this.#options;
     if (!isKept && error.code === 'OFFSET_OUT_OF_RANGE' && restart !== undefined) {
-      cursor.isMoving = true;
-      void this.#restart(
-        cursor,
-        restart(cursor),
-        Number(errorOf(error).facts['logStartOffset'] ?? 0),
-      );
+      const keptFrom = Number(errorOf(error).facts['logStartOffset'] ?? 0);
+      const moved = restart(cursor).then((place) => restartAt(cursor, place, keptFrom));
+      void this.addSettled(cursor, moved);
       return;
     }
     if (!isKept && !isBearable(cursor, error, nowMs)) {
@@ -213,26 +219,6 @@ export class PartitionReads {
       if (cursor.connection === undefined && !cursor.isDone) this.#assign(cursor);
     };
     this.#pauses.after(cursor.failures).then(again, () => undefined);
-  }
-
-  /** What was asked for is not kept: goes on where the reader's user wants, and the replica can. */
-  async #restart(
-    cursor: PartitionCursor,
-    asked: Promise<StartPlace>,
-    keptFrom: number,
-  ): Promise<void> {
-    try {
-      const place = await asked;
-      const isKept = place.offset >= keptFrom;
-      cursor.next = isKept ? place.offset : offset(keptFrom);
-      cursor.epoch = isKept ? place.epoch : undefined;
-      cursor.stretch = undefined;
-      cursor.isMoving = false;
-      this.#assign(cursor);
-      this.#finishIfDone();
-    } catch (caught) {
-      this.#giveUp(cursor, withPlace(HighwaterError.from(caught), cursor));
-    }
   }
 
   /** The metadata has changed: who reads from a broker that is no longer the right one moves. */

@@ -25,7 +25,28 @@ export interface ReadRange {
   readonly isWithin?: boolean;
 }
 
-export async function readRange(
+/** True of a reader that ends by itself. */
+export function hasEnd({ follow, to }: RangeOptions): boolean {
+  return follow === false || to !== undefined;
+}
+
+/** A reader without an end waits for somebody who can say it as it waits for a leader that has gone later. */
+export async function awaitRange(
+  target: OffsetTarget,
+  from: ReadStart,
+  options: RangeOptions,
+  session: Session,
+): Promise<ReadRange> {
+  for (;;) {
+    try {
+      return await readRange(target, from, options, session);
+    } catch (caught) {
+      if (hasEnd(options) || !HighwaterError.from(caught).retriable) throw caught;
+    }
+  }
+}
+
+async function readRange(
   target: OffsetTarget,
   from: ReadStart,
   options: RangeOptions,

@@ -5,7 +5,7 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
-import type { Offset } from '../../proto/model/offset.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/wire/compression/codecs.ts';
 import { compressionNames } from '../../proto/wire/compression-id.ts';
@@ -13,22 +13,29 @@ import type { ClientParts } from '../client-parts.ts';
 import { invalidRequest } from '../connection/checked-input.ts';
 import { awaitTopic } from '../connection/known-topic.ts';
 import { leavable } from '../connection/leavable.ts';
-import { cancelledBefore } from '../connection/waiting.ts';
+import { cancelledBefore, pause } from '../connection/waiting.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session/session.ts';
 import { CatchUp } from './catch-up.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
 import type { OffsetLevel } from './offset-questions.ts';
-import type { PartitionCursor } from './partition-cursor.ts';
+import { cursorAt, type PartitionCursor } from './partition-cursor.ts';
 import { PartitionReads } from './partition-reads.ts';
 import type { ReadChunk } from './read-chunk.ts';
 import { forgetLost, missingReplica } from './read-failure.ts';
-import { readRange } from './read-range.ts';
+import { awaitRange, hasEnd } from './read-range.ts';
 import { ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, readerSettings } from './reader-options.ts';
 import { RecordIterator } from './record-iterator.ts';
 import { leaderless } from './replica-candidates.ts';
 import { numbersOf, type ReadStart, resolveStart, type StartPlace } from './start-offsets.ts';
+
+/**
+ * Nothing is handed out for so long while it is not known where every partition begins: in a healthy cluster what
+ * a loop does with its first record changes neither `latest` nor the end of another partition.
+ */
+const togetherMs = 1_000;
+const unplaced: StartPlace = { offset: offset(0), epoch: undefined };
 
 export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   readonly #parts: ClientParts;
@@ -172,14 +179,13 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     }
     this.#taken = topic.partitions.length;
     const { from = 'earliest' } = this.#options;
-    const begun = await Promise.all(numbers.map((number) => this.#cursor(topic, number, from)));
-    if (this.#stop.signal.aborted) return;
-    for (const cursor of begun) this.#list(cursor);
-    this.#reads.begin(begun);
+    const { signal } = this.#stop;
+    if (signal.aborted) return;
+    const begun = Promise.all(numbers.map((number) => this.#take(topic, number, from)));
     // A bounded reader ends with what was there when it began.
-    if (partition !== undefined || begun.some((cursor) => cursor.to !== undefined)) return;
-    this.#stopWatching = this.#parts.metadata.onChange(() => this.#pickUp(topic.topicId));
-    this.#pickUp(topic.topicId);
+    if (partition === undefined && !hasEnd(this.#options))
+      this.#stopWatching = this.#parts.metadata.onChange(() => this.#pickUp(topic.topicId));
+    await Promise.race([begun, pause(this.#parts.machine.clock, togetherMs, signal)]);
   }
 
   /** The view may not show a partition yet that has records which the level promises. */
@@ -197,29 +203,20 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #pickUp(topicId: TopicId): void {
     const topic = this.#parts.metadata.view.topicsById.get(topicId);
     if (topic === undefined) return;
-    while (this.#taken < topic.partitions.length) void this.#take(topic, this.#taken++);
+    while (this.#taken < topic.partitions.length) void this.#take(topic, this.#taken++, 'earliest');
   }
 
-  /** As long as nobody says where it begins, it is waited for as a partition is whose leader has gone. */
-  async #take(topic: TopicView, number: number): Promise<void> {
-    const { metadata } = this.#parts;
-    try {
-      const cursor = await this.#cursor(topic, number, 'earliest');
-      if (this.#isClosed) return;
-      this.#list(cursor);
-      this.#reads.add(cursor);
-    } catch (caught) {
-      const error = HighwaterError.from(caught);
-      if (this.#isClosed || !metadata.view.topicsById.has(topic.topicId)) return;
-      if (error.retriable) await this.#take(topic, number);
-      else this.#reads.queue.finish(error);
-    }
-  }
-
-  #list(cursor: PartitionCursor): void {
+  /** Resolves once it is known where the partition begins; a failure also ends the reads, behind what they have. */
+  #take(topic: TopicView, number: number, from: ReadStart): Promise<void> {
+    const { clock, random } = this.#parts.machine;
+    const place = { topic, partition: partitionNumber(number) };
+    const cursor = cursorAt(place, unplaced, clock.now(), random.below(1024));
+    // From now on: the reader has neither caught up nor ended without it.
     this.#cursors.push(cursor);
-    // No broker will say of a partition that has nothing to read that it is caught up.
-    if (cursor.to === undefined || cursor.next < cursor.to) this.#behind.add(cursor);
+    this.#behind.add(cursor);
+    const begun = this.#begin(cursor, from);
+    void this.#reads.addSettled(cursor, begun);
+    return begun;
   }
 
   /** Where a partition goes on whose next offset is not kept. */
@@ -229,33 +226,21 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     return resolveStart(target, place);
   }
 
-  async #cursor(topic: TopicView, number: number, from: ReadStart): Promise<PartitionCursor> {
-    const { machine } = this.#parts;
-    const partition = partitionNumber(number);
+  async #begin(cursor: PartitionCursor, from: ReadStart): Promise<void> {
+    const { topic, partition } = cursor;
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';
     const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal, level };
-    const range = await readRange(target, from, this.#options, this.#session);
-    const { start, to, toEpoch, isWithin = false } = range;
-    return {
-      topic,
-      partition,
-      to,
-      toEpoch,
-      // Who names a node wants what it has by now, and not to wait until it has everything.
-      isEndAwaited: typeof this.#readFrom !== 'number' && !isWithin,
-      next: start.offset,
-      epoch: start.epoch,
-      sinceMs: start.sinceMs,
-      connection: undefined,
-      isHeard: false,
-      startedMs: machine.clock.now(),
-      failures: 0,
-      unknownSinceMs: undefined,
-      avoided: new Map(),
-      drawn: machine.random.below(1024),
-      isMoving: false,
-      isDone: false,
-    };
+    const range = await awaitRange(target, from, this.#options, this.#session);
+    const { start, to, isWithin = false } = range;
+    cursor.next = start.offset;
+    cursor.epoch = start.epoch;
+    cursor.sinceMs = start.sinceMs;
+    cursor.to = to;
+    cursor.toEpoch = range.toEpoch;
+    // Who names a node wants what it has by now, and not to wait until it has everything.
+    cursor.isEndAwaited = typeof this.#readFrom !== 'number' && !isWithin;
+    // No broker will say of a partition that has nothing to read that it is caught up.
+    if (to !== undefined && start.offset >= to) this.#hasCaughtUp(cursor);
   }
 
   async *#deliver(chunk: ReadChunk): AsyncGenerator<ReadBatch> {
@@ -280,7 +265,10 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     }
     this.#reads.queue.consumed(chunk);
     this.#reads.replenish();
-    if (!chunk.isCaughtUp) return;
+    if (chunk.isCaughtUp) this.#hasCaughtUp(cursor);
+  }
+
+  #hasCaughtUp(cursor: PartitionCursor): void {
     this.#behind.delete(cursor);
     if (this.isCaughtUp) this.#catchUp.reached();
   }

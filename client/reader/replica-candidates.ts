@@ -95,7 +95,7 @@ export function knownOf(cursor: PartitionCursor, view: ClusterView): string {
   return [found?.leader, found?.leaderEpoch, found?.partitionEpoch, ...brokers].join();
 }
 
-/** Those of a reader's partitions that have no leader and are not received to their end; some may have no cursor yet. */
+/** Those of a reader's partitions that have no leader and are not received to their end; before it starts it has no cursors. */
 export function leaderless(
   view: ClusterView,
   { topic, partition: only }: ReaderOptions,
