@@ -45,7 +45,15 @@ interface Committed {
   readonly stretch: Stretch | undefined;
 }
 
+/** Those that are wanted and have begun, and why the rest has not. */
+interface Opened {
+  readonly taken: readonly OwnedPartition[];
+  readonly failure: HighwaterError | undefined;
+}
+
 const topicMs = 10_000;
+/** A leader that does not say where its partition begins holds up the others for so long; then it is asked anew. */
+const startMs = 5_000;
 /** Opened at the same time: as many as one question to a leader names. */
 const openedAtOnce = 1_000;
 
@@ -54,7 +62,7 @@ export async function openPartitions(
   options: OpenOptions,
   coming: readonly Given[],
   isWanted: (one: Given) => boolean,
-): Promise<OwnedPartition[]> {
+): Promise<Opened> {
   await Promise.all(
     coming.map((one) => options.committer.settled(partitionKeyOf(one.topicId, one.partition))),
   );
@@ -66,16 +74,21 @@ export async function openPartitions(
   const isAsked = !isWhole && settings.from === 'latest';
   const beganWith = partitionsThen(isAsked ? await commitsOf(line, asking, []) : commits);
   const opened: { readonly one: Given; readonly owned: OwnedPartition }[] = [];
-  for (let from = 0; from < coming.length; from += openedAtOnce) {
+  let failure: HighwaterError | undefined;
+  for (let from = 0; from < coming.length && failure === undefined; from += openedAtOnce) {
     const some = coming.slice(from, from + openedAtOnce).map(async (one) => {
       const at = committed.get(partitionKeyOf(one.topicId, one.partition));
       const owned = await open(options, { ...one, beganWith: beganWith.get(one.topicId) }, at);
       if (at === undefined && isWanted(one)) await pin(options, owned);
       return { one, owned };
     });
-    opened.push(...(await Promise.all(some)));
+    for (const outcome of await Promise.allSettled(some)) {
+      if (outcome.status === 'fulfilled') opened.push(outcome.value);
+      // One that passes is not to hide one that the user has to be told.
+      else if (failure?.retriable !== false) failure = HighwaterError.from(outcome.reason);
+    }
   }
-  return opened.flatMap(({ one, owned }) => (isWanted(one) ? [owned] : []));
+  return { taken: opened.flatMap(({ one, owned }) => (isWanted(one) ? [owned] : [])), failure };
 }
 
 async function open(
@@ -85,7 +98,8 @@ async function open(
 ): Promise<OwnedPartition> {
   const topic = await topicOf(options, one);
   const { parts, settings, signal } = options;
-  const target = { parts, topic, partition: partitionNumber(one.partition), signal };
+  const deadlineMs = parts.machine.clock.now() + startMs;
+  const target = { parts, topic, partition: partitionNumber(one.partition), signal, deadlineMs };
   const before = options.topicsBefore.get(one.topicId)?.partitions.length ?? 0;
   const { beganWith = before } = one;
   // All of a partition that was made since was written after the group had asked for the latest.

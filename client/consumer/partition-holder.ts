@@ -245,7 +245,7 @@ export class PartitionHolder {
     const isWanted = ({ topicId, partition, given }: Given): boolean =>
       life === this.#life && this.#taking.get(partitionKeyOf(topicId, partition)) === given;
     try {
-      const taken = await openPartitions(this.#options, coming, isWanted);
+      const { taken, failure } = await openPartitions(this.#options, coming, isWanted);
       for (const owned of taken) {
         this.#taking.delete(owned.key);
         this.#owned.set(owned.key, owned);
@@ -254,6 +254,7 @@ export class PartitionHolder {
         if (!owned.isPaused) this.read(owned);
       }
       if (taken.length > 0) this.#tell('assigned', taken);
+      if (failure !== undefined) throw failure;
     } catch (caught) {
       const error = HighwaterError.from(caught);
       if (this.#options.signal.aborted || life !== this.#life) return;

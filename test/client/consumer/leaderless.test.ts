@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { withRecords } from '../reader/written-records.ts';
+import { numbers, withRecords, write } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/next-record.ts';
 import { rejection } from '../support/rejection.ts';
@@ -68,3 +68,30 @@ it.each(['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'] as const)(
     expect((await cluster.run(nextRecord(consumer), 5_000)).text()).toBe('0');
   },
 );
+
+it('a new group reads the others beside a partition whose leader it does not reach', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 20, 2);
+  cluster.hang(2);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  const texts: string[] = [];
+  void consumer.run((record) => void texts.push(record.text()));
+  await cluster.time.advance(15_000);
+  expect(texts).toEqual(numbers(0, 10));
+  cluster.goOn(2);
+  await cluster.time.advance(10_000);
+  expect(texts).toEqual(numbers(0, 20));
+});
+
+it('of two partitions without a leader, one that gets it does not wait for the other', async () => {
+  cluster = new FakeCluster();
+  const topic = cluster.createTopic('orders', 2);
+  const hw = await cluster.connect();
+  await write({ cluster, hw }, 0, 20, 2);
+  for (const partition of [0, 1]) cluster.elect(topic, partition, undefined);
+  await cluster.time.advance(10);
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
+  await cluster.time.advance(1_000);
+  cluster.elect(topic, 1, 3);
+  expect((await cluster.run(nextRecord(consumer), 10_000)).text()).toBe('10');
+});
