@@ -24,6 +24,7 @@ import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import { bookedFor, diskBytesMax } from './disk-reads.ts';
+import { takeFitting } from './failed-parts.ts';
 import { failureFrom } from './failure.ts';
 import { checkFollowed } from './followed-bound.ts';
 import type { HostedPartitions } from './hosted.ts';
@@ -54,9 +55,6 @@ interface Followed {
   diskBytes: number;
 }
 
-/** Partitions that are not read, in one message. */
-const noticesMax = limits.rpcMessageBytesTarget / partBytesMax;
-
 export class FetchStream {
   readonly #options: FetchStreamOptions;
   readonly #stream: RpcStream<FetchResponse>;
@@ -65,6 +63,7 @@ export class FetchStream {
   /** Their bytes have come from the disk. */
   readonly #fetched = new Set<Followed>();
   #diskBytes = 0;
+  /** Of partitions that are not read, or no longer; they leave in messages of their own. */
   readonly #notices: PartitionBatches[] = [];
   #credit = 0;
   #level: ReadLevel = 'session';
@@ -189,11 +188,13 @@ export class FetchStream {
       this.#isHeldBack =
         !this.#unsent.mayRead() || this.#bytesBeside > limits.rpcStreamBufferBytesMax;
       if (this.#isHeldBack) return;
-      const partitions = this.#notices.splice(0, noticesMax);
+      const most = Math.min(limits.rpcMessageBytesTarget, this.#messageBytesMax);
+      const partitions = takeFitting(this.#notices, most);
       const reads: LogRead[] = [];
-      const diskBytes = this.#collect(partitions, reads);
+      const diskBytes = partitions.length > 0 ? 0 : this.#collect(partitions, reads, most);
       this.#count();
       if (partitions.length === 0) {
+        if (this.#notices.length > 0) continue;
         // Nothing can come any more of what was asked for.
         if (this.#isEnding && (this.#credit <= 0 || this.#followed.size === 0)) this.#stream.end();
         return;
@@ -212,8 +213,7 @@ export class FetchStream {
   }
 
   /** One message's worth of what the ready partitions have, each in turn; tells how much came from the disk. */
-  #collect(partitions: PartitionBatches[], reads: LogRead[]): number {
-    const most = Math.min(limits.rpcMessageBytesTarget, this.#messageBytesMax);
+  #collect(partitions: PartitionBatches[], reads: LogRead[], most: number): number {
     let batchBytes = 0;
     let diskBytes = 0;
     for (const followed of this.#turns()) {
@@ -258,7 +258,7 @@ export class FetchStream {
           this.#fetched.add(followed);
           return diskBytes;
         case 'failed':
-          partitions.push(step.part);
+          this.#notices.push(step.part);
           this.#stop(followed.key);
       }
     }

@@ -13,6 +13,7 @@ import { limits } from '../../proto/model/limits.ts';
 import { memoryOf, ownCopies } from '../../proto/model/own-copy.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import { bookedFor, diskReadsMax } from './disk-reads.ts';
+import { shortenedTo } from './failed-parts.ts';
 import { PartitionReader, partBytesMax } from './partition-reader.ts';
 import type { UnsentShare } from './unsent-reads.ts';
 
@@ -202,6 +203,7 @@ export class Gathered {
         partitions.push(reader.emptyPart(waiting !== undefined || reader.isDone));
       }
     }
-    return { partitions, batches };
+    const room = limits.clientMessageBytesMax - this.bytes;
+    return { partitions: shortenedTo(partitions, room), batches };
   }
 }

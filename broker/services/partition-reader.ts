@@ -18,7 +18,7 @@ import { failureFrom, failureOf } from './failure.ts';
 import type { HostedPartitions, HostedTopic } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 
-/** What an answer says of one partition beside its batches, also where it failed. */
+/** What an answer says of one partition beside its batches, also of most that have failed. */
 export const partBytesMax = 256;
 
 /** What one attempt to read brought. */

@@ -1,12 +1,23 @@
 /** What one reader makes a node hold is bounded, however many partitions it has to catch up on. */
 import { expect, it } from 'vitest';
-import { FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
-import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
+import type { TopicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../proto/ports/rpc.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
-import { coldLeader, coldNode, count, filled, nameOf, nodeOf, read, reads } from './fetch-node.ts';
+import {
+  coldLeader,
+  coldNode,
+  count,
+  elsewhere,
+  filled,
+  nameOf,
+  nodeOf,
+  read,
+  reads,
+  sizeOf,
+} from './fetch-node.ts';
 
 /** A stream that has asked for all of them, and the partitions of which something has come. */
 function readAll(channel: RpcChannel) {
@@ -128,7 +139,7 @@ it.each([2 ** 20, lowered])(
       { deadlineMs: 60_000 },
     );
     await settle();
-    const bytes = Buffer.concat(FetchResponse.encode(await response)).length;
+    const bytes = sizeOf(await response);
     expect(bytes).toBeGreaterThan(2 * 2 ** 20);
     expect(bytes).toBeLessThan(4 * 2 ** 20);
   },
@@ -146,8 +157,7 @@ it.each([most + 500, lowered])(
     }
     const { channel, settle } = await nodeOf(leaders, taken);
     const sizes: number[] = [];
-    const onMessage = (one: FetchResponse): void =>
-      void sizes.push(Buffer.concat(FetchResponse.encode(one)).length);
+    const onMessage = (one: FetchResponse): void => void sizes.push(sizeOf(one));
     const stream = channel.stream(fetchService.fetchStream, { onMessage, onClose() {} });
     const start = reads.slice(0, 2).map((one) => ({ ...one, offset: offset(1) }));
     stream.send({ creditBytes: 100e6, level: 'leader', maxMessageBytes: 0, start, stop: [] });
@@ -162,18 +172,28 @@ it('so do messages that tell of very many partitions', async () => {
   const sizes: number[] = [];
   let told = 0;
   const onMessage = (one: FetchResponse): void => {
-    sizes.push(Buffer.concat(FetchResponse.encode(one)).length);
+    sizes.push(sizeOf(one));
     told += one.partitions.length;
   };
   const stream = channel.stream(fetchService.fetchStream, { onMessage, onClose() {} });
   const asked = { creditBytes: 100e6, level: 'leader', maxMessageBytes: 0, stop: [] } as const;
-  const start = Array.from({ length: limits.repeatedElementsMax }, (_, at) => ({
-    ...{ ...read, topicId: nameOf(99), partition: partitionNumber(at) },
-  }));
+  const start = elsewhere(limits.repeatedElementsMax);
   for (let at = 0; at < 2; at++) stream.send({ ...asked, start });
   for (let round = 0; round < 10; round++) await settle();
   expect(told).toBe(2 * limits.repeatedElementsMax);
   expect(Math.max(...sizes)).toBeLessThan(4 * 2 ** 20);
+});
+
+it('partitions that are not read are told of in messages no larger than was asked for', async () => {
+  const { channel, settle } = await nodeOf([]);
+  const messages: FetchResponse[] = [];
+  const onMessage = (one: FetchResponse): void => void messages.push(one);
+  const stream = channel.stream(fetchService.fetchStream, { onMessage, onClose() {} });
+  const asked = { creditBytes: 1, level: 'leader', maxMessageBytes: 16_384, stop: [] } as const;
+  stream.send({ ...asked, start: elsewhere(500) });
+  await settle();
+  expect(messages.flatMap(({ partitions }) => partitions)).toHaveLength(500);
+  expect(Math.max(...messages.map(sizeOf))).toBeLessThanOrEqual(16_384);
 });
 
 it('a stream brings nothing of a read that ends where it begins', async () => {

@@ -5,7 +5,7 @@ import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import { registerFetch } from '../../../broker/services/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/services/hosted.ts';
-import type { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
+import { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
@@ -33,15 +33,16 @@ export async function coldLeader() {
   return leader;
 }
 
-type OneLeader = Awaited<ReturnType<typeof leaderOfOne>>;
+type Hosted = Pick<Awaited<ReturnType<typeof leaderOfOne>>, 'world' | 'driver'>;
 
-/** A node that leads all these partitions. */
-export async function nodeOf(leaders: readonly OneLeader[], batchBytesMax: number = 2 ** 20) {
+/** A node that hosts all these partitions. */
+export async function nodeOf(leaders: readonly Hosted[], batchBytesMax: number = 2 ** 20) {
   const bed = new MemoryBed();
   const partitions: HostedPartitions = {
     find: ({ topicId: id }) => {
       const replica = leaders[Number(id.slice(-2))]?.driver;
-      const facts = { address: 'one-of-many-brokers.a-region.example:9092' };
+      const address = 'one-of-many-brokers.a-region.example:9092';
+      const facts = { revision: 123_456, leader: 2, leaderEpoch: 12, address };
       if (replica === undefined)
         return { kind: 'failed', failure: failureOf('LEADER_NOT_AVAILABLE', { facts }) };
       return { kind: 'hosted', topic: { topicId: id, name: id, batchBytesMax }, replica };
@@ -78,3 +79,12 @@ export async function coldNode() {
 
 export const filled = ({ partitions }: FetchResponse): TopicId[] =>
   partitions.filter(({ batchBytes }) => batchBytes > 0).map((part) => part.topicId);
+
+/** Reads of so many partitions that no node here has. */
+export const elsewhere = (length: number) =>
+  Array.from({ length }, (_, at) => ({
+    ...{ ...read, topicId: nameOf(99), partition: partitionNumber(at) },
+  }));
+
+export const sizeOf = (response: FetchResponse): number =>
+  Buffer.concat(FetchResponse.encode(response)).length;

@@ -270,7 +270,8 @@ export interface PartitionBatches {
   readonly nextEpoch: LeaderEpoch;
   /** True when everything below the watermark at the time of this message was delivered. */
   readonly caughtUp: boolean;
-  /** Set if this partition failed; the stream goes on with the others. */
+  /** Set if this partition failed; the stream goes on with the others. Where thousands fail in one Fetch, the
+   * later ones have only their code. */
   readonly failure?: Failure | undefined;
   /** Of the read that this answers. */
   readonly tag?: number | undefined;

@@ -1,0 +1,19 @@
+import { expect, it } from 'vitest';
+import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
+import { limits } from '../../proto/model/limits.ts';
+import { elsewhere, nodeOf, sizeOf } from '../broker/services/fetch-node.ts';
+
+it('a fetch of as many partitions as it may name, all elsewhere, is told a code for each below 4 MiB', async () => {
+  const { channel, settle } = await nodeOf([]);
+  const partitions = elsewhere(limits.repeatedElementsMax);
+  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader', partitions } as const;
+  const asked = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+  await settle();
+  const response = await asked;
+  expect(sizeOf(response)).toBeLessThan(4 * 2 ** 20);
+  const told = response.partitions.filter(
+    ({ failure }) => failure?.code === 'LEADER_NOT_AVAILABLE',
+  );
+  expect(told).toHaveLength(partitions.length);
+  expect(told[0]?.failure?.facts.get('leader')).toBe('2');
+});
