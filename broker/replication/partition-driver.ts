@@ -126,7 +126,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     this.step(waitFor(endOffset, { token, ...options, nowMs: this.nowMs }));
   }
 
-  /** Calls back once, when the watermark has moved, or the role or the lease has changed. Returns how to stop that. */
+  /** Calls back once, when watermark, role or lease change, or a leader says where its epoch began. Returns how to stop that. */
   onceMoved(callback: () => void): () => void {
     (this.#readers ??= new Set()).add(callback);
     return () => this.#readers?.delete(callback);
@@ -183,7 +183,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
         step(this.state, next, effects);
         for (const effect of effects) this.#run(effect);
         const isSame = role === this.state.role && isLeaseHeld === this.state.isLeaseHeld;
-        if (!isSame) this.#wakeReaders();
+        if (!isSame || next.kind === 'stream-answered') this.#wakeReaders();
       }
     } catch (error) {
       this.#node.fail(error);
