@@ -31,7 +31,7 @@ import { leaderless } from './replica-candidates.ts';
 import { numbersOf, type ReadStart, resolveStart, type StartPlace } from './start-offsets.ts';
 
 /**
- * Nothing is handed out for so long while it is not known where every partition begins: in a healthy cluster what
+ * Nothing is read for so long while it is not known where every partition begins: in a healthy cluster what
  * a loop does with its first record changes neither `latest` nor the end of another partition.
  */
 const togetherMs = 1_000;
@@ -181,11 +181,15 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { from = 'earliest' } = this.#options;
     const { signal } = this.#stop;
     if (signal.aborted) return;
-    const begun = Promise.all(numbers.map((number) => this.#take(topic, number, from)));
+    const cursors = numbers.map((number) => this.#take(topic, number));
+    const placing = new Map(cursors.map((cursor) => [cursor, this.#begin(cursor, from)]));
     // A bounded reader ends with what was there when it began.
     if (partition === undefined && !hasEnd(this.#options))
       this.#stopWatching = this.#parts.metadata.onChange(() => this.#pickUp(topic.topicId));
-    await Promise.race([begun, pause(this.#parts.machine.clock, togetherMs, signal)]);
+    const late = pause(this.#parts.machine.clock, togetherMs, signal);
+    await Promise.race([Promise.all(placing.values()), late]);
+    // In one turn: the broker that answered first would get all credit, and keep it where it has nothing to send.
+    for (const [cursor, begun] of placing) void this.#reads.addSettled(cursor, begun);
   }
 
   /** The view may not show a partition yet that has records which the level promises. */
@@ -203,20 +207,21 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #pickUp(topicId: TopicId): void {
     const topic = this.#parts.metadata.view.topicsById.get(topicId);
     if (topic === undefined) return;
-    while (this.#taken < topic.partitions.length) void this.#take(topic, this.#taken++, 'earliest');
+    while (this.#taken < topic.partitions.length) {
+      const cursor = this.#take(topic, this.#taken++);
+      void this.#reads.addSettled(cursor, this.#begin(cursor, 'earliest'));
+    }
   }
 
-  /** Resolves once it is known where the partition begins; a failure also ends the reads, behind what they have. */
-  #take(topic: TopicView, number: number, from: ReadStart): Promise<void> {
+  /** A cursor that has no place yet. */
+  #take(topic: TopicView, number: number): PartitionCursor {
     const { clock, random } = this.#parts.machine;
     const place = { topic, partition: partitionNumber(number) };
     const cursor = cursorAt(place, unplaced, clock.now(), random.below(1024));
     // From now on: the reader has neither caught up nor ended without it.
     this.#cursors.push(cursor);
     this.#behind.add(cursor);
-    const begun = this.#begin(cursor, from);
-    void this.#reads.addSettled(cursor, begun);
-    return begun;
+    return cursor;
   }
 
   /** Where a partition goes on whose next offset is not kept. */
@@ -226,6 +231,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     return resolveStart(target, place);
   }
 
+  /** Resolves once it is known where the partition begins. */
   async #begin(cursor: PartitionCursor, from: ReadStart): Promise<void> {
     const { topic, partition } = cursor;
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';

@@ -86,5 +86,5 @@ it('nothing is handed out while a leader is only a little slower than the others
   expect(texts).toEqual([]);
   cluster.goOn(2);
   await cluster.time.advance(100);
-  expect(texts).toEqual(numbers(0, 20));
+  expect(texts.toSorted()).toEqual(numbers(0, 20).toSorted());
 });

@@ -170,4 +170,23 @@ describe('a reader', () => {
     await cluster.time.advance(100);
     expect(reader.bufferedBytes).toBeLessThan(2 * batchBytes);
   });
+
+  it('gives a broker its share of the bound, though the others have answered first', async () => {
+    cluster.createTopic('orders', 3);
+    const hw = await cluster.connect();
+    const producer = hw.producer();
+    const record = { topic: 'orders', partition: 1, value: Buffer.alloc(1_000) };
+    for (let n = 0; n < 40; n++) await cluster.run(producer.send(record));
+    cluster.latencyMs = 10;
+    cluster.hang(2);
+    const prefetchBytesMax = 100_000;
+    const reader = hw.reader({ topic: 'orders', prefetchBytesMax });
+    const first = reader[Symbol.asyncIterator]().next();
+    await cluster.time.advance(200);
+    cluster.goOn(2);
+    await cluster.run(first);
+    // No further credit can have brought anything by then.
+    await cluster.time.advance(cluster.latencyMs);
+    expect(reader.bufferedBytes).toBeGreaterThan(prefetchBytesMax / 4);
+  });
 });
