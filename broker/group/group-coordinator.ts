@@ -192,7 +192,8 @@ export class GroupCoordinator {
 
   /** Looks again whenever the replica's role or watermark moves. */
   #watch(replica: PartitionDriver): void {
-    if (this.#watched.has(replica)) return;
+    // One that has stopped never moves again, and would be kept for good.
+    if (this.#watched.has(replica) || replica.state.role.kind === 'stopped') return;
     this.#watched.add(replica);
     const again = (): void => {
       if (this.#isClosed || replica.state.role.kind === 'stopped') this.#watched.delete(replica);
