@@ -30,23 +30,21 @@ export function hasEnd({ follow, to }: RangeOptions): boolean {
   return follow === false || to !== undefined;
 }
 
-/** A reader without an end waits for somebody who can say it as it waits for a leader that has gone later. */
-export async function awaitRange(
-  target: OffsetTarget,
-  from: ReadStart,
+/** A reader without an end waits for somebody who can say where to read, as it waits for a leader that has gone. */
+export async function awaitPlace<Place>(
   options: RangeOptions,
-  session: Session,
-): Promise<ReadRange> {
+  ask: () => Promise<Place>,
+): Promise<Place> {
   for (;;) {
     try {
-      return await readRange(target, from, options, session);
+      return await ask();
     } catch (caught) {
       if (hasEnd(options) || !HighwaterError.from(caught).retriable) throw caught;
     }
   }
 }
 
-async function readRange(
+export async function readRange(
   target: OffsetTarget,
   from: ReadStart,
   options: RangeOptions,

@@ -23,7 +23,7 @@ import { cursorAt, type PartitionCursor } from './partition-cursor.ts';
 import { PartitionReads } from './partition-reads.ts';
 import type { ReadChunk } from './read-chunk.ts';
 import { forgetLost, missingReplica } from './read-failure.ts';
-import { awaitRange, hasEnd } from './read-range.ts';
+import { awaitPlace, hasEnd, readRange } from './read-range.ts';
 import { ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, readerSettings } from './reader-options.ts';
 import { RecordIterator } from './record-iterator.ts';
@@ -228,7 +228,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #placeAt(cursor: PartitionCursor, place: 'earliest' | 'latest'): Promise<StartPlace> {
     const { topic, partition } = cursor;
     const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal };
-    return resolveStart(target, place);
+    return awaitPlace(this.#options, () => resolveStart(target, place));
   }
 
   /** Resolves once it is known where the partition begins. */
@@ -236,7 +236,9 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { topic, partition } = cursor;
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';
     const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal, level };
-    const range = await awaitRange(target, from, this.#options, this.#session);
+    const range = await awaitPlace(this.#options, () =>
+      readRange(target, from, this.#options, this.#session),
+    );
     const { start, to, isWithin = false } = range;
     cursor.next = start.offset;
     cursor.epoch = start.epoch;

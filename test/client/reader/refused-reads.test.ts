@@ -56,15 +56,17 @@ it.each([
   expect(texts).toEqual(numbers(0, 30));
 });
 
-it('a reader that cannot learn where to go on behind what is not kept says why', async () => {
+it('a reader that follows waits for a leader to say where to go on behind what is not kept', async () => {
   const { cluster, topic, hw } = await ordersCluster();
-  const from = { offset: 5n };
+  await write({ cluster, hw }, 0, 10);
   cluster.elect(topic, 0, undefined);
-  const { failed } = collect(hw, { topic: 'orders', from, readFrom: 2, onOutOfRange: 'latest' });
-  expect(await cluster.run(rejection(failed), 40_000)).toMatchObject({
-    code: 'LEADER_NOT_AVAILABLE',
-    facts: { topic: 'orders', partition: '0' },
-  });
+  const beyond = { topic: 'orders', from: { offset: 50n }, readFrom: 2 };
+  const { texts } = collect(hw, { ...beyond, onOutOfRange: 'earliest' });
+  await cluster.time.advance(40_000);
+  expect(texts).toEqual([]);
+  cluster.elect(topic, 0, 1);
+  await cluster.time.advance(2_000);
+  expect(texts).toEqual(numbers(0, 10));
 });
 
 it('what neither a replica nearby nor the leader keeps is told, and not asked for without end', async () => {
