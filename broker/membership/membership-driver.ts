@@ -164,7 +164,7 @@ export class MembershipDriver {
       this.#onMayStop = resolve;
     });
     const timer = this.#options.clock.after(graceMs, () => this.#step({ kind: 'stop-deadline' }));
-    this.#step({ kind: 'stop' });
+    this.#step({ kind: 'stop', nowMs: this.#options.clock.now() });
     await done;
     timer.cancel();
   }

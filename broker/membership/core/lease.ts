@@ -72,6 +72,11 @@ export function holdsLease(state: LeaseState, nowMs: number): boolean {
   return nowMs < state.leaseUntilMs && isAbreast;
 }
 
+/** No controller renews it. Not so where it only awaits the metadata: that broker is heard. */
+export function hasRunOut({ leaseUntilMs }: LeaseState, nowMs: number): boolean {
+  return leaseUntilMs > 0 && nowMs >= leaseUntilMs;
+}
+
 /** Who is no controller any more ends no session. */
 export function forgetSessions(state: LeaseState, controllers: readonly NodeId[]): void {
   for (const nodeId of state.sessionsMs.keys())

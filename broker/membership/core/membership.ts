@@ -14,6 +14,7 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { type BrokerEpoch, type Revision, type Term, term } from '../../../proto/model/offset.ts';
 import {
   forgetSessions,
+  hasRunOut,
   hearSession,
   heartbeatMsMax,
   holdsLease,
@@ -64,7 +65,7 @@ export type MembershipInput =
   | { readonly kind: 'controllers'; readonly nodeIds: readonly NodeId[] }
   | { readonly kind: 'became-active'; readonly controller: NodeId; readonly term: Term }
   | { readonly kind: 'link-down'; readonly controller: NodeId }
-  | { readonly kind: 'stop' }
+  | { readonly kind: 'stop'; readonly nowMs: number }
   | { readonly kind: 'stop-deadline' };
 
 export interface HeartbeatAnswer {
@@ -138,7 +139,7 @@ export function stepMembership(state: MembershipState, input: MembershipInput): 
     case 'link-down':
       return linkDown(state, input.controller);
     case 'stop':
-      return stop(state);
+      return stop(state, input.nowMs);
     case 'stop-deadline':
       state.phase = 'stopped';
       return [{ kind: 'may-stop' }];
@@ -178,13 +179,12 @@ const stopStepMs = 100;
 
 function judgeLease(state: MembershipState, nowMs: number): MembershipEffect[] {
   const isHeld = holdsLease(state, nowMs);
-  if (isHeld === state.isLeaseHeld) return [];
+  const told: MembershipEffect[] = isHeld === state.isLeaseHeld ? [] : [{ kind: 'lease', isHeld }];
   state.isLeaseHeld = isHeld;
-  const lease: MembershipEffect = { kind: 'lease', isHeld };
-  if (isHeld || state.phase !== 'stopping') return [lease];
+  if (state.phase !== 'stopping' || !hasRunOut(state, nowMs)) return told;
   // Nobody is left who could move its leaderships: a whole cluster that stops does not wait for itself.
   state.phase = 'stopped';
-  return [lease, { kind: 'may-stop' }];
+  return [...told, { kind: 'may-stop' }];
 }
 
 /** One registration at a time, at the active controller if one is known, else at each in turn. */
@@ -284,9 +284,8 @@ function supersede(state: MembershipState): MembershipEffect[] {
  * An orderly stop asks for the leaderships to be moved first. An unregistered broker has none, and one
  * whose lease has ended has nobody to ask.
  */
-function stop(state: MembershipState): MembershipEffect[] {
-  const hasLostTouch = state.leaseUntilMs > 0 && !state.isLeaseHeld;
-  if (state.phase === 'unregistered' || hasLostTouch) {
+function stop(state: MembershipState, nowMs: number): MembershipEffect[] {
+  if (state.phase === 'unregistered' || hasRunOut(state, nowMs)) {
     state.phase = 'stopped';
     return [{ kind: 'may-stop' }];
   }

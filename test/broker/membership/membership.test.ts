@@ -204,13 +204,13 @@ describe('membership of a broker', () => {
 
   it('stops only when told that its leaderships are gone, or when time is up', () => {
     const state = registered();
-    stepMembership(state, { kind: 'stop' });
+    stepMembership(state, { kind: 'stop', nowMs: 0 });
     expect(answered(state, 0, 1)).not.toContainEqual({ kind: 'may-stop' });
     expect(answered(state, 0, 2, { ...fine, mayShutDown: true })).toContainEqual({
       kind: 'may-stop',
     });
     const other = registered();
-    stepMembership(other, { kind: 'stop' });
+    stepMembership(other, { kind: 'stop', nowMs: 2 });
     expect(stepMembership(other, { kind: 'stop-deadline' })).toEqual([{ kind: 'may-stop' }]);
   });
 
@@ -219,7 +219,7 @@ describe('membership of a broker', () => {
     stepMembership(state, { kind: 'tick', nowMs: 0 });
     answered(state, 0, 10);
     expect(dueAt(state)).toBe(250);
-    stepMembership(state, { kind: 'stop' });
+    stepMembership(state, { kind: 'stop', nowMs: 20 });
     answered(state, 20, 30);
     expect(dueAt(state)).toBe(130);
   });
@@ -227,7 +227,7 @@ describe('membership of a broker', () => {
   it('stops at once when its lease ends meanwhile: nobody is left to move its leaderships', () => {
     const state = registered();
     answered(state, 0, 1);
-    stepMembership(state, { kind: 'stop' });
+    stepMembership(state, { kind: 'stop', nowMs: 2 });
     expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
       { kind: 'lease', isHeld: false },
       { kind: 'may-stop' },
@@ -238,15 +238,24 @@ describe('membership of a broker', () => {
     const state = registered();
     answered(state, 0, 1);
     stepMembership(state, { kind: 'tick', nowMs: 60_000 });
-    expect(stepMembership(state, { kind: 'stop' })).toEqual([{ kind: 'may-stop' }]);
+    expect(stepMembership(state, { kind: 'stop', nowMs: 60_000 })).toEqual([{ kind: 'may-stop' }]);
+  });
+
+  it('that stops while its lease awaits the metadata asks for its leaderships to be moved, as long as it is heard', () => {
+    const state = registered();
+    answered(state, 0, 1, { ...fine, revision: revision(30) });
+    expect(stepMembership(state, { kind: 'stop', nowMs: 2 })).toEqual([
+      { kind: 'heartbeat', wantsShutdown: true },
+    ]);
+    expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([{ kind: 'may-stop' }]);
   });
 
   it('waits for nobody when a later incarnation is registered, before the stop or meanwhile', () => {
     const before = registered();
     stepMembership(before, { kind: 'superseded' });
-    expect(stepMembership(before, { kind: 'stop' })).toEqual([{ kind: 'may-stop' }]);
+    expect(stepMembership(before, { kind: 'stop', nowMs: 2 })).toEqual([{ kind: 'may-stop' }]);
     const meanwhile = registered();
-    stepMembership(meanwhile, { kind: 'stop' });
+    stepMembership(meanwhile, { kind: 'stop', nowMs: 2 });
     expect(stepMembership(meanwhile, { kind: 'superseded' })).toContainEqual({ kind: 'may-stop' });
   });
 
