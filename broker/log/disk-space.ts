@@ -2,6 +2,9 @@
  * Whether there is room for an append, asked before it is accepted, so that a full disk is a clean
  * refusal and not a failed write (rule B5.3). The disk is asked now and then; between two answers
  * what was appended is subtracted. Nothing runs while nothing is appended.
+ *
+ * The disk does not know of what was accepted and waits to be written. That may be more than the reserve, without
+ * which a commit fails and the node ends: so it is subtracted from each answer.
  */
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { FileSystem } from '../../proto/ports/file-system.ts';
@@ -11,40 +14,39 @@ const answerMsMax = 1_000;
 /** Fits beside what was refused before there counts as room again: at the brink that would change all the time. */
 const spareBytes = 1024 * 1024;
 
+interface WatchedDisk {
+  readonly path: string;
+  readonly reserveBytes: number;
+  /** What may not be in a file yet, over all logs. */
+  readonly unstored: { readonly used: number };
+}
+
 /** One per data directory. */
 export class DiskSpace {
   readonly #fs: FileSystem;
   readonly #clock: Clock;
-  readonly #path: string;
-  readonly #reserveBytes: number;
+  readonly #disk: WatchedDisk;
   #free: number;
+  /** What the answer to the last question may not know of. */
+  #unseen = 0;
   #askedAt: number;
   #isAsking = false;
   /** The largest append that was refused since there was room; undefined while none is. */
   #refusedBytes: number | undefined;
 
-  private constructor(
-    fs: FileSystem,
-    clock: Clock,
-    disk: { readonly path: string; readonly reserveBytes: number; readonly free: number },
-  ) {
+  private constructor(fs: FileSystem, clock: Clock, disk: WatchedDisk, free: number) {
     this.#fs = fs;
     this.#clock = clock;
-    this.#path = disk.path;
-    this.#reserveBytes = disk.reserveBytes;
-    this.#free = disk.free;
+    this.#disk = disk;
+    this.#free = free;
     this.#askedAt = clock.now();
   }
 
-  static async watch(
-    fs: FileSystem,
-    clock: Clock,
-    disk: { readonly path: string; readonly reserveBytes: number },
-  ): Promise<DiskSpace> {
-    return new DiskSpace(fs, clock, { ...disk, free: await fs.freeBytes(disk.path) });
+  static async watch(fs: FileSystem, clock: Clock, disk: WatchedDisk): Promise<DiskSpace> {
+    return new DiskSpace(fs, clock, disk, await fs.freeBytes(disk.path));
   }
 
-  /** Free bytes by the last answer, less what was appended since. */
+  /** Free bytes by the last answer, less what was not stored by then or was appended since. */
   get free(): number {
     this.#refresh();
     return this.#free;
@@ -53,12 +55,13 @@ export class DiskSpace {
   /** True if the bytes leave the reserve untouched. */
   hasRoom(bytes: number): boolean {
     this.#refresh();
-    return this.#free - bytes >= this.#reserveBytes;
+    return this.#free - bytes >= this.#disk.reserveBytes;
   }
 
   /** Bytes for which there was room are about to be written. */
   use(bytes: number): void {
     this.#free -= bytes;
+    this.#unseen += bytes;
   }
 
   /** An append found no room. */
@@ -86,11 +89,12 @@ export class DiskSpace {
   #ask(): void {
     if (this.#isAsking) return;
     this.#isAsking = true;
+    this.#unseen = this.#disk.unstored.used;
     this.#fs
-      .freeBytes(this.#path)
+      .freeBytes(this.#disk.path)
       .then(
         (free) => {
-          this.#free = free;
+          this.#free = Math.max(0, free - this.#unseen);
         },
         () => {
           // Without an answer the estimate stands; a failing disk shows itself at the next write.

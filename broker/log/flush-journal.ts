@@ -4,7 +4,7 @@
  *
  * It is a ring of files of fixed size. When one is full the next is used. Once half of them are full, the
  * logs with bytes in these are flushed in place behind it; then they are free again. While none is free,
- * or the disk has no room for a block, rounds flush in place.
+ * or the disk has no room for a block beside its reserve, rounds flush in place.
  *
  * Invariants: (1) one block is written at a time, so that at most the last one is torn;
  *             (2) sequences rise by one, from file to file in the order of the ring;
@@ -19,6 +19,7 @@ import {
   writeAll,
 } from '../../proto/ports/file-system.ts';
 import type { LogRules } from './core/rules.ts';
+import type { DiskSpace } from './disk-space.ts';
 import {
   blockBytes,
   blockHeadBytes,
@@ -37,6 +38,8 @@ export interface JournalUser {
 interface JournalFile {
   readonly path: string;
   handle: FileHandle | undefined;
+  /** How far it was written: only a block that ends beyond takes room on the disk. */
+  bytes: number;
   /** Its name in the folder is durable. */
   isNamed: boolean;
   /** Sequence of its first block; undefined while it is free. */
@@ -47,6 +50,7 @@ interface JournalFile {
 /** Where the ring lives and how large it is. */
 export interface JournalPlace {
   readonly fs: FileSystem;
+  readonly space: Pick<DiskSpace, 'hasRoom' | 'use'>;
   readonly path: string;
   readonly fileBytes: number;
   readonly filesMax: number;
@@ -89,6 +93,7 @@ export class FlushJournal {
     this.#files = Array.from({ length: place.filesMax }, (_, number) => ({
       path: journalFilePath(place.path, number),
       handle: undefined,
+      bytes: 0,
       isNamed: false,
       firstSequence: undefined,
       users: new Set(),
@@ -104,10 +109,14 @@ export class FlushJournal {
   hasRoom(bytes: number, count: number): boolean {
     if (this.#isClosed || this.#isBroken) return false;
     const needed = paddedBytes(blockHeadBytes + 40 * count + bytes);
-    if (needed > this.#place.fileBytes) return false;
-    return (
-      this.#position + needed <= this.#place.fileBytes || this.#next().firstSequence === undefined
-    );
+    const { fileBytes, space } = this.#place;
+    if (needed > fileBytes) return false;
+    const mustTurn = this.#position + needed > fileBytes;
+    if (mustTurn && this.#next().firstSequence !== undefined) return false;
+    const growth = mustTurn
+      ? needed - this.#next().bytes
+      : this.#position + needed - this.#file(this.#current).bytes;
+    return growth <= 0 || space.hasRoom(growth);
   }
 
   /** Makes the entries durable; false: there is no room for them. Any other failure is fatal to the node. */
@@ -121,7 +130,8 @@ export class FlushJournal {
     const position = this.#position;
     this.#position += needed;
 
-    const { fs, path, rules } = this.#place;
+    const { fs, path, rules, space } = this.#place;
+    space.use(Math.max(0, this.#position - file.bytes));
     this.#scratch ??= Buffer.allocUnsafeSlow(scratchBytes);
     try {
       file.handle ??= await fs.open(file.path, 'create');
@@ -131,6 +141,7 @@ export class FlushJournal {
       this.#breakOff();
       return false;
     }
+    file.bytes = Math.max(file.bytes, position + needed);
     if (rules.flushesJournal) await file.handle.sync();
     if (!file.isNamed) {
       await fs.syncDirectory(path);

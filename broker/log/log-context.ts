@@ -74,6 +74,10 @@ export class ByteBudget {
     });
   }
 
+  get used(): number {
+    return this.#used;
+  }
+
   get isHalfUsed(): boolean {
     return this.#used * 2 > this.#max;
   }

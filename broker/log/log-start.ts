@@ -242,8 +242,12 @@ async function buildContext(
   const { fs, path } = directory;
   const { limits, rules, fatal, watch } = parts;
   const onFatal = (caught: unknown): void => fatal.raise(caught);
+  const unstored = new ByteBudget(limits.unstoredBytesMax, fatal.raised);
+  const { reserveBytes } = limits;
+  const space = await DiskSpace.watch(fs, clock, { path, reserveBytes, unstored });
   const place = {
     fs,
+    space,
     path: `${path}/journal`,
     fileBytes: limits.journalFileBytes,
     filesMax: limits.journalFilesMax,
@@ -269,12 +273,12 @@ async function buildContext(
     indexes: new IndexStore(options.index, onFatal),
     indexScans: new FewAtOnce(indexScansAtOnce),
     tails: new TailCache(limits.tailCacheBytes),
-    space: await DiskSpace.watch(fs, clock, { path, reserveBytes: limits.reserveBytes }),
+    space,
     flusher: new FlushScheduler({ clock, journal, watch, onFatal }),
     flushBehind: new FlushBehind(clock),
     pumpSoon: eachAfterTurn(clock, (writer) => writer.pump()),
     journal,
-    unstored: new ByteBudget(limits.unstoredBytesMax, fatal.raised),
+    unstored,
     views: new WaitingViews(limits.unstoredBytesMax / 2),
     logsPath: `${path}/logs`,
     keptPath: `${path}/kept`,
