@@ -41,6 +41,15 @@ export function waitsFor(
   return awaited(topic, partition).filter((node) => brokers.get(node)?.fenced !== false);
 }
 
+/** Those of the nodes whose disks are `full` without which a move does not go on. */
+export function waitsForRoom(
+  topic: TopicView,
+  partition: Partition,
+  full: readonly NodeId[],
+): readonly NodeId[] {
+  return awaited(topic, partition).filter((node) => full.includes(node));
+}
+
 /**
  * Who has to come for a move to go on. Without a leader any replica may be the one that is missing, otherwise
  * those that are to catch up. Once these have, nobody is dropped while too few of the others are in sync.
@@ -67,7 +76,7 @@ export function hindranceOf(
   if (leader === undefined)
     return `has no leader: highwater cluster elect ${topic.name}/${partition.partition} --dry-run tells what its replicas have`;
   if (!isMoving(partition)) return undefined;
-  const crowded = awaited(topic, partition).filter((node) => full.includes(node));
+  const crowded = waitsForRoom(topic, partition, full);
   if (crowded.length > 0) return `waits for room on the disk of node ${crowded.join(', ')}`;
   if (adding.length > 0 || !removing.includes(leader)) return undefined;
   const heirs = wantedReplicas(partition).filter((node) => brokers.get(node)?.fenced === false);

@@ -12,7 +12,7 @@ import type { CallLimits } from './admin-calls.ts';
 import type { PartitionRef } from './cluster-admin.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
 import { fullDisks } from './full-disks.ts';
-import { hindranceOf, isMoving, waitsFor, wantedReplicas } from './held-up.ts';
+import { hindranceOf, isMoving, waitsFor, waitsForRoom, wantedReplicas } from './held-up.ts';
 
 /** A move that runs. */
 export interface ReassignmentInfo extends PartitionRef {
@@ -20,6 +20,8 @@ export interface ReassignmentInfo extends PartitionRef {
   readonly replicas: readonly number[];
   /** Fenced nodes without which it does not go on. */
   readonly waitsFor: readonly number[];
+  /** Nodes without which it does not go on, and whose disks take nothing. */
+  readonly waitsForRoom: readonly number[];
   /** What else holds it up, in words: no leader, a full disk, a drained node that would have to lead. */
   readonly hindrance?: string | undefined;
   /** New replicas have still to catch up. After that some are only dropped, and nothing can be cancelled. */
@@ -40,6 +42,7 @@ export async function runningReassignments(
       partition: partition.partition,
       replicas: wantedReplicas(partition),
       waitsFor: waitsFor(view, topic, partition),
+      waitsForRoom: waitsForRoom(topic, partition, full),
       hindrance: hindranceOf(view, topic, partition, full),
       isGrowing: partition.adding.length > 0,
     })),

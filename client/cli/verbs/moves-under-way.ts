@@ -47,12 +47,15 @@ export class MovesUnderWay {
   async goOn(signal: AbortSignal): Promise<boolean> {
     const begunBefore = this.#begun;
     this.#follow(await this.#admin.reassignments({ signal }));
+    // Moves that wait leave their turns to others. Those to the same disk would all begin, and share what room is made.
+    const full = new Set([...this.#running.values()].flatMap((move) => move.waitsForRoom));
     for (;;) {
-      const [next] = this.#planned;
+      const at = this.#planned.findIndex((move) => !addsTo(move, full));
+      const next = this.#planned[at];
       // Another order of the same replicas copies nothing, and is done at once.
       if (next === undefined || (isCopy(next) && !this.#hasRoom())) break;
       await this.#begin(next, signal);
-      this.#planned.shift();
+      this.#planned.splice(at, 1);
     }
     const running = [...this.#running.values()];
     this.#isStuck = this.#begun === begunBefore && running.every(isHeldUp);
@@ -111,7 +114,14 @@ export class MovesUnderWay {
 
   async #begin({ topic, partition, from, to }: PlannedMove, signal: AbortSignal): Promise<void> {
     const name = nameOf({ topic, partition });
-    const move = { topic, partition, replicas: to, waitsFor: [], isGrowing: true };
+    const move = {
+      topic,
+      partition,
+      replicas: to,
+      waitsFor: [],
+      waitsForRoom: [],
+      isGrowing: true,
+    };
     const wasRunning = this.#running.has(name);
     // Known before it is asked for: who gives up during the call is told of it as well.
     if (isCopy({ from, to }) && !wasRunning) this.#running.set(name, move);
@@ -138,4 +148,8 @@ export class MovesUnderWay {
     const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
     return `${names.slice(0, namedMax).join(', ')}${more} on the way, ${this.#planned.length} to begin`;
   }
+}
+
+function addsTo({ from, to }: PlannedMove, nodes: ReadonlySet<number>): boolean {
+  return to.some((node) => nodes.has(node) && !from.includes(node));
 }

@@ -151,6 +151,20 @@ it('a removal and a spread end and say why where the disk that is to take a repl
   expect(cluster.partitions()[0]?.state.replicas).toEqual([2, 4]);
 });
 
+it('a spread begins no more moves to a disk that it knows to be full', async () => {
+  const { cluster, admin, run, type } = await clusterWith([2, 3]);
+  const assignment = Array.from({ length: 5 }, () => [2, 3]);
+  await run(admin.createTopic({ name: 'u', assignment }));
+  const producer = (await run(clientOf(cluster))).producer();
+  for (const partition of assignment.keys())
+    await run(producer.send({ topic: 'u', partition, value: 'v' }));
+  const { disk } = cluster.node(4) ?? {};
+  if (disk === undefined) throw new Error('there is a fourth node');
+  disk.capacityBytes = disk.usedBytes;
+  expect((await type(clusterSpreadVerb, '--moves 2')).code).toBe(1);
+  expect(await run(admin.reassignments())).toHaveLength(2);
+});
+
 it('a removal ends and says why where only a drained node could lead', async () => {
   const { admin, run, type } = await clusterWith([2]);
   await run(admin.drain(3));
