@@ -7,13 +7,14 @@
  * Nothing here elects by time: the grace only waits for better answers than those that suffice.
  */
 import type { ImageDelta, PartitionChange } from '../../../proto/metadata/delta.ts';
-import { isStaying } from '../../../proto/metadata/eligibility.ts';
+import { isStaying, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import {
+  compareAnswers,
   decideRound,
   type ElectionRound,
   everyRoundRule,
@@ -200,9 +201,9 @@ export function electionOf(
     successor !== undefined &&
     able.includes(successor) &&
     !answers.some(({ nodeId }) => nodeId === successor) &&
-    // For a leader that stops or is drained any replica will do, and the first is the best.
     round.formerLeader !== undefined &&
-    isStaying(image, round.formerLeader);
+    // For a leader that stops or is drained any other replica will do, and the first is the best.
+    (isStaying(image, round.formerLeader) || !hasHeir(image, partition, answers));
   const graceMs = awaitsSuccessor ? successorGraceMs : graceOf(rounds);
   return {
     replicas: preference(image, partition, rounds.missed, round.formerLeader),
@@ -219,6 +220,16 @@ export function electionOf(
     mayLackHolders,
     uncleanRecovery: topic.settings.uncleanRecovery,
   };
+}
+
+/** One that stays would win. Who is to go would be asked to hand over again, and as a rule be the quicker again. */
+function hasHeir(
+  image: MetadataImage,
+  state: PartitionState,
+  answers: readonly RoundAnswer[],
+): boolean {
+  const isBest = (one: RoundAnswer) => answers.every((other) => compareAnswers(one, other) >= 0);
+  return answers.some((one) => mayBePlannedLeader(image, state, one.nodeId) && isBest(one));
 }
 
 function graceOf({ graceMs, open }: RoundsState): number {

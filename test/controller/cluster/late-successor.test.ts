@@ -60,11 +60,22 @@ describe('a successor that answers late', () => {
     expect(world.events.find(({ kind }) => kind === 'leader-elected')?.reason).toBe('planned');
   });
 
-  it.each<[string, Ask]>([
+  describe.each<[string, Ask]>([
     ['stops', (world) => world.heartbeat(1, { wantsShutdown: true })],
     ['is drained', (world) => world.commit(decideIntent(world.image, nodeId(1), 'drain'))],
-  ])('is waited for no longer than others where the leader %s', (_, ask) => {
-    expect(leaderAfter(handedOver(ask), graceMs)).toBe(3);
+  ])('where the leader %s', (_, ask) => {
+    it('is waited for no longer than others', () => {
+      expect(leaderAfter(handedOver(ask), graceMs)).toBe(3);
+    });
+
+    it('is waited for while that leader would win again, only to be asked once more', () => {
+      const world = handedOver(ask, [1]);
+      expect(leaderAfter(world, 2 * graceMs)).toBeUndefined();
+      world.answer('orders', 3, 1, 9);
+      expect(leaderAfter(world, 2 * graceMs)).toBeUndefined();
+      world.answer('orders', 2, 1, 10);
+      expect(world.partition('orders').leader).toBe(2);
+    });
   });
 
   it('is given up after its grace, and the event says so', () => {
