@@ -4,7 +4,8 @@
  * what was appended is subtracted. Nothing runs while nothing is appended.
  *
  * The disk does not know of what was accepted and waits to be written. That may be more than the reserve, without
- * which a commit fails and the node ends: so it is subtracted from each answer.
+ * which a commit fails and the node ends: so it is subtracted from each answer. So is what a file that is
+ * being made has still to take.
  */
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { FileSystem } from '../../proto/ports/file-system.ts';
@@ -29,6 +30,8 @@ export class DiskSpace {
   #free: number;
   /** What the answer to the last question may not know of. */
   #unseen = 0;
+  /** Promised by `keepFor`, and not written yet. */
+  #kept = 0;
   #askedAt: number;
   #isAsking = false;
   /** The largest append that was refused since there was room; undefined while none is. */
@@ -46,22 +49,46 @@ export class DiskSpace {
     return new DiskSpace(fs, clock, disk, await fs.freeBytes(disk.path));
   }
 
-  /** Free bytes by the last answer, less what was not stored by then or was appended since. */
+  /** Free bytes by the last answer, less what was not stored by then, was appended since, or is promised. */
   get free(): number {
     this.#refresh();
-    return this.#free;
+    return Math.max(0, this.#free - this.#kept);
   }
 
   /** True if the bytes leave the reserve untouched. */
   hasRoom(bytes: number): boolean {
     this.#refresh();
-    return this.#free - bytes >= this.#disk.reserveBytes;
+    return this.#free - this.#kept - bytes >= this.#disk.reserveBytes;
+  }
+
+  /** True if the bytes leave half of the reserve: for what a full disk must not hold up. */
+  mayBorrow(bytes: number): boolean {
+    return this.free - bytes >= this.#disk.reserveBytes / 2;
   }
 
   /** Bytes for which there was room are about to be written. */
   use(bytes: number): void {
     this.#free -= bytes;
     this.#unseen += bytes;
+  }
+
+  /** Nobody else is given the bytes while the work goes on; it tells how many of them it has written. */
+  async keepFor<Result>(
+    bytes: number,
+    work: (wrote: (bytes: number) => void) => Promise<Result>,
+  ): Promise<Result> {
+    let left = bytes;
+    this.#kept += left;
+    try {
+      return await work((written) => {
+        const taken = Math.min(written, left);
+        left -= taken;
+        this.#kept -= taken;
+        this.use(written);
+      });
+    } finally {
+      this.#kept -= left;
+    }
   }
 
   /** An append found no room. */

@@ -45,11 +45,13 @@ export async function cutLog(
     const isDamaged = state.damage !== undefined;
     const end = await placeOf(context.handles, segments, from, isDamaged);
     if (options.keepAside) {
-      // Tried in vain a copy would take the last room from what others write.
-      if (bytesAbove(segments, end) > context.space.free)
-        throw new FileSystemError('ENOSPC', 'write', context.keptPath);
+      const { space, keptPath } = context;
+      const bytes = bytesAbove(segments, end);
+      // The cut gives as much back. Until then the commits of the node need room too.
+      if (bytes > 0 && !space.mayBorrow(bytes))
+        throw new FileSystemError('ENOSPC', 'write', keptPath);
       const name = `${logName(life.key)}-${context.clock.wall()}`;
-      await keepAside(filesOf(life), end, { keptPath: context.keptPath, name });
+      await space.keepFor(bytes, () => keepAside(filesOf(life), end, { keptPath, name }));
     }
     await prepareCut(life);
     if (context.rules.cutsEpochs) state.epochs = truncateEpochs(state.epochs, end.offset);

@@ -59,7 +59,10 @@ export async function rewriteGroup(context: LogContext, group: SegmentGroup): Pr
   const file: SwapFile = { kind: 'cleaned', baseOffset, endOffset: last.endOffset };
   const path = `${group.folder}/${swapFileName(file)}`;
   try {
-    return await write(context, group, { options, file, path });
+    // At its pace it takes seconds, in which appends would fill the disk up to the reserve.
+    return await context.space.keepFor(bytes, (wrote) =>
+      write(context, group, { options, file, path, wrote }),
+    );
   } catch (caught) {
     // Nobody else would remove it before the next start.
     await context.fs.remove(path).catch(() => undefined);
@@ -71,12 +74,17 @@ export async function rewriteGroup(context: LogContext, group: SegmentGroup): Pr
 async function write(
   context: LogContext,
   group: SegmentGroup,
-  target: { readonly options: WalkOptions; readonly file: SwapFile; readonly path: string },
+  target: {
+    readonly options: WalkOptions;
+    readonly file: SwapFile;
+    readonly path: string;
+    readonly wrote: (bytes: number) => void;
+  },
 ): Promise<GroupResult> {
   const handle = await context.fs.open(target.path, 'create');
   try {
     await handle.truncate(0);
-    const output = new BatchOutput(handle);
+    const output = new BatchOutput(handle, target.wrote);
     const filter = new BatchFilter(group.pass, (batch) => output.add(batch));
     const options = { ...target.options, afterStep: () => output.flush() };
     const end = await filterAll(group, options, filter);
@@ -126,11 +134,13 @@ class BatchOutput {
   /** Of the file, what waits included. */
   bytes = 0;
   readonly #handle: FileHandle;
+  readonly #wrote: (bytes: number) => void;
   #waiting: Buffer[] = [];
   #written = 0;
 
-  constructor(handle: FileHandle) {
+  constructor(handle: FileHandle, wrote: (bytes: number) => void) {
     this.#handle = handle;
+    this.#wrote = wrote;
   }
 
   add({ bytes, baseOffset, maxTimestamp }: EmittedBatch): void {
@@ -143,6 +153,7 @@ class BatchOutput {
   async flush(): Promise<void> {
     if (this.#waiting.length === 0) return;
     await writeAll(this.#handle, this.#waiting, this.#written);
+    this.#wrote(this.bytes - this.#written);
     this.#written = this.bytes;
     this.#waiting = [];
   }

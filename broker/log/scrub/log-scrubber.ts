@@ -185,8 +185,11 @@ async function keepBad(
   // Told all the same: nobody cuts the bytes before others have the records, and that makes room.
   if (!space.hasRoom(bytes)) return undefined;
   try {
-    await makeDurably(fs, keptPath);
-    await copyAside(fs, handles, { source, from, path });
+    await space.keepFor(bytes, async (wrote) => {
+      await makeDurably(fs, keptPath);
+      await copyAside(fs, handles, { source, from, path });
+      wrote(bytes);
+    });
   } catch (caught) {
     if (!(caught instanceof FileSystemError && caught.isFull)) throw caught;
     await fs.remove(path).catch(() => undefined);

@@ -1,13 +1,18 @@
 /** The reserve is for the commits of the node: what its own logs take never eats into it (rule B5.3). */
 import { expect, test } from 'vitest';
+import { IoPace } from '../../../broker/log/io-pace.ts';
+import type { LogConfig } from '../../../broker/log/log-config.ts';
+import { offset } from '../../../proto/model/offset.ts';
 import { allOf, hang, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
-import { LogWorld } from './log-world.ts';
+import { keyedBatch } from './compaction/keyed-batches.ts';
+import { keyOf, LogWorld } from './log-world.ts';
 
 const reserveBytes = 100_000;
 
-async function withLogs(count: number) {
+async function withLogs(count: number, config: Partial<LogConfig> = {}) {
   const world = new LogWorld();
+  world.config = { ...world.config, ...config };
   world.limits = { reserveBytes };
   world.disk.capacityBytes = 3 * reserveBytes;
   await world.start();
@@ -44,4 +49,43 @@ test('a journal that grows takes room as well, and stops at the reserve', async 
   expect(world.usesJournal).toBe(true);
   expect(world.log().storedEnd).toBe(world.log().logEndOffset);
   expect(world.disk.freeBytes).toBeGreaterThanOrEqual(reserveBytes);
+});
+
+test('appends leave a compaction the room that it began with', async () => {
+  const compaction = { dirtyRatioMin: 0, deleteRetentionMs: 0, lagMsMin: 0 };
+  const { world } = await withLogs(2, { segmentBytes: 60_000, compaction });
+  const [compacted, other] = [world.log(0), world.log(1)];
+  for (const [at, key] of ['a', 'a', 'b', 'c', 'd', 'e'].entries()) {
+    compacted.append([keyedBatch({ baseOffset: at }, [{ key, value: 'v'.repeat(11_000) }])]);
+    await world.settle();
+  }
+  compacted.setHighWatermark(offset(6));
+  await world.run(compacted.flush());
+  const slow = world.disk.faults.add(allOf(onOperation('write'), onPath(/cleaned/)), hang);
+  const request = { pace: new IoPace(world.clock, 1e9), mapBytesMax: 100_000, mayDropMarks: true };
+  const compacting = world.directory.compact(keyOf(0), request);
+  for (let round = 0; round < 20; round++) {
+    await world.settle(1_000);
+    other.append([batch({ baseOffset: other.logEndOffset, payload: 10_000 })]);
+  }
+  world.disk.faults.add(allOf(onOperation('sync'), onPath(/cleaned/)), hang);
+  slow.remove();
+  await world.settle();
+  expect(world.disk.freeBytes).toBeGreaterThanOrEqual(reserveBytes);
+  world.disk.faults.clear();
+  expect(await world.run(compacting)).toMatchObject({ kind: 'done', recordsDropped: 1 });
+});
+
+test('copies of what several logs cut at one time leave half of the reserve', async () => {
+  const { world, appendToEach } = await withLogs(3);
+  appendToEach(45_000);
+  await world.settle();
+  world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.bytes$/)), hang);
+  const cuts = Promise.allSettled(
+    [0, 1, 2].map((at) => world.log(at).truncateTo(offset(0), { keepAside: true })),
+  );
+  await world.settle();
+  expect(world.disk.freeBytes).toBeGreaterThanOrEqual(reserveBytes / 2);
+  world.disk.faults.clear();
+  expect((await world.run(cuts)).map(({ status }) => status)).toContain('fulfilled');
 });
