@@ -1,7 +1,6 @@
 /**
- * The write side of one log: batches that were accepted wait in order, one write is in flight, and
- * everything that arrived meanwhile goes into the next one. A group flush then makes many writes
- * durable at once.
+ * The write side of one log: batches that were accepted wait in order, one write is in flight, and all that
+ * arrived meanwhile goes into the next one. A group flush then makes many writes durable at once.
  *
  * accepted → written (in the file) → stored (durable, or in the page cache for flush=os).
  *
@@ -188,6 +187,7 @@ export class LogWriter {
     if (this.#isPumpDue || this.#isHeldUp || this.#trouble.waitsForRoom) return;
     if (this.#pending.isEmpty) return;
     this.#isPumpDue = true;
+    if (this.#segments === undefined) this.#host.willOpen();
     this.#context.pumpSoon(this);
   }
 

@@ -7,6 +7,9 @@ import type { LogKey } from './log-key.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import type { SegmentSet } from './segment-set.ts';
 
+/** A block for the folder of a log and one for its file, however little is in them. */
+const firstBlocksBytes = 2 * 4096;
+
 /** All that the writer sees of its log. */
 export class WriterHost {
   readonly #life: LogLifecycle;
@@ -33,8 +36,23 @@ export class WriterHost {
     return this.#life.isAbandoned;
   }
 
+  /** At the end of this turn, which may accept the first batches of thousands of logs before. */
+  willOpen(): void {
+    if (this.#life.bytes === 0) this.#life.context.space.use(firstBlocksBytes);
+  }
+
   /** Loads the segments, and marks the log as active before anything counts as stored. */
-  async openForWriting(): Promise<SegmentSet> {
+  openForWriting(): Promise<SegmentSet> {
+    if (this.#life.bytes > 0) return this.#open();
+    // Thousands may wait here for their turn, with a few bytes each: together they take more than the reserve.
+    return this.#life.context.space.keepFor(firstBlocksBytes, async (wrote) => {
+      const segments = await this.#open();
+      wrote(firstBlocksBytes);
+      return segments;
+    });
+  }
+
+  async #open(): Promise<SegmentSet> {
     const life = this.#life;
     const segments = await life.segments();
     // Without a byte in it the folder's own name may not be durable, whoever made it.

@@ -89,3 +89,18 @@ test('copies of what several logs cut at one time leave half of the reserve', as
   world.disk.faults.clear();
   expect((await world.run(cuts)).map(({ status }) => status)).toContain('fulfilled');
 });
+
+test.each([
+  ['in one turn', 0],
+  ['while the disk is asked again', 100],
+])('the first bytes of logs take blocks for folders and files, %s', async (_, pauseMs) => {
+  const count = 50;
+  const { world } = await withLogs(count);
+  world.disk.faults.add(onOperation('make-directory'), hang);
+  let accepted = 0;
+  for (let partition = 0; partition < count; partition++) {
+    if (world.log(partition).append([batch({ baseOffset: 0 })]).kind === 'accepted') accepted++;
+    if (pauseMs > 0) await world.settle(pauseMs);
+  }
+  expect(accepted).toBeOneOf([24, 25]);
+});
