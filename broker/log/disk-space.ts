@@ -12,6 +12,8 @@ import type { FileSystem } from '../../proto/ports/file-system.ts';
 
 /** How old an answer may be before the next append asks again. */
 const answerMsMax = 1_000;
+/** The share of the room after which it is asked sooner: other nodes on the same disk were told of the same room. */
+const answerShareMax = 1 / 16;
 /** Fits beside what was refused before there counts as room again: at the brink that would change all the time. */
 const spareBytes = 1024 * 1024;
 
@@ -32,6 +34,8 @@ export class DiskSpace {
   #unseen = 0;
   /** Promised by `keepFor`, and not written yet. */
   #kept = 0;
+  /** With less than this free the last answer is used up. */
+  #askBelow: number;
   #askedAt: number;
   #isAsking = false;
   /** The largest append that was refused since there was room; undefined while none is. */
@@ -42,6 +46,7 @@ export class DiskSpace {
     this.#clock = clock;
     this.#disk = disk;
     this.#free = free;
+    this.#askBelow = this.#usedUpBelow();
     this.#askedAt = clock.now();
   }
 
@@ -110,7 +115,12 @@ export class DiskSpace {
   }
 
   #refresh(): void {
-    if (this.#clock.now() - this.#askedAt >= answerMsMax) this.#ask();
+    if (this.#free < this.#askBelow || this.#clock.now() - this.#askedAt >= answerMsMax)
+      this.#ask();
+  }
+
+  #usedUpBelow(): number {
+    return this.#free - Math.max(0, this.#free - this.#disk.reserveBytes) * answerShareMax;
   }
 
   #ask(): void {
@@ -129,6 +139,7 @@ export class DiskSpace {
       )
       .finally(() => {
         this.#isAsking = false;
+        this.#askBelow = this.#usedUpBelow();
         this.#askedAt = this.#clock.now();
       });
   }

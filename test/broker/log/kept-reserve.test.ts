@@ -104,3 +104,17 @@ test.each([
   }
   expect(accepted).toBeOneOf([24, 25]);
 });
+
+test('what others write to the same disk is seen before all its room is given away', async () => {
+  const { world, appendToEach } = await withLogs(1);
+  world.disk.capacityBytes = 40 * reserveBytes;
+  await world.settle(1_000);
+  for (let round = 0; round < 160; round++) {
+    const before = world.disk.usedBytes;
+    appendToEach(10_000);
+    await world.settle();
+    // Two followers on this machine.
+    world.disk.capacityBytes -= 2 * (world.disk.usedBytes - before);
+  }
+  expect(world.disk.freeBytes).toBeGreaterThanOrEqual(reserveBytes / 2);
+});
