@@ -16,6 +16,8 @@ const answerMsMax = 1_000;
 const answerShareMax = 1 / 16;
 /** Fits beside what was refused before there counts as room again: at the brink that would change all the time. */
 const spareBytes = 1024 * 1024;
+/** How long a disk counts as denying after it last did: replicas that it has stopped try again well within that. */
+const denialMs = 15_000;
 
 interface WatchedDisk {
   readonly path: string;
@@ -40,6 +42,9 @@ export class DiskSpace {
   #isAsking = false;
   /** The largest append that was refused since there was room; undefined while none is. */
   #refusedBytes: number | undefined;
+  /** The disk has said that it is full since its last answer. */
+  #saidFull = false;
+  #deniesUntil = Number.NEGATIVE_INFINITY;
 
   private constructor(fs: FileSystem, clock: Clock, disk: WatchedDisk, free: number) {
     this.#fs = fs;
@@ -101,16 +106,24 @@ export class DiskSpace {
     this.#refusedBytes = Math.max(this.#refusedBytes ?? 0, bytes);
   }
 
-  /** Appends are refused for want of room: from the first one until it would fit. */
+  /** Appends are refused for want of room: from the first one until it would fit. Or the disk denies them. */
   isRefusing(): boolean {
+    if (this.isDenying) return true;
     if (this.#refusedBytes === undefined) return false;
     if (this.hasRoom(this.#refusedBytes + spareBytes)) this.#refusedBytes = undefined;
     return this.#refusedBytes !== undefined;
   }
 
+  /** The disk says that it is full, and also that bytes are free: it lacks inodes, or a quota is reached. */
+  get isDenying(): boolean {
+    return this.#clock.now() < this.#deniesUntil;
+  }
+
   /** The disk said that it is full: nothing is taken until it was asked again. */
   isFull(): void {
-    this.#free = 0;
+    // Not at each try of a log that gets no file: followers that have theirs would stop for it.
+    if (!this.isDenying) this.#free = 0;
+    this.#saidFull = true;
     this.#ask();
   }
 
@@ -132,6 +145,9 @@ export class DiskSpace {
       .then(
         (free) => {
           this.#free = Math.max(0, free - this.#unseen);
+          if (!this.hasRoom(spareBytes)) this.#deniesUntil = Number.NEGATIVE_INFINITY;
+          else if (this.#saidFull) this.#deniesUntil = this.#clock.now() + denialMs;
+          this.#saidFull = false;
         },
         () => {
           // Without an answer the estimate stands; a failing disk shows itself at the next write.

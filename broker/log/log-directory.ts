@@ -173,7 +173,7 @@ export class LogDirectory {
   }
 
   /** Room on the disk, and whether appends are refused for want of it. */
-  get space(): Pick<DiskSpace, 'free' | 'isRefusing'> {
+  get space(): Pick<DiskSpace, 'free' | 'isRefusing' | 'isDenying'> {
     return this.#context.space;
   }
 

@@ -63,7 +63,7 @@ function addDiskGauges(registry: MetricsRegistry, source: NodeMetricsSource): vo
   });
   registry.gauge(
     'highwater_disk_full',
-    'Whether writes are refused because less than disk-reserve-bytes would be left: 1 or 0.',
+    'Whether writes are refused because less than disk-reserve-bytes would be left, or by the disk itself: 1 or 0.',
     () => Number(source.space()?.isRefusing() ?? false),
   );
 }

@@ -13,6 +13,7 @@ import type { LogDirectory } from '../log/log-directory.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import { tellDisk } from './disk-news.ts';
 
 export interface LogMaintenanceOptions {
   readonly logs: LogDirectory;
@@ -161,17 +162,11 @@ export class LogMaintenance {
 
   /** Once for the node, however many writes are refused. */
   #tellRoom(): void {
-    const { logs, logger } = this.#options;
     const isRefusing = this.space.isRefusing();
     if (isRefusing === this.#isRefusing) return;
     this.#isRefusing = isRefusing;
-    const facts = { freeBytes: this.space.free, reserveBytes: logs.limits.reserveBytes };
-    if (isRefusing) {
-      logger.warn('disk-full', 'The disk is full: writes are refused until there is room.', facts);
-      for (const driver of this.#options.hosted.drivers()) this.retainSoon(driver);
-    } else {
-      logger.info('disk-has-room', 'The disk has room again: writes are taken.', facts);
-    }
+    tellDisk(this.#options.logs, this.#options.logger);
+    if (isRefusing) for (const driver of this.#options.hosted.drivers()) this.retainSoon(driver);
   }
 
   /** Those that still are, and still are hosted; the others are forgotten. */

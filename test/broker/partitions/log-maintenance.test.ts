@@ -10,7 +10,13 @@ import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
 import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
+import {
+  allOf,
+  failWith,
+  onOperation,
+  onPath,
+  slowBy,
+} from '../../../proto/ports/memory/disk-faults.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { state } from '../../proto/metadata/metadata-builders.ts';
 import { noPeers } from '../../support/no-peers.ts';
@@ -115,6 +121,29 @@ it('a full disk is told once, retention looks at all logs, and room is told', as
   maintenance.stop();
   expect(lines.filter(({ event }) => event.startsWith('disk')).at(-1)?.event).toBe('disk-has-room');
   expect(maintenance.space.isRefusing()).toBe(false);
+});
+
+it('a disk without inodes is told as full while files are wanted, and other logs go on', async () => {
+  const world = new LogWorld();
+  const { maintenance, lines } = await maintained(world);
+  const fresh = await world.create(2);
+  world.disk.faults.add(onOperation('make-directory'), failWith('ENOSPC'));
+  world.disk.faults.add(onOperation('free-bytes'), slowBy(100));
+  maintenance.start();
+  const refusals = [];
+  for (let tries = 0; tries < 5; tries++) {
+    fresh.append([batch({ baseOffset: 0 })]);
+    await world.settle();
+    refusals.push(world.log(0).refusalOf(1));
+    await world.settle(5_000);
+  }
+  expect(refusals.slice(1)).not.toContain('DISK_FULL');
+  const told = () => lines.filter(({ event }) => event.startsWith('disk'));
+  expect(told()).toMatchObject([{ event: 'disk-full' }]);
+  expect(maintenance.space.isDenying).toBe(true);
+  await world.settle(15_000);
+  maintenance.stop();
+  expect(told().at(-1)?.event).toBe('disk-has-room');
 });
 
 it.each([

@@ -1,0 +1,16 @@
+/** What a node says when its disk begins or ceases to refuse writes. */
+import type { Logger } from '../../proto/ports/logger.ts';
+import type { LogDirectory } from '../log/log-directory.ts';
+
+export function tellDisk({ space, limits }: LogDirectory, logger: Logger): void {
+  const facts = { freeBytes: space.free, reserveBytes: limits.reserveBytes };
+  if (space.isDenying) {
+    const message =
+      'The disk refuses writes though bytes are free: it may have no inodes left (df -i), or a quota is reached.';
+    logger.warn('disk-full', message, facts);
+  } else if (space.isRefusing()) {
+    logger.warn('disk-full', 'The disk is full: writes are refused until there is room.', facts);
+  } else {
+    logger.info('disk-has-room', 'The disk has room again: writes are taken.', facts);
+  }
+}
