@@ -7,14 +7,13 @@
  * Nothing here elects by time: the grace only waits for better answers than those that suffice.
  */
 import type { ImageDelta, PartitionChange } from '../../../proto/metadata/delta.ts';
-import { isStaying, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
+import { isStaying } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import {
-  compareAnswers,
   decideRound,
   type ElectionRound,
   everyRoundRule,
@@ -22,6 +21,7 @@ import {
   type RoundRules,
   type RoundVerdict,
 } from './election-round.ts';
+import { hasHeir, preference } from './successor.ts';
 
 /** All rounds are judged this often. */
 const judgeEveryMs = 1_000;
@@ -203,7 +203,7 @@ export function electionOf(
     !answers.some(({ nodeId }) => nodeId === successor) &&
     round.formerLeader !== undefined &&
     // For a leader that stops or is drained any other replica will do, and the first is the best.
-    (isStaying(image, round.formerLeader) || !hasHeir(image, partition, answers));
+    (isStaying(image, round.formerLeader) || !hasHeir(image, partition, rounds.missed, answers));
   const graceMs = awaitsSuccessor ? successorGraceMs : graceOf(rounds);
   return {
     replicas: preference(image, partition, rounds.missed, round.formerLeader),
@@ -222,16 +222,6 @@ export function electionOf(
   };
 }
 
-/** One that stays would win. Who is to go would be asked to hand over again, and as a rule be the quicker again. */
-function hasHeir(
-  image: MetadataImage,
-  state: PartitionState,
-  answers: readonly RoundAnswer[],
-): boolean {
-  const isBest = (one: RoundAnswer) => answers.every((other) => compareAnswers(one, other) >= 0);
-  return answers.some((one) => mayBePlannedLeader(image, state, one.nodeId) && isBest(one));
-}
-
 function graceOf({ graceMs, open }: RoundsState): number {
   return Math.max(graceMs, Math.min(successorGraceMs, Math.floor(open.size * graceMsPerRound)));
 }
@@ -248,27 +238,6 @@ function lacksHolders(
   if (roundPurpose !== 'operator') return false;
   const trusted = answers.filter((one) => !one.isSuspect && !suspects.includes(one.nodeId));
   return replicas.length - trusted.length >= minimum;
-}
-
-/** The successor of a planned move first, then the assigned order; who is to go, missed a move or gave way comes last. */
-function preference(
-  image: Pick<MetadataImage, 'brokers'>,
-  partition: PartitionState,
-  missed: ReadonlySet<NodeId>,
-  formerLeader: NodeId | undefined,
-): readonly NodeId[] {
-  const { successor, replicas, removing, isr } = partition;
-  const gaveWay = successor !== undefined && isr.length === 0 ? formerLeader : undefined;
-  const first = successor === undefined ? [] : [successor];
-  const staying: NodeId[] = [];
-  const last: NodeId[] = [];
-  for (const node of replicas) {
-    if (node === successor) continue;
-    const isLast =
-      node === gaveWay || missed.has(node) || removing.includes(node) || !isStaying(image, node);
-    (isLast ? last : staying).push(node);
-  }
-  return successor === undefined && last.length === 0 ? replicas : [...first, ...staying, ...last];
 }
 
 function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: number): OpenRound {

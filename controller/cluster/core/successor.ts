@@ -1,8 +1,9 @@
-/** Who takes over from a leader that is to go, while everybody is well. */
-import { mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
+/** Who takes over from a leader that is to go, while everybody is well, and who of equals is elected. */
+import { isStaying, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { compareAnswers, type RoundAnswer } from './election-round.ts';
 
 /**
  * The preferred leader if it can; else, among the in-sync replicas that can, the one that leads least,
@@ -29,4 +30,44 @@ export function successorFor(
     if (isBetter) best = { node, isLast, leaders };
   }
   return best?.node;
+}
+
+/** The successor of a planned move first, then the assigned order; who is to go, missed a move or gave way comes last. */
+export function preference(
+  image: Pick<MetadataImage, 'brokers'>,
+  partition: PartitionState,
+  missed: ReadonlySet<NodeId>,
+  formerLeader: NodeId | undefined,
+): readonly NodeId[] {
+  const { successor, replicas, isr } = partition;
+  const gaveWay = successor !== undefined && isr.length === 0 ? formerLeader : undefined;
+  const first = successor === undefined ? [] : [successor];
+  const staying: NodeId[] = [];
+  const last: NodeId[] = [];
+  for (const node of replicas) {
+    if (node === successor) continue;
+    const isLast = node === gaveWay || comesLast(image, partition, missed, node);
+    (isLast ? last : staying).push(node);
+  }
+  return successor === undefined && last.length === 0 ? replicas : [...first, ...staying, ...last];
+}
+
+/** One that stays would win. Who is to go would be asked to hand over again, and as a rule be the quicker again. */
+export function hasHeir(
+  image: Pick<MetadataImage, 'brokers'>,
+  state: PartitionState,
+  missed: ReadonlySet<NodeId>,
+  answers: readonly RoundAnswer[],
+): boolean {
+  const isBest = (one: RoundAnswer) => answers.every((other) => compareAnswers(one, other) >= 0);
+  return answers.some((one) => !comesLast(image, state, missed, one.nodeId) && isBest(one));
+}
+
+function comesLast(
+  image: Pick<MetadataImage, 'brokers'>,
+  { removing }: PartitionState,
+  missed: ReadonlySet<NodeId>,
+  node: NodeId,
+): boolean {
+  return missed.has(node) || removing.includes(node) || !isStaying(image, node);
 }

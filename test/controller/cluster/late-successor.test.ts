@@ -78,6 +78,16 @@ describe('a successor that answers late', () => {
     });
   });
 
+  it('is waited for where the third replica has missed a move, and would lose to the drained leader', () => {
+    const world = handedOver((world) => {
+      world.upkeep.moves.missed.add(nodeId(2)).add(nodeId(3));
+      world.commit(decideIntent(world.image, nodeId(1), 'drain'));
+    });
+    expect(leaderAfter(world, 2 * graceMs)).toBeUndefined();
+    world.answer('orders', 2, 1, 10);
+    expect(world.partition('orders').leader).toBe(2);
+  });
+
   it('is given up after its grace, and the event says so', () => {
     const world = handedOver(elect);
     expect(world.upkeep.rounds.graceEndsMs).toBe(successorGraceMs);
