@@ -40,6 +40,9 @@ export function decideElections(
       const state = electedState(hosted, verdict);
       records.push(record('partitionElected', { topicId: hosted.topic.topicId, state }));
       events.push(electionEvent(hosted, round, verdict, nowMs));
+      // Asked again in the change that elects it, it would never take a write: that waits for the next balance.
+      if (hosted.partition.successor !== undefined && verdict.leader === round.formerLeader)
+        continue;
       const steps = reassignmentSteps(image, { topic: hosted.topic, partition: state });
       records.push(...steps.records);
       events.push(...steps.events);

@@ -6,102 +6,20 @@
  * Moves are made off brokers that stop, drain or are removed, and back to the preferred leader; at most
  * so many at a time, since each stops one partition for a moment.
  */
-import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import { mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
 import {
   type HostedPartition,
   type MetadataImage,
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
-import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { MetadataRecord } from '../../../proto/metadata/records.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from './decision.ts';
+import { type Move, type MovesState, pairOf, type Undone } from './moves-state.ts';
 import { changed, stepped, subjectOf } from './partition-step.ts';
-import { reassignmentSteps, stayingReplicas } from './reassignment.ts';
+import { reassignmentSteps } from './reassignment.ts';
 import { everyClusterRule } from './rules.ts';
 import { successorFor } from './successor.ts';
-
-/** Lives in memory; rebuilt from the image. */
-export interface MovesState {
-  readonly limit: number;
-  /** A leader that has not handed over by then goes on, and may be asked again. */
-  readonly timeoutMs: number;
-  readonly inFlight: Map<string, Move>;
-  /**
-   * Who did not take over when asked last. Perhaps the others cannot reach it, and with it as their leader
-   * they would fall out of sync: others are asked and elected first. Every controller sees it in the records.
-   */
-  readonly missed: Set<NodeId>;
-  /** The last move that was not done from one broker to another: only between these two may it be impossible. */
-  readonly undone: Map<string, Move>;
-}
-
-interface Move {
-  readonly topicId: TopicId;
-  readonly partition: PartitionNumber;
-  readonly leader: NodeId | undefined;
-  readonly successor: NodeId;
-  readonly sinceMs: number;
-}
-
-export function createMoves(options: {
-  readonly limit: number;
-  readonly timeoutMs: number;
-}): MovesState {
-  return { ...options, inFlight: new Map(), missed: new Set(), undone: new Map() };
-}
-
-/** Follows the committed image: a move begins and ends by records alone. */
-export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number): void {
-  for (const topicId of delta.deletedTopics) {
-    for (const [key, move] of moves.inFlight)
-      if (move.topicId === topicId) moves.inFlight.delete(key);
-  }
-  for (const { topic, partitions } of delta.topics) {
-    for (const { before, after } of partitions) {
-      if (after.successor === undefined && moves.inFlight.size === 0) continue;
-      const key = `${topic.topicId}/${after.partition}`;
-      const move = moves.inFlight.get(key);
-      if (before !== undefined && move !== undefined) noteOutcome(moves, move, before, after);
-      const { partition, leader, successor } = after;
-      if (successor === undefined) moves.inFlight.delete(key);
-      else if (successor !== before?.successor) {
-        const { topicId } = topic;
-        moves.inFlight.set(key, { topicId, partition, leader, successor, sinceMs: nowMs });
-      }
-    }
-  }
-  // Whoever comes back may have been started with another address.
-  for (const { nodeId, state } of delta.brokers) {
-    if (state !== 'fenced') continue;
-    moves.missed.delete(nodeId);
-    for (const [pair, { leader, successor }] of moves.undone)
-      if (leader === nodeId || successor === nodeId) moves.undone.delete(pair);
-  }
-}
-
-/** Who was not asked any more, for another one or because its replica is dropped, has missed nothing. */
-function noteOutcome(
-  { missed, undone }: MovesState,
-  move: Move,
-  before: PartitionState,
-  after: PartitionState,
-): void {
-  const { successor } = move;
-  if (successor === after.successor) return;
-  if (after.leader === successor) {
-    missed.delete(successor);
-    undone.delete(pairOf(move));
-  } else if (after.leader !== before.leader || after.successor !== undefined) return;
-  else if (stayingReplicas(after).includes(successor)) {
-    missed.add(successor);
-    undone.set(pairOf(move), move);
-  }
-}
-
-function pairOf({ leader, successor }: Pick<Move, 'leader' | 'successor'>): string {
-  return `${leader}/${successor}`;
-}
 
 /** Takes back what was not handed over in time, so that leader and controller agree again. */
 export function decideMoveTimeouts(
@@ -111,14 +29,15 @@ export function decideMoveTimeouts(
 ): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
-  for (const [key, { topicId, partition: number, sinceMs }] of moves.inFlight) {
+  for (const move of moves.inFlight.values()) {
+    const { topicId, partition: number, sinceMs } = move;
     if (nowMs < sinceMs + moves.timeoutMs) continue;
     const topic = image.topics.get(topicId);
     const partition = topic?.partitions.get(number);
     if (topic === undefined || partition?.successor === undefined) continue;
     if (partition.leader === undefined) {
       // Its round may wait for dead brokers for ever, and drains and stops need the room.
-      moves.inFlight.delete(key);
+      move.isOverdue = true;
       continue;
     }
     records.push(changed(topicId, stepped(topic, partition, { successor: undefined })));
@@ -133,7 +52,11 @@ export function decideMoveTimeouts(
  * Moves leaderships off the brokers that are to lead nothing. Between two brokers whose last move was not done they
  * come last, in turns, and get half of the room: asked again at once they would soon have all of it, for ever.
  */
-export function decideDrains(moves: MovesState, image: MetadataImage): Decided<undefined> {
+export function decideDrains(
+  moves: MovesState,
+  image: MetadataImage,
+  nowMs: number,
+): Decided<undefined> {
   const plan = new MovePlan(moves);
   const doubtful: Doubtful = new Map();
   for (const broker of image.brokers.values()) {
@@ -149,19 +72,23 @@ export function decideDrains(moves: MovesState, image: MetadataImage): Decided<u
   }
   const share = Math.ceil(moves.limit / 2 / doubtful.size);
   for (const [undone, waiting] of doubtful) {
+    if (nowMs < undone.againMs && !isStopping(image, undone.leader)) continue;
     for (const hosted of inTurn(undone, waiting).slice(0, share))
       plan.add(hosted, undone.successor, whyDrained(image, undone.leader));
   }
   return plan.decided();
 }
 
-function whyDrained({ brokers }: MetadataImage, leader: NodeId | undefined): string {
-  const isStopping = leader !== undefined && brokers.get(leader)?.state === 'stopping';
-  return isStopping ? 'its leader stops' : 'its leader is drained';
+function isStopping({ brokers }: MetadataImage, leader: NodeId | undefined): boolean {
+  return leader !== undefined && brokers.get(leader)?.state === 'stopping';
+}
+
+function whyDrained(image: MetadataImage, leader: NodeId | undefined): string {
+  return isStopping(image, leader) ? 'its leader stops' : 'its leader is drained';
 }
 
 /** Moves that are wanted, by the last one between the same two brokers that was not done. */
-type Doubtful = Map<Move, HostedPartition[]>;
+type Doubtful = Map<Undone, HostedPartition[]>;
 
 /** True if the move is doubtful, and was added to those. */
 function isPutOff(
@@ -242,7 +169,8 @@ class MovePlan {
 
   constructor(moves: MovesState) {
     this.#missed = moves.missed;
-    this.#room = moves.limit - moves.inFlight.size;
+    this.#room = moves.limit;
+    for (const { isOverdue } of moves.inFlight.values()) if (!isOverdue) this.#room--;
   }
 
   /** False: no more moves at present. */

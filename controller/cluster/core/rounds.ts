@@ -32,6 +32,8 @@ const recoveryGraceMs = 30_000;
  * (rule 6.8). Not for its session: if it hangs, nothing is written meanwhile at any level.
  */
 export const successorGraceMs = 500;
+/** For one that was too late before: if it is slow and does not hang, it would be too late each time. */
+export const slowGraceMs = 2_000;
 /**
  * A broker answers when it has applied the whole change, which takes the longer the more rounds it opens. Without
  * this the one that is a moment quicker would lead all that a lost broker led.
@@ -45,6 +47,8 @@ export interface RoundsState {
   readonly rules: RoundRules;
   /** Who did not take over when asked last: of equals it is elected last. */
   readonly missed: ReadonlySet<NodeId>;
+  /** Successors that were waited for in vain, until they take over within the usual grace. */
+  readonly slow: Set<NodeId>;
   readonly open: Map<string, OpenRound>;
   /** When every round was judged last; brokers that came or went make all of them due. */
   judgedMs: number;
@@ -84,7 +88,15 @@ export function createRounds(
   rules: RoundRules = everyRoundRule,
   missed: ReadonlySet<NodeId> = new Set(),
 ): RoundsState {
-  return { graceMs, rules, missed, open: new Map(), judgedMs: 0, graceEndsMs: Infinity };
+  return {
+    graceMs,
+    rules,
+    missed,
+    slow: new Set(),
+    open: new Map(),
+    judgedMs: 0,
+    graceEndsMs: Infinity,
+  };
 }
 
 /** Follows the committed image: rounds begin and end by records alone. */
@@ -99,12 +111,22 @@ export function followRounds(rounds: RoundsState, delta: ImageDelta, nowMs: numb
       if (after.leader !== undefined && before?.leader !== undefined) continue;
       const key = keyOf(topic.topicId, after.partition);
       const round = rounds.open.get(key);
-      if (after.leader !== undefined) rounds.open.delete(key);
-      else if (round?.leaderEpoch !== after.leaderEpoch) {
+      if (after.leader !== undefined) {
+        rounds.open.delete(key);
+        if (round !== undefined) notePace(rounds, { before, after }, nowMs - round.openedMs);
+      } else if (round?.leaderEpoch !== after.leaderEpoch) {
         rounds.open.set(key, begin(topic.topicId, { before, after }, nowMs));
       }
     }
   }
+}
+
+function notePace({ slow }: RoundsState, { before, after }: PartitionChange, tookMs: number): void {
+  const successor = before?.successor;
+  if (successor === undefined) return;
+  const isLate = tookMs >= successorGraceMs;
+  if (after.leader !== successor && isLate) slow.add(successor);
+  if (after.leader === successor && !isLate) slow.delete(successor);
 }
 
 /** Takes the answers of one broker; returns the rounds that they belong to. */
@@ -204,7 +226,7 @@ export function electionOf(
     round.formerLeader !== undefined &&
     // For a leader that stops or is drained any other replica will do, and the first is the best.
     (isStaying(image, round.formerLeader) || !hasHeir(image, partition, rounds.missed, answers));
-  const graceMs = awaitsSuccessor ? successorGraceMs : graceOf(rounds);
+  const graceMs = graceOf(rounds, awaitsSuccessor ? successor : undefined);
   return {
     replicas: preference(image, partition, rounds.missed, round.formerLeader),
     isr: partition.isr,
@@ -222,7 +244,8 @@ export function electionOf(
   };
 }
 
-function graceOf({ graceMs, open }: RoundsState): number {
+function graceOf({ graceMs, open, slow }: RoundsState, awaited: NodeId | undefined): number {
+  if (awaited !== undefined) return slow.has(awaited) ? slowGraceMs : successorGraceMs;
   return Math.max(graceMs, Math.min(successorGraceMs, Math.floor(open.size * graceMsPerRound)));
 }
 

@@ -13,14 +13,8 @@ import { decideElections } from './elections.ts';
 import { createFences, type FencesState, fence } from './fencing.ts';
 import { decideRemovals } from './intents.ts';
 import { decideInternalReplicas } from './internal-replicas.ts';
-import {
-  createMoves,
-  decideBalance,
-  decideDrains,
-  decideMoveTimeouts,
-  followMoves,
-  type MovesState,
-} from './moves.ts';
+import { decideBalance, decideDrains, decideMoveTimeouts } from './moves.ts';
+import { createMoves, followMoves, isPausing, type MovesState } from './moves-state.ts';
 import {
   createRounds,
   dueRounds,
@@ -115,10 +109,10 @@ export function decideUpkeep(
     () => decideExpiries(upkeep, image),
     () => decideElections(upkeep.rounds, image, dueRounds(upkeep.rounds, nowMs), nowMs),
     () => decideMoveTimeouts(upkeep.moves, image, nowMs),
-    () => decideDrains(upkeep.moves, image),
+    () => decideDrains(upkeep.moves, image, nowMs),
     () => decideRemovals(image, upkeep.options.reassignmentsMax),
     () => {
-      upkeep.waitsOn = image;
+      upkeep.waitsOn = isPausing(upkeep.moves, nowMs) ? undefined : image;
       return maybeBalance(upkeep, image, nowMs);
     },
   ];

@@ -3,18 +3,18 @@ import { describe, expect, it } from 'vitest';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
-import { successorGraceMs } from '../../../controller/cluster/core/rounds.ts';
+import { slowGraceMs, successorGraceMs } from '../../../controller/cluster/core/rounds.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { type DecisionWorld, fourBrokers, leaderAfter } from './decision-world.ts';
+import { DecisionWorld, fourBrokers, leaderAfter } from './decision-world.ts';
 
 type Ask = (world: DecisionWorld) => void;
 
 const { graceMs } = defaultUpkeep;
 const place = { topic: 'orders', partition: partitionNumber(0) };
 
-const elect: Ask = (world) => {
-  const request = { ...place, leader: nodeId(2), unclean: false, dryRun: false };
+const elect = (world: DecisionWorld, leader = 2): void => {
+  const request = { ...place, leader: nodeId(leader), unclean: false, dryRun: false };
   world.commit(decideElectLeader(world.image, world.upkeep.rounds, request));
 };
 
@@ -27,11 +27,15 @@ function handedOver(ask: Ask, answering = [1, 3]): DecisionWorld {
   const world = fourBrokers();
   ask(world);
   world.settle();
-  const isr = [...world.partition('orders').isr];
-  world.propose(world.proposal('orders', isr, { handedOverTo: nodeId(2) }));
-  expect(world.partition('orders')).toMatchObject({ leader: undefined, successor: 2 });
-  for (const id of answering) world.answer('orders', id, 1, 10);
+  handOver(world, answering);
   return world;
+}
+
+function handOver(world: DecisionWorld, answering: readonly number[], successor = 2): void {
+  const isr = [...world.partition('orders').isr];
+  world.propose(world.proposal('orders', isr, { handedOverTo: nodeId(successor) }));
+  expect(world.partition('orders')).toMatchObject({ leader: undefined, successor });
+  for (const id of answering) world.answer('orders', id, 1, 10);
 }
 
 describe('a successor that answers late', () => {
@@ -98,6 +102,42 @@ describe('a successor that answers late', () => {
     });
   });
 
+  it('is waited for longer when it is asked again, but not for ever', () => {
+    const world = handedOver(elect);
+    leaderAfter(world, successorGraceMs);
+    const askAgain = (): void => {
+      elect(world);
+      handOver(world, [1, 3]);
+      expect(leaderAfter(world, slowGraceMs - 1)).toBeUndefined();
+    };
+    askAgain();
+    expect(leaderAfter(world, 1)).toBe(1);
+    askAgain();
+    world.answer('orders', 2, 1, 10);
+    expect(world.partition('orders').leader).toBe(2);
+  });
+
+  it.each([
+    [successorGraceMs, undefined],
+    [successorGraceMs - 1, 1],
+  ])(
+    'keeps the longer grace until it takes over within the usual one (%i ms)',
+    (tookMs, leader) => {
+      const world = handedOver(elect);
+      leaderAfter(world, successorGraceMs);
+      for (const successor of [2, 1]) {
+        elect(world, successor);
+        handOver(world, [3], successor);
+        world.nowMs += tookMs;
+        world.answer('orders', successor, 1, 10);
+        world.passGrace();
+      }
+      elect(world);
+      handOver(world, [1, 3]);
+      expect(leaderAfter(world, successorGraceMs)).toBe(leader);
+    },
+  );
+
   it('is given up when it is fenced', () => {
     const world = handedOver(elect, [1]);
     world.heartbeat(2, { diskFailing: true });
@@ -118,5 +158,38 @@ describe('a successor that answers late', () => {
       reason: 'planned for broker 2, which was not the best that answered',
       evidence: { leader: 1 },
     });
+  });
+});
+
+describe('a successor that is always too late', () => {
+  const drain: Ask = (world) => world.commit(decideIntent(world.image, nodeId(1), 'drain'));
+
+  /** How often broker 1 is asked to hand over in each of three minutes, with nobody but 2 to take its place. */
+  function asksByMinute(ask: Ask, isHandedOver: boolean): number[] {
+    const world = new DecisionWorld([1, 2]);
+    world.createTopic('orders', { assignment: [[1, 2].map(nodeId)] });
+    ask(world);
+    const asks = ({ kind, reason }: (typeof world.events)[number]): boolean =>
+      kind === 'hand-over-asked' || reason === 'the leader is to go';
+    return [1, 2, 3].map((minute) => {
+      while (world.nowMs < minute * 60_000) {
+        const isAsked = leaderAfter(world, 250) === 1 && world.partition('orders').successor === 2;
+        if (isAsked && isHandedOver) handOver(world, [1]);
+      }
+      return world.events.splice(0).filter(asks).length;
+    });
+  }
+
+  it.each<[string, Ask, boolean]>([
+    ['for the round of a drain', drain, true],
+    ['to store what a drained leader has', drain, false],
+    ['for the round of a reassignment', (world) => reassign(world, 2), true],
+  ])('%s is asked twice a minute in the end', (_, ask, isHandedOver) => {
+    expect(asksByMinute(ask, isHandedOver).at(-1)).toBeOneOf([1, 2]);
+  });
+
+  it('is asked without a pause by a leader that stops, which has no time to lose', () => {
+    const stop: Ask = (world) => world.heartbeat(1, { wantsShutdown: true });
+    expect(asksByMinute(stop, false).at(-1)).toBe(60_000 / defaultUpkeep.moveTimeoutMs);
   });
 });

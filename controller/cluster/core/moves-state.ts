@@ -1,0 +1,112 @@
+/** The planned moves that are under way, and what came of earlier ones: read from the committed records alone. */
+import type { ImageDelta } from '../../../proto/metadata/delta.ts';
+import type { PartitionState } from '../../../proto/metadata/records.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import { stayingReplicas } from './reassignment.ts';
+
+/** Lives in memory; rebuilt from the image. */
+export interface MovesState {
+  readonly limit: number;
+  /** A leader that has not handed over by then goes on, and may be asked again. */
+  readonly timeoutMs: number;
+  readonly inFlight: Map<string, Move>;
+  /**
+   * Who did not take over when asked last. Perhaps the others cannot reach it, and with it as their leader
+   * they would fall out of sync: others are asked and elected first. Every controller sees it in the records.
+   */
+  readonly missed: Set<NodeId>;
+  /** The last move that was not done from one broker to another: only between these two may it be impossible. */
+  readonly undone: Map<string, Undone>;
+}
+
+export interface Move {
+  readonly topicId: TopicId;
+  readonly partition: PartitionNumber;
+  readonly leader: NodeId | undefined;
+  readonly successor: NodeId;
+  readonly sinceMs: number;
+  /** Its round is still open when its time is up: it takes no room any more, and its outcome is still noted. */
+  isOverdue: boolean;
+}
+
+export interface Undone extends Move {
+  /** When the first of those failed that were not done in a row. */
+  readonly firstMs: number;
+  /** Each try stops a partition, so a drain pauses for as long as they have failed. */
+  readonly againMs: number;
+}
+
+const pauseMsMax = 30_000;
+
+export function createMoves(options: {
+  readonly limit: number;
+  readonly timeoutMs: number;
+}): MovesState {
+  return { ...options, inFlight: new Map(), missed: new Set(), undone: new Map() };
+}
+
+/** Follows the committed image: a move begins and ends by records alone. */
+export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number): void {
+  for (const topicId of delta.deletedTopics) {
+    for (const [key, move] of moves.inFlight)
+      if (move.topicId === topicId) moves.inFlight.delete(key);
+  }
+  for (const { topic, partitions } of delta.topics) {
+    for (const { before, after } of partitions) {
+      if (after.successor === undefined && moves.inFlight.size === 0) continue;
+      const key = `${topic.topicId}/${after.partition}`;
+      const move = moves.inFlight.get(key);
+      if (move !== undefined) noteOutcome(moves, move, after, nowMs);
+      const { partition, leader, successor } = after;
+      if (successor === undefined) moves.inFlight.delete(key);
+      else if (successor !== before?.successor) {
+        const { topicId } = topic;
+        moves.inFlight.set(key, {
+          topicId,
+          partition,
+          leader,
+          successor,
+          sinceMs: nowMs,
+          isOverdue: false,
+        });
+      }
+    }
+  }
+  // Whoever comes back may have been started with another address.
+  for (const { nodeId, state } of delta.brokers) {
+    if (state !== 'fenced') continue;
+    moves.missed.delete(nodeId);
+    for (const [pair, { leader, successor }] of moves.undone)
+      if (leader === nodeId || successor === nodeId) moves.undone.delete(pair);
+  }
+}
+
+/** Who was not asked any more, for another one or because its replica is dropped, has missed nothing. */
+function noteOutcome(
+  { missed, undone }: MovesState,
+  move: Move,
+  after: PartitionState,
+  nowMs: number,
+): void {
+  const { successor } = move;
+  if (successor === after.successor) return;
+  if (after.leader === successor) {
+    missed.delete(successor);
+    undone.delete(pairOf(move));
+  } else if (after.leader !== move.leader || after.successor !== undefined) return;
+  else if (stayingReplicas(after).includes(successor)) {
+    missed.add(successor);
+    const firstMs = undone.get(pairOf(move))?.firstMs ?? nowMs;
+    const againMs = nowMs + Math.min(nowMs - firstMs, pauseMsMax);
+    undone.set(pairOf(move), { ...move, firstMs, againMs });
+  }
+}
+
+export function pairOf({ leader, successor }: Pick<Move, 'leader' | 'successor'>): string {
+  return `${leader}/${successor}`;
+}
+
+/** True while a move that was not done waits to be tried again. */
+export function isPausing({ undone }: MovesState, nowMs: number): boolean {
+  return [...undone.values()].some(({ againMs }) => nowMs < againMs);
+}
