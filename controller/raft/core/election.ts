@@ -35,6 +35,8 @@ import { type Configuration, isMajority, isVoterIn, type VoterId } from './voter
 
 /** Of the election timeout: how soon a member stands where it is plain that nobody leads. */
 const soonShare = 0.1;
+/** A candidate waits up to so many times as long for its votes as the first one after a leader. */
+const patienceMax = 4;
 
 /** The election is due: stands, if it may. */
 export function campaign(turn: Turn, reason: 'timeout' | 'transfer'): void {
@@ -164,7 +166,8 @@ function stand(turn: Turn, isTransfer: boolean): void {
     leader: undefined,
     leaderHeardAt: Number.NEGATIVE_INFINITY,
     incoming: undefined,
-    electionDueAt: nextCampaignAt(turn),
+    // A vote takes two flushes in a row. Where that is longer than this wait, no term would ever have a leader.
+    electionDueAt: nextCampaignAt(turn, Math.min(term - log.last.term, patienceMax)),
   });
   tell(turn, {
     event: 'quorum-campaign',
@@ -202,10 +205,10 @@ function askOthers(turn: Turn, request: PreVoteRequest | VoteRequest): void {
  * An election that failed is tried again sooner than a silent leader is doubted; where nobody can lead
  * yet, sooner still: the voters of a formation come up at the same time, not at the same moment.
  */
-function nextCampaignAt(turn: Turn): number {
+function nextCampaignAt(turn: Turn, patience = 1): number {
   const { timing } = turn.state;
   const meanMs = timing.electionMs * (isUnled(turn.state) ? soonShare : 0.5);
-  return turn.now + Math.ceil(meanMs * (0.5 + turn.random));
+  return turn.now + Math.ceil(patience * meanMs * (0.5 + turn.random));
 }
 
 /** True where only the formation is known, which is term 1: nobody has stood for election yet. */
