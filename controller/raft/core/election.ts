@@ -79,9 +79,11 @@ export function onPreVoteRequest(turn: Turn, from: VoterId, request: PreVoteRequ
 
 export function onPreVoteResponse(turn: Turn, message: Envelope, answer: PreVoteResponse): void {
   adoptTerm(turn, message.term);
-  const { role } = turn.state;
-  if (role.kind !== 'pre-candidate' || answer.campaign !== turn.state.campaign) return;
-  if (!answer.isGranted) return;
+  const { role, campaign: attempt, timing } = turn.state;
+  if (role.kind !== 'pre-candidate' || !answer.isGranted) return;
+  // Too late to count. The answer to this attempt takes as long, and has to be waited for.
+  if (answer.campaign !== attempt)
+    return patch(turn, { electionDueAt: turn.now + timing.electionMs });
   const granted = new Set(role.granted).add(message.from);
   patch(turn, { role: { ...role, granted } });
   maybeStand(turn);
