@@ -96,10 +96,16 @@ function noteOutcome(
   } else if (after.leader !== move.leader || after.successor !== undefined) return;
   else if (stayingReplicas(after).includes(successor)) {
     missed.add(successor);
-    const firstMs = undone.get(pairOf(move))?.firstMs ?? nowMs;
-    const againMs = nowMs + Math.min(nowMs - firstMs, pauseMsMax);
-    undone.set(pairOf(move), { ...move, firstMs, againMs });
+    undone.set(pairOf(move), undoneAfter(undone.get(pairOf(move)), move, nowMs));
   }
+}
+
+function undoneAfter(last: Undone | undefined, move: Move, nowMs: number): Undone {
+  if (last === undefined) return { ...move, firstMs: nowMs, againMs: nowMs };
+  // A balance asks without regard to the pause: if that began a new one each time, a drain would never have its turn.
+  if (move.sinceMs < last.againMs) return { ...last, ...move };
+  const { firstMs } = last;
+  return { ...move, firstMs, againMs: nowMs + Math.min(nowMs - firstMs, pauseMsMax) };
 }
 
 export function pairOf({ leader, successor }: Pick<Move, 'leader' | 'successor'>): string {
