@@ -101,7 +101,9 @@ function noteOutcome(
 }
 
 function undoneAfter(last: Undone | undefined, move: Move, nowMs: number): Undone {
-  if (last === undefined) return { ...move, firstMs: nowMs, againMs: nowMs };
+  // What failed long ago says nothing of how long this will.
+  if (last === undefined || move.sinceMs > last.againMs + pauseMsMax)
+    return { ...move, firstMs: nowMs, againMs: nowMs };
   // A balance asks without regard to the pause: if that began a new one each time, a drain would never have its turn.
   if (move.sinceMs < last.againMs) return { ...last, ...move };
   const { firstMs } = last;

@@ -41,3 +41,12 @@ it.each([
   intend(world, 'drain');
   expect(asksWithin(world, 4 * balanceMs)).toBeGreaterThan(1);
 });
+
+it('a drain is tried again at once where the move before it failed long ago', () => {
+  const world = twoBrokers();
+  intend(world, 'drain');
+  intend(world, 'serve');
+  asksWithin(world, 2 * balanceMs);
+  intend(world, 'drain');
+  expect(asksWithin(world, moveTimeoutMs)).toBe(1);
+});
