@@ -114,7 +114,8 @@ export function pairOf({ leader, successor }: Pick<Move, 'leader' | 'successor'>
   return `${leader}/${successor}`;
 }
 
-/** True while a move that was not done waits to be tried again. */
-export function isPausing({ undone }: MovesState, nowMs: number): boolean {
-  return [...undone.values()].some(({ againMs }) => nowMs < againMs);
+/** When the next pause is over; infinite where none runs. */
+export function pauseEndsMs({ undone }: MovesState, nowMs: number): number {
+  const ends = [...undone.values()].map(({ againMs }) => againMs);
+  return Math.min(...ends.filter((endMs) => nowMs < endMs));
 }

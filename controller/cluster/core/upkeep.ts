@@ -14,7 +14,7 @@ import { createFences, type FencesState, fence } from './fencing.ts';
 import { decideRemovals } from './intents.ts';
 import { decideInternalReplicas } from './internal-replicas.ts';
 import { decideBalance, decideDrains, decideMoveTimeouts } from './moves.ts';
-import { createMoves, followMoves, isPausing, type MovesState } from './moves-state.ts';
+import { createMoves, followMoves, type MovesState, pauseEndsMs } from './moves-state.ts';
 import {
   createRounds,
   dueRounds,
@@ -51,6 +51,8 @@ export interface UpkeepState {
   balancedMs: number;
   /** Brokers that go had nothing left to be moved here, or nobody who could take it. */
   waitsOn: MetadataImage | undefined;
+  /** The end of a pause, at which there may be something though the image is the same. */
+  waitsUntilMs: number;
 }
 
 export const defaultUpkeep: UpkeepOptions = {
@@ -75,6 +77,7 @@ export function createUpkeep(options: UpkeepOptions): UpkeepState {
     moves,
     balancedMs: 0,
     waitsOn: undefined,
+    waitsUntilMs: Infinity,
   };
 }
 
@@ -95,7 +98,7 @@ export function isUpkeepDue(upkeep: UpkeepState, image: MetadataImage, nowMs: nu
   const isGoing = image.brokers
     .values()
     .some(({ state, intent }) => state === 'stopping' || intent !== 'serve');
-  if (isGoing && image !== upkeep.waitsOn) return true;
+  if (isGoing && (image !== upkeep.waitsOn || nowMs >= upkeep.waitsUntilMs)) return true;
   return expiredSessions(sessions, image).length > 0;
 }
 
@@ -112,7 +115,8 @@ export function decideUpkeep(
     () => decideDrains(upkeep.moves, image, nowMs),
     () => decideRemovals(image, upkeep.options.reassignmentsMax),
     () => {
-      upkeep.waitsOn = isPausing(upkeep.moves, nowMs) ? undefined : image;
+      upkeep.waitsOn = image;
+      upkeep.waitsUntilMs = pauseEndsMs(upkeep.moves, nowMs);
       return maybeBalance(upkeep, image, nowMs);
     },
   ];

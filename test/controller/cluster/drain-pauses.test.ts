@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
-import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
+import { defaultUpkeep, isUpkeepDue } from '../../../controller/cluster/core/upkeep.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { DecisionWorld } from './decision-world.ts';
 
@@ -49,4 +49,13 @@ it('a drain is tried again at once where the move before it failed long ago', ()
   asksWithin(world, 2 * balanceMs);
   intend(world, 'drain');
   expect(asksWithin(world, moveTimeoutMs)).toBe(1);
+});
+
+it('no partition is looked at for a drain that pauses', () => {
+  const world = twoBrokers();
+  intend(world, 'drain');
+  asksWithin(world, 4 * moveTimeoutMs);
+  expect(world.partition('orders').successor).toBeUndefined();
+  expect(isUpkeepDue(world.upkeep, world.image, world.nowMs)).toBe(false);
+  expect(asksWithin(world, 5 * moveTimeoutMs)).toBe(1);
 });
