@@ -12,26 +12,46 @@
  * while there are no ticks, as for a follower that is away and out of the in-sync set.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
-import type { Leader, PartitionState, Progress } from './state.ts';
+import type { Leader, Mark, PartitionState, Progress } from './state.ts';
+
+/**
+ * So many marks are spread over the time that a member may lag, and a lag is overstated by the time between two.
+ * With one alone, set when the last is reached, a follower would be removed for half of what it may lag.
+ */
+const marksMax = 8;
+
+export const noMarks: readonly Mark[] = [];
 
 /** Moves each follower's caught-up time along. Once per tick, so times are exact to a tick. */
 export function updateLag(state: PartitionState, leader: Leader): void {
   const { end } = state.log;
   const { servedMs, nowMs } = leader;
+  const apartMs = (state.metadata?.settings.lagTimeMaxMs ?? Infinity) / marksMax;
   for (const progress of leader.followers.values()) {
-    const stored = progress.storedEnd ?? -1;
     if (progress.phase === 'closed' && state.rules.lagsWithoutStream) continue;
+    if ((progress.storedEnd ?? -1) >= end) {
+      progress.caughtUpMs = servedMs;
+      progress.behindSinceMs = undefined;
+      progress.marks = noMarks;
+      continue;
+    }
     // Not since the tick before: a partition at rest has none.
-    const sinceMs = progress.behindSinceMs ?? nowMs;
-    const reachedMs = stored < progress.mark ? sinceMs : Math.max(sinceMs, progress.markClockMs);
-    progress.behindSinceMs = stored >= end ? undefined : reachedMs;
-    if (stored >= end) progress.caughtUpMs = servedMs;
-    else if (stored < progress.mark) continue;
-    else if (progress.markMs > progress.caughtUpMs) progress.caughtUpMs = progress.markMs;
-    progress.mark = end;
-    progress.markMs = servedMs;
-    progress.markClockMs = nowMs;
+    progress.behindSinceMs ??= nowMs;
+    passMarks(progress);
+    const { marks } = progress;
+    const dueMs = (marks.at(-1)?.servedMs ?? -Infinity) + apartMs;
+    if (marks.length < marksMax && dueMs <= servedMs)
+      progress.marks = [...marks, { end, servedMs, nowMs }];
   }
+}
+
+function passMarks(progress: Progress): void {
+  const { marks, storedEnd = -1, behindSinceMs: sinceMs = -Infinity } = progress;
+  const reached = marks.findLast(({ end }) => end <= storedEnd);
+  if (reached === undefined) return;
+  progress.caughtUpMs = reached.servedMs;
+  progress.behindSinceMs = Math.max(sinceMs, reached.nowMs);
+  progress.marks = marks.filter(({ end }) => end > storedEnd);
 }
 
 /** For how long a member has lacked something that the leader had, or has had no stream. */

@@ -8,7 +8,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { compareTail } from './divergence.ts';
 import type { Effect, OpenAnswer } from './effects.ts';
 import type { FollowerClosed, FollowerOpened, FollowerReported } from './inputs.ts';
-import { behindSinceMs } from './lag.ts';
+import { behindSinceMs, noMarks } from './lag.ts';
 import { advance } from './leader.ts';
 import type { PartitionMetadata } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
@@ -45,9 +45,7 @@ export function onFollowerOpened(
     logStart: 0,
     joinsAt: role.semiSync.acknowledgedEnd,
     caughtUpMs: before?.caughtUpMs ?? role.servedMs,
-    mark: before?.mark ?? state.log.end,
-    markMs: before?.markMs ?? role.servedMs,
-    markClockMs: before?.markClockMs ?? role.nowMs,
+    marks: before?.marks ?? noMarks,
     chase: undefined,
   });
   role.unheard = role.unheard.filter((node) => node !== follower);

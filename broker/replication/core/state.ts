@@ -144,15 +144,19 @@ export interface Progress {
    * may have been counted for any of it, so it joins the ISR only once it has stored that much again.
    */
   readonly joinsAt: Offset;
-  /** In served time: when it last had all that the leader had had at `mark`. */
+  /** In served time: the last moment of which it is known to have all that the leader had then. */
   caughtUpMs: number;
-  /** The leader's end at `markMs`; reaching it moves `caughtUpMs` there. */
-  mark: Offset;
-  markMs: number;
-  /** The same moment by the node's clock. */
-  markClockMs: number;
+  /** Those that it has not reached, oldest first. Reaching one moves `caughtUpMs` there. */
+  marks: readonly Mark[];
   /** Outside the in-sync set: the watermark of a moment in served time, until it has stored that much. */
   chase: { readonly end: Offset; readonly sinceMs: number } | undefined;
+}
+
+/** The leader's end at a moment, in served time and by the node's clock. */
+export interface Mark {
+  readonly end: Offset;
+  readonly servedMs: number;
+  readonly nowMs: number;
 }
 
 /** The committed in-sync set and semi-sync members, under the partition epoch that compares and sets. */

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
   answerProposal,
@@ -111,6 +112,37 @@ test('a member that is always a little behind stays: it lags by the age of what 
     report(state, 3, second - 1);
     expect(proposals(tick(state, second * 1_000, 1_000))).toEqual([]);
   }
+});
+
+/** A record every 100 ms for a minute, which node 3 stores so much later. The lag for which it is removed. */
+function removedWith(lateMs: number): number | undefined {
+  const state = leader();
+  for (let written = 1; written <= 600; written++) {
+    produce(state, { acks: 'none' });
+    report(state, 2, written);
+    report(state, 3, Math.max(0, written - lateMs / 100));
+    const [event] = events(tick(state, written * 100, 100));
+    if (event?.event === 'isr-shrink-proposed') return event.evidence[0]?.lagMs;
+  }
+  return undefined;
+}
+
+test.each([
+  [2_600, undefined],
+  [4_300, undefined],
+  [5_100, 5_100],
+])('one that is always %i ms behind is not taken to lag by twice that', (lateMs, lagMs) => {
+  expect(removedWith(lateMs)).toBe(lagMs);
+});
+
+test('what is noted for one that has stopped does not grow with the writes', () => {
+  const state = leader({ isr: nodes(1, 2) });
+  const sizes = Array.from({ length: 100 }, (_, second) => {
+    produce(state, { acks: 'none' });
+    tick(state, second * 1_000, 1_000);
+    return state.role.kind === 'leader' && state.role.followers.get(nodeId(3))?.marks.length;
+  });
+  expect([sizes[20], sizes[99]]).toEqual([8, 8]);
 });
 
 test('one that had everything begins to lag with the next write, however long nothing was written', () => {
