@@ -69,6 +69,15 @@ it('a reader that follows waits for a leader to say where to go on behind what i
   expect(texts).toEqual(numbers(0, 10));
 });
 
+it('one that has an end fails instead, for want of a leader', async () => {
+  const { cluster, topic, hw } = await ordersCluster();
+  await write({ cluster, hw }, 0, 10);
+  cluster.elect(topic, 0, undefined);
+  const beyond = { topic: 'orders', from: { offset: 50n }, to: { offset: 60n }, readFrom: 2 };
+  const { failed } = collect(hw, { ...beyond, onOutOfRange: 'earliest' });
+  expect((await cluster.run(rejection(failed), 40_000)).code).toBe('LEADER_NOT_AVAILABLE');
+});
+
 it('what neither a replica nearby nor the leader keeps is told, and not asked for without end', async () => {
   const { cluster, topic, hw } = await ordersCluster();
   await write({ cluster, hw }, 0, 20);
