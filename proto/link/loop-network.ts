@@ -18,7 +18,7 @@ export function createLoopNetwork(clock: Clock, accept: (wire: Wire) => WireHand
       near.join(far, handlers);
       clock.soon(() => {
         far.join(near, accept(far));
-        handlers.onOpen();
+        near.opened();
       });
       return near;
     },
@@ -55,6 +55,11 @@ class LoopEnd implements Wire {
   destroy(): void {
     this.#handlers = undefined;
     this.#clock.soon(() => this.#other?.closedByOther());
+  }
+
+  /** Not told where it was closed meanwhile: its link would wait for a hello again. */
+  opened(): void {
+    this.#handlers?.onOpen();
   }
 
   arrived(bytes: Buffer): void {

@@ -58,6 +58,16 @@ test('streams that come and go faster than their frames leave do not cost the ot
   await world.until(() => accepted[0]?.seen.frames.length === 1 && later.opened.length === 1);
 });
 
+test('an endpoint that is closed while it dials itself leaves no timer behind', async () => {
+  const a = await world.node(1);
+  const seen = recorder();
+  a.endpoint.open(a.address, 'control', seen);
+  await world.time.complete(a.endpoint.close(), 100);
+  await world.settle();
+  expect(seen.closed).toEqual(['local']);
+  expect(world.time.isIdle).toBe(true);
+});
+
 test.each(['the peer is heard again', 'the endpoint is closed'])(
   'the wire of a silent link stays open until %s',
   async (ending) => {
