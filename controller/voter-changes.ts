@@ -27,7 +27,7 @@ import type { LinkEndpoint, PeerAddress } from '../proto/ports/link.ts';
 import type { Logger } from '../proto/ports/logger.ts';
 import { decideVoters } from './cluster/core/cluster-facts.ts';
 import type { Outcome } from './cluster/core/decision.ts';
-import { rememberedAnswer, remembering } from './cluster/core/requests.ts';
+import { rememberedAnswer, remembering, requestIdRefusal } from './cluster/core/requests.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
 import { type Voter, voterId } from './raft/core/voter.ts';
 import type { Quorum } from './raft/driver.ts';
@@ -96,6 +96,9 @@ export class VoterChanges {
     const before = rememberedAnswer(image(), request.requestId);
     if (before !== undefined) return before.revision;
     if (!quorum.status.isActive) throw notActive();
+    // Where the id is remembered it is too late for a refusal.
+    const refusal = requestIdRefusal(request.requestId);
+    if (refusal !== undefined) throw new HighwaterError(refusal.code, refusal.message);
     if (request.remove) await this.#remove(request.nodeId);
     else await quorum.addVoter(await this.#voterAt(request));
     const noted = await queue.decide((present) => this.#remembered(present, request));

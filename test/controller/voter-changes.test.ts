@@ -4,6 +4,7 @@ import { DecisionQueue } from '../../controller/decision-queue.ts';
 import { VoterChanges } from '../../controller/voter-changes.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { invariant } from '../../proto/model/invariant.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { silentLogger } from '../../proto/ports/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from '../proto/link/memory-world.ts';
 import { loneController } from './lone-controller.ts';
@@ -110,16 +111,27 @@ it('a voter change that is asked again under its id is not made again', async ()
   expect(active.member.quorum.status.voters.length).toBe(3);
 });
 
+it('a voter change that is refused for its request id is not made', async () => {
+  const active = leader();
+  const other = members.find(({ member }) => member !== active)?.member;
+  const refused = remove(other, 'x'.repeat(limits.clientIdBytesMax + 1));
+  await expect(refused).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
+  expect(active?.quorum.status.voters).toHaveLength(3);
+});
+
 function leader(): LinkedMember | undefined {
   return leaderOf(members.map(({ member }) => member));
 }
 
 /** As `highwater cluster voters remove` has it done by the active controller. */
-async function remove(removed: Pick<LinkedMember, 'voter'> | undefined): Promise<void> {
+async function remove(
+  removed: Pick<LinkedMember, 'voter'> | undefined,
+  requestId = '',
+): Promise<void> {
   invariant(removed !== undefined, 'somebody leads');
   const { path, request } = adminService.changeVoter;
   const { nodeId } = removed.voter;
-  const message = { requestId: '', nodeId, remove: true, address: '' };
+  const message = { requestId, nodeId, remove: true, address: '' };
   await world.time.complete(ask(path, Buffer.concat(request.encode(message))), 10_000);
 }
 

@@ -6,7 +6,7 @@ import type { MetadataImage, RememberedRequest } from '../../../proto/metadata/i
 import { record } from '../../../proto/metadata/records.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import { type Outcome, refused } from './decision.ts';
+import { type Outcome, type Refused, refused } from './decision.ts';
 
 /** The answer that was given to this request; undefined: it was not applied, or long ago. */
 export function rememberedAnswer(
@@ -27,15 +27,17 @@ export function remembering<Response>(
   wasDone = false,
 ): Outcome<Response> {
   if (outcome.kind === 'refused' || requestId === '') return outcome;
-  if (requestId.length > limits.clientIdBytesMax) {
-    const expected = `expected up to ${limits.clientIdBytesMax}`;
-    return refused(
-      'INVALID_REQUEST',
-      `a request id of ${requestId.length} characters; ${expected}`,
-    );
-  }
+  const refusal = requestIdRefusal(requestId);
+  if (refusal !== undefined) return refusal;
   const isChange = wasDone || outcome.records.length > 0;
   if (!isChange || answer.length > limits.requestAnswerBytesMax) return outcome;
   const done = record('requestDone', { requestId, answer, revision: revision(0) });
   return { ...outcome, records: [...outcome.records, done] };
+}
+
+/** Undefined for an id that can be remembered. */
+export function requestIdRefusal(requestId: string): Refused | undefined {
+  if (requestId.length <= limits.clientIdBytesMax) return undefined;
+  const expected = `expected up to ${limits.clientIdBytesMax}`;
+  return refused('INVALID_REQUEST', `a request id of ${requestId.length} characters; ${expected}`);
 }
