@@ -101,8 +101,13 @@ export class VoterChanges {
     if (refusal !== undefined) throw new HighwaterError(refusal.code, refusal.message);
     if (request.remove) await this.#remove(request.nodeId);
     else await quorum.addVoter(await this.#voterAt(request));
-    const noted = await queue.decide((present) => this.#remembered(present, request));
-    return noted.revision;
+    try {
+      return (await queue.decide((present) => this.#remembered(present, request))).revision;
+    } catch (cause) {
+      // As where this controller has removed itself. A refusal would say that nothing was changed.
+      const text = 'the quorum has changed its voters, and that is not noted in the metadata yet';
+      throw new HighwaterError('OUTCOME_UNKNOWN', text, { cause });
+    }
   }
 
   /**

@@ -119,6 +119,15 @@ it('a voter change that is refused for its request id is not made', async () => 
   expect(active?.quorum.status.voters).toHaveLength(3);
 });
 
+it('a controller that has removed itself does not say that nothing was changed', async () => {
+  const active = leader();
+  await expect(remove(active)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  await world.until(() => leader() !== undefined);
+  expect(leader()?.quorum.status.voters).toHaveLength(2);
+  // The broker asks its successor.
+  await remove(active);
+});
+
 function leader(): LinkedMember | undefined {
   return leaderOf(members.map(({ member }) => member));
 }
@@ -144,6 +153,7 @@ function ask(path: string, request: Buffer): Promise<Buffer> {
 
 function changesOf({ node, member }: (typeof members)[number]): VoterChanges {
   const { machine, ground } = loneController();
+  Object.defineProperty(ground, 'isActive', { get: () => member.quorum.isActive });
   return new VoterChanges({
     named: [],
     self: member.voter,
