@@ -1,7 +1,8 @@
 /** The metrics of a node: read from its parts when they are asked for, so that they cost nothing before. */
-import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { partitionsOn } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
+import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { watchLoop } from '../metrics/loop-delay.ts';
 import { MetricsRegistry } from '../metrics/registry.ts';
 import type { MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import { isDegraded } from '../replication/core/semi-sync.ts';
@@ -29,7 +30,7 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   registry.gauge(
     'highwater_event_loop_delay_p99_ms',
     'Delay of the event loop since the last scrape, 99th percentile.',
-    () => delayMs(delay),
+    delay,
   );
   registry.gauge('highwater_resident_bytes', 'Resident memory of the process.', () =>
     process.memoryUsage.rss(),
@@ -84,34 +85,18 @@ function addMaintenanceTotals(registry: MetricsRegistry, source: NodeMetricsSour
 
 /** The 99th percentile since the last call, milliseconds; for the dashboard, which asks often. */
 export function loopDelayMs(): number {
-  recent ??= monitor();
-  return delayMs(recent);
+  recent ??= watchLoop(nodeClock);
+  return recent();
 }
 
-/** How often the loop is looked at: a histogram shows this much where there is no delay. */
-const resolutionMs = 100;
+let recent: (() => number) | undefined;
 
-/** The 99th percentile since it was last asked for. */
-function delayMs(histogram: IntervalHistogram): number {
-  const p99 = histogram.percentile(99) / 1e6 - resolutionMs;
-  histogram.reset();
-  return Number.isFinite(p99) ? Math.max(0, p99) : 0;
-}
+/** One for the process, however many nodes it runs, and by its own time, whatever theirs is. */
+let measured: (() => number) | undefined;
 
-let recent: IntervalHistogram | undefined;
-
-/** One for the process, however many nodes it runs. */
-let measured: IntervalHistogram | undefined;
-
-function loopDelay(): IntervalHistogram {
-  measured ??= monitor();
+function loopDelay(): () => number {
+  measured ??= watchLoop(nodeClock);
   return measured;
-}
-
-function monitor(): IntervalHistogram {
-  const histogram = monitorEventLoopDelay({ resolution: resolutionMs });
-  histogram.enable();
-  return histogram;
 }
 
 function addPartitionGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
