@@ -105,6 +105,24 @@ it('each replica that leaves an in-sync set, or joins it, is counted by one node
   expect(await counts()).toEqual([1, 0]);
 });
 
+it('the last member of an in-sync set that dies is counted by a broker that lives', async () => {
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
+  const [alone, ...others] = cluster.brokers as [SimNode, SimNode, SimNode];
+  await world.time.complete(client.admin.createTopic({ name: 't', assignment: [[2]] }), 30_000);
+  const metric = scraperOf(world);
+  const shrinks = async () => [
+    await metric(others[0], 'isr_shrinks_total'),
+    await metric(others[1], 'isr_shrinks_total'),
+  ];
+  expect(await shrinks()).toEqual([0, 0]);
+  alone.kill();
+  await world.time.advance(3_000);
+  expect(await shrinks()).toEqual([1, 0]);
+});
+
 it('a follower that stands still lags by the bytes that it lacks, which wait in its queue', async () => {
   const { time, leader, follower, send, metric } = await withTopic();
   const lag = (node: number) =>
