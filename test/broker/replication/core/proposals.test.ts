@@ -154,3 +154,11 @@ test('one that had everything begins to lag with the next write, however long no
   expect(proposals(tick(state, 14_000, 5_000))).toEqual([]);
   expect(proposals(tick(state, 14_001, 1))).toMatchObject([{ isr: [{ nodeId: 1 }] }]);
 });
+
+test('a change of the partition that leaves its sets as they were is not told as one of them', () => {
+  const state = leader();
+  expect(events(take(state, committed(2)))).toEqual([]);
+  expect(events(take(state, committed(3, { isr: nodes(1, 2) })))).toMatchObject([
+    { event: 'isr-changed', isr: [1, 2] },
+  ]);
+});
