@@ -8,8 +8,9 @@ import {
   type DescribeClusterResponse,
   type DescribeTopicResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { topicNamed } from '../../proto/metadata/image.ts';
+import { type MetadataImage, topicNamed } from '../../proto/metadata/image.ts';
 import { minimumOf } from '../../proto/metadata/partition-fault.ts';
+import type { PartitionState } from '../../proto/metadata/records.ts';
 import { internalPrefix } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
@@ -124,7 +125,8 @@ async function describeTopic(
   { source, partitions }: AdminServiceOptions,
   name: string,
 ): Promise<DescribeTopicResponse> {
-  const topic = topicNamed(source.image, name);
+  const { image } = source;
+  const topic = topicNamed(image, name);
   if (topic === undefined) throw absence(partitions, name);
   const { topicId } = topic;
   const [first] = topic.partitions.values();
@@ -147,11 +149,7 @@ async function describeTopic(
         } = state;
         const found = partitions.find({ topicId, topic: name, partition });
         const progress = found.kind === 'hosted' ? await measuredProgressOf(found.replica) : [];
-        // Who has answered what is known to the controllers alone.
-        const waitingFor =
-          leader === undefined
-            ? `an election: ${replicas.join(', ')} are asked; cluster elect ${name}/${partition} --dry-run tells what they have`
-            : '';
+        const waitingFor = waitOf(image, name, state);
         return {
           partition,
           leader,
@@ -175,4 +173,16 @@ async function describeTopic(
       meaning: row.meaning,
     })),
   };
+}
+
+/** What a partition waits for; empty if nothing. */
+function waitOf({ brokers }: MetadataImage, name: string, state: PartitionState): string {
+  const { partition, leader, replicas, adding, isr } = state;
+  // Who has answered what is known to the controllers alone.
+  if (leader === undefined)
+    return `an election: ${replicas.join(', ')} are asked; cluster elect ${name}/${partition} --dry-run tells what they have`;
+  const behind = adding
+    .filter((node) => !isr.includes(node))
+    .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));
+  return behind.length === 0 ? '' : `a move: ${behind.join(', ')} to catch up`;
 }

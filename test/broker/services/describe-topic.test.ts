@@ -5,8 +5,14 @@ import type { PartitionTable } from '../../../broker/partitions/partition-table.
 import { registerAdmin } from '../../../broker/services/admin-service.ts';
 import { describeCluster } from '../../../broker/services/describe-cluster.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
+import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
+import {
+  after,
+  registered as registration,
+  state,
+  topicWith,
+} from '../../proto/metadata/metadata-builders.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
@@ -85,11 +91,19 @@ it('a broker that has just started denies no topic', async () => {
 });
 
 it('a partition without a leader tells how to see what its replicas have', async () => {
+  const leaderless = state([1, 2], { leader: undefined, roundPurpose: 'operator' });
+  expect(await waitOf(leaderless)).toContain('cluster elect orders/0 --dry-run');
+});
+
+it('a partition that moves tells for whom it waits, and of a broker that cannot catch up', async () => {
+  const moving = { ...state([1, 2, 3]), isr: [nodeId(1)], adding: [nodeId(2), nodeId(3)] };
+  expect(await waitOf(moving, registration(3))).toBe('a move: 2, 3 (fenced) to catch up');
+});
+
+async function waitOf(partition: PartitionState, ...before: MetadataRecord[]) {
   bed = new MemoryBed();
   const source = new KnownMetadata();
-  source.take(
-    after(source.image, topicWith(state([1, 2], { leader: undefined, roundPurpose: 'operator' }))),
-  );
+  source.take(after(source.image, ...before, topicWith(partition)));
   registerAdmin(bed.server, {
     source,
     partitions: {
@@ -104,5 +118,5 @@ it('a partition without a leader tells how to see what its replicas have', async
   const channel = await bed.start();
   const call = channel.unary(adminService.describeTopic, { name: 'orders' }, { deadlineMs: 1_000 });
   const { partitions } = await bed.time.complete(call, 1_000);
-  expect(partitions[0]?.waitingFor).toContain('cluster elect orders/0 --dry-run');
-});
+  return partitions[0]?.waitingFor;
+}
