@@ -177,10 +177,12 @@ async function describeTopic(
 
 /** What a partition waits for; empty if nothing. */
 function waitOf({ brokers }: MetadataImage, name: string, state: PartitionState): string {
-  const { partition, leader, replicas, adding, isr } = state;
-  // Who has answered what is known to the controllers alone.
-  if (leader === undefined)
-    return `an election: ${replicas.join(', ')} are asked; cluster elect ${name}/${partition} --dry-run tells what they have`;
+  const { partition, leader, adding, isr, elr } = state;
+  if (leader === undefined) {
+    const which = isr.length + elr.length === 0 ? 'an unclean election' : 'an election';
+    // Who has answered what is known to the controllers alone.
+    return `${which}: cluster elect ${name}/${partition} --dry-run tells what each replica has`;
+  }
   const behind = adding
     .filter((node) => !isr.includes(node))
     .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));

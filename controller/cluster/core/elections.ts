@@ -119,13 +119,15 @@ function waitingEvent(
   return {
     kind: 'round-waiting',
     subject: subjectOf(hosted),
-    reason: whyUndecided(verdict),
+    reason: whyUndecided(hosted.partition, verdict),
     evidence: { waitingFor, answers: answersText(round), leaderEpoch: round.leaderEpoch },
   };
 }
 
-function whyUndecided(verdict: Undecided): string {
+function whyUndecided({ isr, elr }: PartitionState, verdict: Undecided): string {
   if (verdict.kind === 'grace') return 'others may have what the replicas that answered lack';
+  if (isr.length + elr.length === 0)
+    return 'no replica is known to have all that was acknowledged: only an unclean election goes on';
   const { lacksEligible, lacksSemiSync } = verdict;
   const why = [
     ...(lacksEligible ? ['no eligible replica has answered'] : []),

@@ -92,7 +92,12 @@ it('a broker that has just started denies no topic', async () => {
 
 it('a partition without a leader tells how to see what its replicas have', async () => {
   const leaderless = state([1, 2], { leader: undefined, roundPurpose: 'operator' });
-  expect(await waitOf(leaderless)).toContain('cluster elect orders/0 --dry-run');
+  expect(await waitOf(leaderless)).toMatch(/^an election: cluster elect orders\/0 --dry-run/);
+});
+
+it('and where no replica is eligible, that waiting alone will not give it one', async () => {
+  const hopeless = state([1, 2], { leader: undefined, roundPurpose: 'operator', isr: [] });
+  expect(await waitOf(hopeless)).toMatch(/^an unclean election: /);
 });
 
 it('a partition that moves tells for whom it waits, and of a broker that cannot catch up', async () => {

@@ -58,6 +58,15 @@ describe('a round in which nobody answers any more', () => {
     leaderAfter(world, 0);
     expect(told()).toMatchObject([{ waitingFor: '2,3' }, { waitingFor: '3' }]);
   });
+
+  it('says that only an unclean election goes on once no replica is eligible', () => {
+    const world = leaderless();
+    for (const id of [1, 2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
+    leaderAfter(world, 2000);
+    expect(world.events.findLast(({ kind }) => kind === 'round-waiting')?.reason).toContain(
+      'only an unclean election goes on',
+    );
+  });
 });
 
 describe('a round', () => {
