@@ -1,4 +1,5 @@
 /** Where the metrics of a node are read. */
+import { silentVoters } from '../../controller/raft/status.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -22,6 +23,8 @@ export interface NodeMetricsSource {
   space(): LogMaintenance['space'] | undefined;
   isReady(): boolean;
   isController(): boolean;
+  /** Voters that have not answered for so long; 0 where this node does not lead the quorum. */
+  silentVoters(forMs: number): number;
   /** Whether it hears of the cluster's changes. */
   isInTouch(): boolean;
   /** Undefined on a node without TLS. */
@@ -58,6 +61,8 @@ export function metricsSource(
     space: () => broker?.table?.maintenance.space,
     isReady: () => readiness.isReady,
     isController: () => controller?.quorum.status.isActive ?? false,
+    silentVoters: (forMs) =>
+      controller === undefined ? 0 : silentVoters(controller.quorum.status, forMs),
     isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
     certificateExpiresMs: () => certificates?.current.expiresMs,
     traffic: () => traffic,

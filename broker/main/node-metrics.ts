@@ -17,16 +17,7 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   registry.gauge('highwater_ready', 'Whether the node serves: 1 or 0.', () =>
     Number(source.isReady()),
   );
-  registry.gauge(
-    'highwater_active_controller',
-    'Whether this node is the active controller: 1 or 0.',
-    () => Number(source.isController()),
-  );
-  registry.gauge(
-    'highwater_in_touch_with_controllers',
-    'Whether a majority of the controllers answers this node: 1 or 0. At 0 the gauges of partitions stand still.',
-    () => Number(source.isInTouch()),
-  );
+  addQuorumGauges(registry, source);
   registry.gauge(
     'highwater_event_loop_delay_p99_ms',
     'Delay of the event loop since the last scrape, 99th percentile.',
@@ -54,6 +45,25 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   addDiskGauges(registry, source);
   addMaintenanceTotals(registry, source);
   return registry;
+}
+
+function addQuorumGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
+  registry.gauge(
+    'highwater_active_controller',
+    'Whether this node is the active controller: 1 or 0.',
+    () => Number(source.isController()),
+  );
+  registry.gauge(
+    'highwater_in_touch_with_controllers',
+    'Whether a majority of the controllers answers this node: 1 or 0. At 0 the gauges of partitions stand still.',
+    () => Number(source.isInTouch()),
+  );
+  // One whose directory was emptied is ready and follows as a broker: nothing else would show that a vote is missing.
+  registry.gauge(
+    'highwater_voters_silent',
+    'At the active controller: voters that have not answered for 5 s, as one that is down or has lost its storage.',
+    () => source.silentVoters(5_000),
+  );
 }
 
 /** Without a sample on a node that has no logs: 0 free bytes would be an alarm. */

@@ -7,6 +7,8 @@ import { configurationOf, configurationsInPlay } from './core/turn.ts';
 import { nodeIdOf, type Voter, type VoterId } from './core/voter.ts';
 
 export interface QuorumStatus {
+  /** When this was so, by the monotonic clock. */
+  readonly now: number;
   readonly role: 'follower' | 'pre-candidate' | 'candidate' | 'leader';
   readonly term: Term;
   /** The leader as far as it is known here. */
@@ -32,6 +34,7 @@ export function statusOf(state: RaftState, now: number, appliedIndex: LogIndex):
   const isLeader = role.kind === 'leader';
   const others = isLeader ? [...role.progress] : [];
   return {
+    now,
     role: role.kind,
     term: hard.term,
     leader: leader === undefined ? undefined : nodeIdOf(leader),
@@ -45,6 +48,11 @@ export function statusOf(state: RaftState, now: number, appliedIndex: LogIndex):
     progress: new Map(others.map(([id, { match }]) => [id, match] as const)),
     isDamaged: hard.damage !== undefined,
   };
+}
+
+/** Of a leader: how many of the other voters it has not heard for so long. */
+export function silentVoters({ voters, heardAt, now }: QuorumStatus, forMs: number): number {
+  return voters.filter(({ id }) => now - (heardAt.get(id) ?? now) > forMs).length;
 }
 
 /** True once the leader has applied what it committed in its own term. */

@@ -1,5 +1,6 @@
 /** What nodes tell their watchers during an incident. */
 import { expect, it } from 'vitest';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { calmCluster, clientOf, runningCluster } from './calm-cluster.ts';
 import { scraperOf } from './scraper.ts';
 import type { SimNode } from './sim-node.ts';
@@ -37,6 +38,27 @@ it('a node that is a controller only is ready once it takes part in the quorum, 
   expect(await metric(first, 'ready')).toBe(1);
   void first.running?.controller?.stop();
   expect(await metric(first, 'ready')).toBe(0);
+});
+
+it('a voter that is down is told as silent, and stays so where it comes back without its storage', async () => {
+  const both = 'broker,controller';
+  const { world, cluster } = await runningCluster([both, both, both], 8_000);
+  const metric = scraperOf(world);
+  const active = cluster.nodes.find(({ running }) => running?.controller?.quorum.isActive);
+  const other = cluster.nodes.find((node) => node !== active);
+  invariant(active !== undefined && other !== undefined, 'one of three is active');
+  const silentAfter = async (change: () => void) => {
+    change();
+    await world.time.advance(8_000);
+    return metric(active, 'voters_silent');
+  };
+  expect(await silentAfter(() => other.kill())).toBe(1);
+  expect(await silentAfter(() => other.start())).toBe(0);
+  expect(await metric(other, 'voters_silent')).toBe(0);
+  other.kill();
+  other.loseDisk();
+  expect(await silentAfter(() => other.start())).toBe(1);
+  expect(await metric(other, 'ready')).toBe(1);
 });
 
 it('a leader that died is told as a follower that lags, until it is back', async () => {
