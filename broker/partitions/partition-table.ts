@@ -132,19 +132,19 @@ export class PartitionTable {
         ? topic.partitions.values().map((after) => ({ before: undefined, after }))
         : topic.partitions.changesSince(was.partitions);
     for (const { before, after: partition } of changes) {
-      if (partition === undefined) continue;
-      const { partition: number } = partition;
-      const driver = this.find(topicId, number);
-      const isHosted = partition.replicas.includes(nodeId);
-      if (!isHosted) {
+      // It was moved away, or a lost quorum has forgotten that the partition was added.
+      if (partition?.replicas.includes(nodeId) !== true) {
         // Its log may be there without a driver, while it waits to be repaired.
-        if (before?.replicas.includes(nodeId) === true) gone.push({ topicId, partition: number });
-      } else if (driver === undefined) {
-        added.push({ topicId, partition: number });
-      } else {
+        if (before?.replicas.includes(nodeId)) gone.push({ topicId, partition: before.partition });
+        continue;
+      }
+      const key = { topicId, partition: partition.partition };
+      const driver = this.find(topicId, key.partition);
+      if (driver === undefined) added.push(key);
+      else {
         if (this.#mustLeave(driver, topic, partition)) {
           this.#takeOut(driver);
-          added.push({ topicId, partition: number });
+          added.push(key);
         }
         this.#tell(driver, topic, partition); // Also one that leaves: it resigns if it was elected.
       }

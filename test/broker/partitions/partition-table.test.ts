@@ -215,6 +215,25 @@ it('a log that a recovered quorum has forgotten is set aside, and not deleted', 
   table.stop();
 });
 
+it('so is that of a partition which it has forgotten of a topic that it knows', async () => {
+  const { world, table } = await tableOfNode2();
+  const known = after(clusterOf(1, 2, 3), topicWith(state([2])));
+  const key = { topicId: theTopic, partition: partitionNumber(1) };
+  const partitions = [state([2], { partition: key.partition })];
+  const grown = after(known, record('partitionsAdded', { topicId: theTopic, partitions }));
+  await world.run(table.start(grown));
+  world.directory.get(key)?.append([batch({ baseOffset: 0, epoch: 1 })]);
+  await world.settle();
+  const survivor = revision(known.revision + revisionLeap);
+  table.apply(replaySnapshot(survivor, snapshotRecords(known)).image);
+  await world.run(table.settled());
+  await world.settle();
+  expect([...table.drivers()].map(({ partition }) => partition)).toEqual([0]);
+  const kept = await world.run(world.disk.mount(world.clock).list('/data/quarantine'));
+  expect(kept).toEqual([expect.stringContaining(logName(key))]);
+  table.stop();
+});
+
 /** A step of an election after which the others are in sync. */
 function step(
   kind: 'roundOpened' | 'partitionElected',
