@@ -11,6 +11,7 @@ import {
   type WatchMetadataRequest,
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
+import { hasForgotten } from '../../proto/metadata/forgotten-history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -166,8 +167,9 @@ class MetadataStream {
     const factsText = JSON.stringify(facts);
     if (!this.#isAsked || (image === this.#told && factsText === this.#toldFacts)) return;
     if (this.#held > image.revision && factsText === this.#toldFacts) return;
+    // No change can say that partitions are gone from a topic, as those are that a lost quorum had added.
     const update =
-      this.#told === undefined
+      this.#told === undefined || hasForgotten(this.#told, image)
         ? snapshotUpdate(image, this.#wanted, facts)
         : deltaUpdate(this.#told, image, this.#wanted, facts);
     // A client that holds a later revision takes nothing of an earlier one. Later changes told on top of

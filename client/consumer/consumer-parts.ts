@@ -183,8 +183,9 @@ export class ConsumerParts {
     const owned = this.holder.readBy(cursor);
     if (owned === undefined) return;
     this.holder.stopReading(owned);
-    // A deleted topic leaves with the next assignment.
-    if (!this.#parts.metadata.view.topicsById.has(owned.topic.topicId)) return;
+    // A deleted topic leaves with the next assignment, and so does a partition that a lost quorum has forgotten.
+    const topic = this.#parts.metadata.view.topicsById.get(owned.topic.topicId);
+    if (topic?.partitions[owned.partition] === undefined) return;
     const { onOutOfRange } = this.settings;
     if (error.code === 'OFFSET_OUT_OF_RANGE' && onOutOfRange !== 'fail')
       void this.#restart(owned, onOutOfRange);

@@ -59,9 +59,8 @@ export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterV
   const topicsById = new Map(update.isSnapshot ? [] : view.topicsById);
   for (const id of update.deletedTopics) topicsById.delete(id);
   for (const topic of update.topics) {
-    // A large one comes in pieces.
-    const before = topicsById.get(topic.topicId) ?? view.topicsById.get(topic.topicId);
-    topicsById.set(topic.topicId, mergeTopic(before, topic));
+    // A large one comes in pieces. A snapshot keeps no partition of before: a lost quorum may have forgotten it.
+    topicsById.set(topic.topicId, mergeTopic(topicsById.get(topic.topicId), topic));
   }
   return {
     clusterId: update.clusterId === '' ? view.clusterId : update.clusterId,

@@ -121,12 +121,13 @@ export class Leaders {
 
   #assign(partition: PartitionProducer): void {
     const { view } = this.#options.metadata;
-    const { topicId } = partition.topic;
-    if (!view.topicsById.has(topicId)) {
-      this.#partitions.delete(partition);
-      partition.sender = undefined;
-      partition.failAll(new HighwaterError('UNKNOWN_TOPIC', `${partition.topic.name} was deleted`));
-      return;
+    const { topicId, name } = partition.topic;
+    const topic = view.topicsById.get(topicId);
+    if (topic === undefined)
+      return this.#drop(partition, new HighwaterError('UNKNOWN_TOPIC', `${name} was deleted`));
+    if (partition.partition >= topic.partitions.length) {
+      const message = `${name}/${partition.partition} was forgotten with a lost quorum`;
+      return this.#drop(partition, new HighwaterError('UNKNOWN_PARTITION', message));
     }
     const leader = leaderOf(view, topicId, partition.partition);
     // While there is none the last one is asked on: it may not have heard, and then nothing is lost.
@@ -141,6 +142,12 @@ export class Leaders {
     if (before !== undefined && before !== sender && partition.queue.inFlightCount > 0)
       this.#abandonLater(before, partition);
     partition.wake();
+  }
+
+  #drop(partition: PartitionProducer, error: HighwaterError): void {
+    this.#partitions.delete(partition);
+    partition.sender = undefined;
+    partition.failAll(error);
   }
 
   #abandonLater(before: LeaderSender, partition: PartitionProducer): void {

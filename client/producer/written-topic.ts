@@ -40,6 +40,8 @@ export class WrittenTopic {
   /** The metadata has changed: the topic may have grown, or have other settings. */
   refresh(view: TopicView): void {
     this.#view = view;
+    // Those that a lost quorum has forgotten: one that is added in their place is another.
+    this.#partitions.splice(view.partitions.length);
     for (const partition of this.#partitions) if (partition !== undefined) partition.topic = view;
   }
 

@@ -81,13 +81,16 @@ export function forgetLost(
     session.forget(topic.topicId, partition, keptTo);
 }
 
-/** Why there is nobody to ask any more: the topic is gone, or the replica that was named. */
+/** Why there is nobody to ask any more: the topic is gone, the partition, or the replica that was named. */
 export function whyGone(
   { topic, partition }: PartitionCursor,
   options: Pick<PartitionReadsOptions, 'readFrom' | 'level' | 'parts'>,
 ): HighwaterError | undefined {
   const known = options.parts.metadata.view.topicsById.get(topic.topicId);
   if (known === undefined) return new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`);
+  // One that the cursor's view of the topic lacks too has only just been added.
+  if (partition >= known.partitions.length && partition < topic.partitions.length)
+    return new HighwaterError('UNKNOWN_PARTITION', 'it was forgotten with a lost quorum');
   return missingReplica(known, partition, askedOf(options));
 }
 

@@ -18,7 +18,7 @@ export interface ImageDelta {
 
 export interface TopicDelta {
   readonly topic: TopicImage;
-  /** Partitions that are there and were not, or not so. Partitions never go alone. */
+  /** Partitions that are there and were not, or not so. Those that a lost quorum has forgotten are not told. */
   readonly partitions: readonly PartitionChange[];
 }
 
