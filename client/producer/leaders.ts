@@ -21,6 +21,8 @@ export interface LeadersOptions {
   readonly expire: (nowMs: number) => boolean;
   /** Nothing waits for an answer. */
   readonly calm: () => void;
+  /** A partition has left the metadata. */
+  readonly dropped: () => void;
 }
 
 export class Leaders {
@@ -146,6 +148,7 @@ export class Leaders {
 
   #drop(partition: PartitionProducer, error: HighwaterError): void {
     this.#partitions.delete(partition);
+    this.#options.dropped();
     partition.sender = undefined;
     partition.failAll(error);
   }

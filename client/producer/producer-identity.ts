@@ -29,6 +29,14 @@ export class ProducerIdentities {
     if (this.#askedMs === undefined) void this.#ask();
   }
 
+  /**
+   * A partition is gone, and its sequence with it. A recovered quorum may bring back its log: under the same id,
+   * and from 0 again, new batches would be taken for retries. So those that begin from here on get another id.
+   */
+  retire(): void {
+    this.#identity = undefined;
+  }
+
   /** For how long the cluster has been asked without giving an id; 0 while it is not asked. */
   get waitedMs(): number {
     return this.#askedMs === undefined ? 0 : this.#parts.machine.clock.now() - this.#askedMs;

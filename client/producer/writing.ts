@@ -7,7 +7,7 @@ import { compressionId } from '../../proto/wire/compression-id.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { BatchMemory } from './batch-memory.ts';
 import { LeaderSender } from './leader-sender.ts';
-import { Leaders } from './leaders.ts';
+import { Leaders, type LeadersOptions } from './leaders.ts';
 import type { PartitionHost } from './partition-producer.ts';
 import { ProducerIdentities } from './producer-identity.ts';
 import {
@@ -54,7 +54,12 @@ export function createWriting(
   const { batchBytesTarget, bufferBytesMax } = settings;
   const bytesLeft = (): number => bufferBytesMax - buffer.bytesHeld;
   const memory = new BatchMemory(batchBytesTarget, bytesLeft, bufferBytesMax / 8);
-  const leaders = createLeaders(parts, settings, { ...hooks, line, calm: () => memory.release() });
+  const leaders = createLeaders(parts, settings, {
+    ...hooks,
+    line,
+    calm: () => memory.release(),
+    dropped: () => identities.retire(),
+  });
   const host: PartitionHost = {
     clock: machine.clock,
     random: machine.random,
@@ -145,8 +150,9 @@ function createLeaders(
   {
     line,
     calm,
+    dropped,
     ...hooks
-  }: WritingHooks & { readonly line: WaitingLine; readonly calm: () => void },
+  }: WritingHooks & Pick<LeadersOptions, 'calm' | 'dropped'> & { readonly line: WaitingLine },
 ): Leaders {
   const { requestTimeoutMs, silenceMs, compression } = settings;
   const unawaited = denialTeller();
@@ -156,6 +162,7 @@ function createLeaders(
     sweepMs: sweepMsOf(settings),
     expire: (nowMs) => line.expire(nowMs),
     calm,
+    dropped,
     createSender: (address) =>
       new LeaderSender({
         address,

@@ -85,3 +85,14 @@ it('a consumer goes on without it', async () => {
   await send('b', { key: 'd' });
   expect(await run(next)).toMatchObject({ value: { partition: 0 } });
 });
+
+it('a record is not taken for an earlier one, where the deletion of its topic is forgotten', async () => {
+  const { time, cluster, admin, run, send, recover, log } = await writing();
+  cluster.brokers[0]?.kill();
+  await time.advance(3_000);
+  await run(admin.deleteTopic('t'));
+  await time.advance(1_000);
+  await recover();
+  expect(await send('b')).toBe('0@1');
+  expect(await log()).toEqual(['a', 'b']);
+});
