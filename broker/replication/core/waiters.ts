@@ -43,10 +43,12 @@ export function acknowledge(
   const { token, baseOffset, endOffset, isDuplicate } = waiter;
   const leader = state.role;
   if (leader.kind !== 'leader') return;
+  const { history } = state.log;
   const receipt = {
     baseOffset,
     endOffset,
-    leaderEpoch: epochAt(state.log.history, baseOffset) ?? leader.epoch,
+    // Where it began is deleted: what is left of it has the oldest epoch, and nothing behind it an older one.
+    leaderEpoch: epochAt(history, baseOffset) ?? history[0]?.epoch ?? leader.epoch,
     storedBy: storedBy(state, leader, endOffset),
     isrSize: leader.committed.isr.length,
     isDegraded,

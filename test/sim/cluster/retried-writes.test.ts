@@ -17,7 +17,8 @@ async function writing() {
   const run = <Result>(work: Promise<Result>) => time.complete(work, 60_000);
   await run(admin.createTopic({ name: 't', assignment: [[2, 3]] }));
   const opening = openClient(cluster.clientMachine('p'), { brokers: cluster.addresses });
-  const producer = (await run(opening)).producer();
+  const own = await run(opening);
+  const producer = own.producer();
   const send = (value: string, how?: SendBatchOptions) =>
     producer.sendBatch([{ topic: 't', value }], how).then(
       () => 'written',
@@ -47,7 +48,20 @@ async function writing() {
     await time.runUntil(() => cluster.partitions()[0]?.state.leader === 4, 20_000);
   };
   const log = () => run(read());
-  return { time, cluster, admin, leader, follower, run, send, unanswered, moveToNew, log };
+  return {
+    time,
+    cluster,
+    own,
+    producer,
+    admin,
+    leader,
+    follower,
+    run,
+    send,
+    unanswered,
+    moveToNew,
+    log,
+  };
 }
 
 it('a record at none does not overtake one that is refused for a while', async () => {
@@ -121,4 +135,31 @@ it('the next leader knows a conditional batch that the topic has become too smal
   await time.advance(3_000);
   expect(await retry()).toEqual(['written']);
   expect(await log()).toEqual(['a', large]);
+});
+
+it('the receipt of a batch whose beginning is deleted names the epoch of its records', async () => {
+  const { time, cluster, own, producer, admin, leader, run } = await writing();
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
+  const { leaderEpoch } = await run(producer.send({ topic: 't', value: 'a' }));
+  cluster.rpc.hold(leader.host, 'p');
+  const sent = producer.sendBatch(['b', 'c'].map((value) => ({ topic: 't', value })));
+  await time.advance(200);
+  await run(admin.deleteRecords({ ...place, before: 2n }));
+  leader.kill();
+  const { ranges } = await run(sent);
+  const records = own.reader({ topic: 't' })[Symbol.asyncIterator]();
+  expect(await run(records.next())).toMatchObject({ value: { offset: 2n } });
+  expect(ranges).toMatchObject([{ isDuplicate: true, leaderEpoch }]);
+});
+
+it('a barrier asks for what was retried behind a batch that is deleted', async () => {
+  const { time, producer, admin, leader, run, send, unanswered } = await writing();
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
+  await run(send('a'));
+  const retry = await unanswered(['b', 'c']);
+  await run(admin.deleteRecords({ ...place, before: 2n }));
+  leader.kill();
+  await time.advance(3_000);
+  expect(await retry()).toEqual(['written', 'written']);
+  expect(await run(producer.barrier({ acks: 'all' }))).toMatchObject([{ endOffset: 3n }]);
 });
