@@ -30,10 +30,13 @@ export async function replayProducers(
   request: ReplayRequest,
 ): Promise<ProducerState> {
   const { key, segments, end, needsAll = false } = request;
-  const snapshot = context.store.producersAt(key, end);
-  const state = new ProducerState(producerSettings(context, request.config), snapshot);
   const oldest = segments.all()[0]?.baseOffset ?? 0;
-  const from = Math.max(snapshot?.endOffset ?? 0, oldest);
+  const latest = context.store.producersAt(key, end);
+  // A cut below the watermark may leave only one behind which batches are deleted. By it a retry of the first of
+  // them would be its producer's next batch.
+  const snapshot = latest !== undefined && latest.endOffset >= oldest ? latest : undefined;
+  const state = new ProducerState(producerSettings(context, request.config), snapshot);
+  const from = snapshot?.endOffset ?? oldest;
   if (from >= end || !context.rules.replaysProducers) return state;
 
   const takenMs = context.clock.wall();

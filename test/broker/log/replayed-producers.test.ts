@@ -28,3 +28,23 @@ test('asked for behind a cut, it forgets nothing that is appended after the cut'
   const retry = { ...sent(2), lastOffsetDelta: 0, maxTimestamp: 1 };
   expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
 });
+
+test('a cut does not go back to a snapshot behind which batches are deleted', async () => {
+  const world = new LogWorld();
+  world.config = { ...world.config, segmentBytes: 300 };
+  await world.start();
+  const log = await world.create();
+  const write = async (batches: Buffer[]) => {
+    log.append(batches);
+    await world.run(log.flush());
+    log.setHighWatermark(log.logEndOffset);
+  };
+  await write([batch({ ...sent(0), payload: 200 })]);
+  const others = [2, 3].map((baseOffset) => batch({ baseOffset, payload: 200 }));
+  await write([batch({ ...sent(1), payload: 200 }), ...others]);
+  await world.run(log.deleteRecords(offset(2)));
+  const retry = { ...sent(1), lastOffsetDelta: 0, maxTimestamp: 1 };
+  expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
+  await world.run(log.truncateTo(offset(3), { keepAside: true }));
+  expect(log.checkSequence(retry)).toEqual({ kind: 'refuse', code: 'UNKNOWN_PRODUCER' });
+});
