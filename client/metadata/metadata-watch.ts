@@ -3,8 +3,8 @@
  *
  * The stream is resumed by revision and moves to another broker when it breaks, when the broker says
  * that it is stale, and when the broker does not answer: a client that is in trouble asks again on the
- * stream (`suspect`), and an answer is due within `answerMs`, later after failures. While nobody is in
- * trouble nothing is sent. Invariant: the view never goes back, whichever broker it comes from (rule B6.9).
+ * stream (`suspect`), and an answer is due within `answerMs`, later after failures and on a slow link. While nobody
+ * is in trouble nothing is sent. Invariant: the view never goes back, whichever broker it comes from (rule B6.9).
  */
 import {
   type MetadataUpdate,
@@ -24,6 +24,8 @@ import { applyUpdate, type ClusterView, emptyView } from './cluster-view.ts';
 const answerMs = 1_000;
 /** After failures so many times as long: a handshake and all metadata take time from far away. */
 const patienceMax = 8;
+/** So long a slow answer speaks of the link: one that a cut held up is not to delay every later failover. */
+const slowForMs = 30_000;
 /** A broker that says that it is stale is left, but not more often than this: all may be. */
 const staleMoveMs = 1_000;
 const backoff = { minMs: 20, maxMs: 1_000 };
@@ -52,6 +54,9 @@ export class MetadataWatch {
   #answerTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #failures = 0;
+  #askedMs = 0;
+  /** What slow answers ask for, and until when. */
+  #slow = { dueMs: 0, untilMs: 0 };
   #movedForStaleMs = Number.NEGATIVE_INFINITY;
   #lastError: HighwaterError | undefined;
   #lastHeard: string | undefined;
@@ -159,14 +164,28 @@ export class MetadataWatch {
     this.#awaitAnswer(open);
   }
 
-  /** Without one the broker is left. */
+  /** Without one the broker is left, and the calls on its channel fail: on a slow link, those that raised the doubt. */
   #awaitAnswer(open: OpenStream): void {
+    const { clock } = this.#options.machine;
     this.#answerTimer?.cancel();
-    const dueMs = answerMs * Math.min(1 + this.#failures, patienceMax);
-    this.#answerTimer = this.#options.machine.clock.after(dueMs, () => {
+    this.#askedMs = clock.now();
+    const dueMs = Math.max(answerMs * (1 + this.#failures), this.#slowDueMs(this.#askedMs));
+    this.#answerTimer = clock.after(Math.min(dueMs, answerMs * patienceMax), () => {
       this.#answerTimer = undefined;
       this.#leave(open, new HighwaterError('CONNECTION_LOST', `${open.address} does not answer`));
     });
+  }
+
+  #slowDueMs(nowMs: number): number {
+    return nowMs < this.#slow.untilMs ? this.#slow.dueMs : 0;
+  }
+
+  /** A prompt answer takes nothing back: it may be news that was on its way before the question. */
+  #noteAnswer(): void {
+    const nowMs = this.#options.machine.clock.now();
+    const dueMs = 2 * (nowMs - this.#askedMs);
+    if (dueMs <= answerMs) return;
+    this.#slow = { dueMs: Math.max(dueMs, this.#slowDueMs(nowMs)), untilMs: nowMs + slowForMs };
   }
 
   #onPart(open: OpenStream, part: MetadataUpdate): void {
@@ -182,6 +201,7 @@ export class MetadataWatch {
   }
 
   #onUpdate(open: OpenStream, update: MetadataUpdate): void {
+    if (this.#answerTimer !== undefined) this.#noteAnswer();
     this.#answerTimer?.cancel();
     this.#answerTimer = undefined;
     const known = this.#view.clusterId;

@@ -83,6 +83,19 @@ describe('a client', () => {
     expect(topic.partitions[0]?.values()).toEqual(['0', '1']);
   });
 
+  it('on a slow link does not give up the connection under each call, and is quick again on a fast one', async () => {
+    cluster = new FakeCluster();
+    const hw = await cluster.connect();
+    cluster.latencyMs = 1_100;
+    await cluster.run(hw.admin.describeCluster(), 30_000);
+    for (let calls = 0; calls < 20; calls++)
+      await cluster.run(hw.admin.describeCluster({ timeoutMs: 3_000 }));
+    cluster.latencyMs = 1;
+    await cluster.time.advance(60_000);
+    for (const id of followed()) cluster.hang(id);
+    await cluster.run(hw.admin.describeCluster({ timeoutMs: 3_000 }));
+  });
+
   it('sees a topic as soon as it has created it', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
