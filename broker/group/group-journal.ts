@@ -41,6 +41,8 @@ const recordOverhead = 64;
 const pendingBytesMax = defaultLogLimits.unstoredBytesPerLogMax - limits.batchBytesMax;
 /** About the members of a group of 3,000 partitions. */
 const busyBytesDefault = 256 * 1024;
+/** Members that come back while a batch waits for replicas, which may take days; more are OVERLOADED. */
+const heldUpMax = 10_000;
 /** Offsets of one part: with the longest notes they fit into one batch. */
 const partMax = 500;
 /** Facts that mean the same if what was decided with them is not there yet; the head of a group goes last. */
@@ -76,7 +78,7 @@ export class GroupJournal {
 
   /** Throws while too much waits for its commitment: nothing more is to be decided. */
   checkRoom(): void {
-    if (this.#pendingBytes <= pendingBytesMax) return;
+    if (this.#pendingBytes <= pendingBytesMax && this.#heldUp < heldUpMax) return;
     const text = 'too many changes of groups wait for their commitment';
     throw new HighwaterError('OVERLOADED', text);
   }
@@ -90,6 +92,11 @@ export class GroupJournal {
   checkTaking(): void {
     const { refusal } = this.#log;
     if (refusal !== undefined) throw errorOf(refusal);
+  }
+
+  /** Throws while what was decided waits for replicas that are missing: so long nothing of it can be told. */
+  checkCommitting(): void {
+    if (this.#heldUp > 0) throw errorOf('NOT_ENOUGH_REPLICAS');
   }
 
   /** Calls back once no other coordinator can have been there before this call. */
@@ -131,6 +138,12 @@ export class GroupJournal {
     this.#flights.length = 0;
     this.#collected = [];
     for (const done of waiting) done(error);
+  }
+
+  /** How many wait for the last batch, if too few replicas are in sync to commit it. */
+  get #heldUp(): number {
+    const waiting = this.#flights.at(-1)?.length ?? 0;
+    return waiting > 0 && this.#log.refusal === 'NOT_ENOUGH_REPLICAS' ? waiting : 0;
   }
 
   /** Counted from here on: one turn may bring any number of decisions. */

@@ -13,7 +13,10 @@ import { isBelowMinimum } from '../replication/core/produce.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 export interface GroupLog {
-  /** Appends a batch; calls back once every member of the in-sync set has stored it, or why not. */
+  /**
+   * Appends a batch; calls back once every member of the in-sync set has stored it, or why not. Where the set gets too
+   * small meanwhile, that is waited out: a shard that was read anew would wait for the same batch, without its members.
+   */
   append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void;
   /**
    * Calls back for every record, in order. It ends only when all that was in the log at the beginning
@@ -46,6 +49,12 @@ export function replicaGroupLog(
     const { role } = replica.state;
     return role.kind === 'leader' && role.epoch === epoch;
   };
+  /** Until all that is in the log at present is committed, or the leadership is over. */
+  const committed = async (): Promise<void> => {
+    const end = replica.log.endOffset;
+    while (isLed() && replica.watermark < end)
+      await new Promise<void>((resolve) => void replica.onceMoved(resolve));
+  };
   return {
     get isLed() {
       return isLed();
@@ -72,13 +81,16 @@ export function replicaGroupLog(
         batch,
         header,
         { acks: 'all', deadlineMs, expectedOffset: undefined },
-        (result) => done(result.kind === 'failed' ? result.code : undefined),
+        (result) => {
+          const failure = result.kind === 'failed' ? result.code : undefined;
+          if (failure !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND') done(failure);
+          else void committed().then(() => done(isLed() ? undefined : 'LEADERSHIP_LOST'));
+        },
       );
     },
     async load(onRecord) {
       const end = replica.log.endOffset;
-      while (isLed() && replica.watermark < end)
-        await new Promise<void>((resolve) => void replica.onceMoved(resolve));
+      await committed();
       for (let at = replica.log.startOffset; isLed() && at < end; ) {
         const buffers = await replica.log.read(at, { bytesMax: readBytes, below: end });
         if (buffers.length === 0) break;

@@ -240,6 +240,7 @@ export class GroupShard {
   }
 
   #committed(group: string, records: readonly GroupRecord[]): Promise<void> {
+    if (records.length === 0) this.#journal.checkCommitting();
     return new Promise((resolve, reject) => {
       this.#commit(group, records, (error) => {
         if (error === undefined) resolve();

@@ -61,6 +61,23 @@ it('a replica that is elected while its log is being cut reads the groups of wha
   expect(await world.run(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
 });
 
+it('a commit that has waited for replicas in vain is not told as done when the leadership ends', async () => {
+  const { world, driver, lead, coordinate } = await replica();
+  const shard = await coordinate(1, [1, 2]);
+  const told = shard.commit('g', commitOf('', 0, 7)).catch((error: unknown) => error);
+  await world.settle();
+  const alone = {
+    leaderEpoch: leaderEpoch(1),
+    partitionEpoch: partitionEpoch(2),
+    isr: [nodeId(1)],
+  };
+  driver.step({ kind: 'metadata', metadata: metadata({ ...alone, leader: nodeId(1) }) });
+  await world.settle();
+  expect(shard.isReady).toBe(true);
+  lead(2, 3, [2]);
+  expect(await world.run(told)).toMatchObject({ outcome: 'maybe-written' });
+});
+
 it('a full disk refuses commits and disturbs no member, and they are taken once there is room', async () => {
   const { world, failures, coordinate } = await replica();
   const shard = await coordinate(1, [1]);

@@ -88,3 +88,19 @@ it('a member that comes back is refused until it can be told what it holds', asy
   shard.join('g', joining('m1', ['a']), line);
   expect(line.told).toEqual([[1, 4]]);
 });
+
+it('behind a change that waits for replicas nothing is read, and only so many members come back', async () => {
+  const { time, log, shard } = await world();
+  const join = (line = new Line()): void => shard.join('g', joining('m1', ['a']), line);
+  join();
+  await time.advance(1);
+  log.isTaking = false;
+  await expect(shard.read('g', () => 0)).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
+  const line = new Line();
+  expect(() => {
+    for (let count = 0; count < 20_000; count++) join(line);
+  }).toThrow(expect.objectContaining({ code: 'OVERLOADED' }));
+  expect(line.told).toEqual([]);
+  log.acknowledge();
+  expect(line.told.at(-1)).toEqual([1, 4]);
+});
