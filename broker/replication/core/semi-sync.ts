@@ -69,11 +69,24 @@ export function semiSyncNeed(state: PartitionState, leader: Leader): SemiSyncNee
 }
 
 /** The level is as asked again: k members have all that there was when it degraded. */
-export function maybeRecover(leader: Leader, end: Offset, effects: Effect[]): void {
+export function maybeRecover(
+  state: PartitionState,
+  leader: Leader,
+  end: Offset,
+  effects: Effect[],
+): void {
   const { semiSync } = leader;
-  if (semiSync.degradedUntil === undefined || end < semiSync.degradedUntil) return;
+  const until = semiSync.degradedUntil;
+  if (until === undefined || (end < until && !isHeldWithoutSet(state, leader, until))) return;
   semiSync.degradedUntil = undefined;
   effects.push({ kind: 'event', event: { event: 'semi-sync-recovered' } });
+}
+
+/** A set that was closed meanwhile has no members: those count with whom the next write would open it. */
+function isHeldWithoutSet(state: PartitionState, leader: Leader, end: Offset): boolean {
+  if (leader.committed.semiSyncMembers.length > 0 || leader.pending !== undefined) return false;
+  const k = wantedReplicas(state, leader);
+  return k > 0 && holdersInSync(state, leader, end) >= k;
 }
 
 /**
@@ -82,13 +95,16 @@ export function maybeRecover(leader: Leader, end: Offset, effects: Effect[]): vo
  */
 function canSettle(state: PartitionState, leader: Leader, needed: number): boolean {
   if (!state.rules.settlesWhenStored) return true;
-  const { committed, semiSync } = leader;
+  return holdersInSync(state, leader, leader.semiSync.acknowledgedEnd) >= needed;
+}
+
+function holdersInSync(state: PartitionState, leader: Leader, end: Offset): number {
   let holders = 0;
-  for (const node of committed.isr) {
-    const end = countedEnd(state, leader, node);
-    if (end !== undefined && end >= semiSync.acknowledgedEnd) holders++;
+  for (const node of leader.committed.isr) {
+    const stored = countedEnd(state, leader, node);
+    if (stored !== undefined && stored >= end) holders++;
   }
-  return holders >= needed;
+  return holders;
 }
 
 function holdersOf(

@@ -86,7 +86,7 @@ function completeSemiSync(state: PartitionState, leader: Leader, effects: Effect
   const count = acknowledgeBelow(state, waiting.semiSync, end, effects);
   // Exactly what was acknowledged binds the set, not everything that could have been.
   if (count > semiSync.acknowledgedEnd) semiSync.acknowledgedEnd = count;
-  maybeRecover(leader, end, effects);
+  maybeRecover(state, leader, end, effects);
   if (semiSync.degradedUntil === undefined || !state.isLeaseHeld) return;
   acknowledgeDegraded(state, leader, effects);
 }

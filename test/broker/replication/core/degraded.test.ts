@@ -84,3 +84,23 @@ test('the level recovers though nothing waits, as soon as a follower has what th
   expect(events(report(state, 2, 0))).toEqual([]);
   expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
 });
+
+test('it recovers also where the set was closed meanwhile, and the next write waits for a follower', () => {
+  const state = waiting();
+  stored(state, 1);
+  tick(state, 1_000);
+  take(state, committed(2, { semiSyncMembers: [] }, { semiSyncOnTimeout: 'degrade' }));
+  expect(events(report(state, 2, 0))).toEqual([]);
+  expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
+  produce(state, { token: 2, acks: 'semi-sync', nowMs: 1_000 });
+  expect(replies(stored(state, 2))).toEqual([]);
+});
+
+test('it stays degraded while its set cannot be opened, whatever the followers have', () => {
+  const state = leader({}, { semiSyncOnTimeout: 'degrade' });
+  produce(state, { acks: 'semi-sync' });
+  stored(state, 1);
+  tick(state, 1_000);
+  report(state, 2, 1);
+  expect(isDegraded(state)).toBe(true);
+});
