@@ -74,7 +74,7 @@ export type ConsumerEvent =
   /** The session ended: others may have them already. */
   | { readonly kind: 'lost'; readonly partitions: readonly TopicPartition[] }
   | ({ readonly kind: 'slow-handler'; readonly elapsedMs: number } & TopicPartition)
-  /** The coordinator is not reached, or moved; the consumer looks for it. */
+  /** The coordinator is not reached, or moved; the consumer looks for it. Told again where the reason changes. */
   | { readonly kind: 'coordinator-lost'; readonly error: HighwaterError | undefined }
   /** It was lost, and the member is in its group again. */
   | { readonly kind: 'coordinator-found' }

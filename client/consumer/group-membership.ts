@@ -61,8 +61,8 @@ export class GroupMembership {
   #provenMs: number;
   #isTelling = false;
   #isAlive = false;
-  /** The listener was told so, and not yet that it is over. */
-  #isDisconnected = false;
+  /** What the listener was told last, until it is told that this is over. */
+  #disconnected: { readonly error: HighwaterError | undefined } | undefined;
   #isLeaving = false;
 
   constructor(
@@ -246,13 +246,15 @@ export class GroupMembership {
     }
     this.#line.lost(channel, error);
     if (!this.#isAlive) return;
-    this.#isDisconnected = true;
+    // Each refused try to join again ends here, twice a second.
+    if (this.#disconnected !== undefined && this.#disconnected.error?.code === error?.code) return;
+    this.#disconnected = { error };
     this.#listener.onDisconnected(error);
   }
 
   #reconnected(): void {
-    if (!this.#isDisconnected) return;
-    this.#isDisconnected = false;
+    if (this.#disconnected === undefined) return;
+    this.#disconnected = undefined;
     this.#listener.onReconnected();
   }
 

@@ -129,6 +129,16 @@ it('a member whose coordinator is another one from now on is told when it has fo
   expect(handled).toEqual(['1', '2']);
 });
 
+it('a member that is refused again and again is told of it once for each reason', async () => {
+  const { events } = await member(6_000);
+  cluster.joinRefusal = 'COORDINATOR_LOADING';
+  cluster.dismiss(new HighwaterError('NOT_COORDINATOR', 'moved'));
+  await cluster.time.advance(3_000);
+  cluster.joinRefusal = undefined;
+  await cluster.time.advance(1_000);
+  expect(events).toEqual(['assigned', 'coordinator-lost', 'coordinator-lost', 'coordinator-found']);
+});
+
 it('a run begins none of the records that wait once its session is over, while it still looks for a coordinator', async () => {
   cluster = new FakeCluster(1);
   const hw = await withRecords(cluster, 10);

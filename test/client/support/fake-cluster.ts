@@ -59,6 +59,8 @@ export class FakeCluster {
   events: readonly JournalEvent[] = [];
   /** The broker that coordinates every group. */
   coordinator = 1;
+  /** Who joins is refused with this. */
+  joinRefusal: ErrorCode | undefined;
   /** Commits are refused for the time being while this is false. */
   takesCommits = true;
   /** With this. */

@@ -49,6 +49,8 @@ export function coordinateGroups(server: RpcServer, cluster: FakeCluster, id: nu
           message.value.partitions.reduce((sum, { partitions }) => sum + partitions.length, 0),
         );
       if (message?.kind !== 'hello') return;
+      if (cluster.joinRefusal !== undefined)
+        return stream.cancel(new HighwaterError(cluster.joinRefusal, 'not now'));
       cluster.knownGenerations.push(message.value.generation);
       const assign = (generation: number, count: number, given: readonly number[] = []): void => {
         const partitions = Array.from(cluster.topics.values(), (topic) => {
