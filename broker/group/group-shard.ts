@@ -274,11 +274,11 @@ export class GroupShard {
     const member = state?.members.get(name);
     if (state === undefined || member === undefined) return () => undefined;
     const { generation } = state;
-    const partitions = assignmentOf(member);
     const line = this.#sessions.lineOf(group, name);
     return (error) => {
       const isSameLine = line === this.#sessions.lineOf(group, name);
-      if (error === undefined && isSameLine) line?.assign(generation, partitions);
+      // Not copied before: thousands of these may wait for replicas.
+      if (error === undefined && isSameLine) line?.assign(generation, assignmentOf(member));
     };
   }
 

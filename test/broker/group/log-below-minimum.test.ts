@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { PartitionKey } from '../../../broker/group/core/group-state.ts';
-import { joining } from './group-builders.ts';
+import { liveHeapBytes } from '../../support/live-heap.ts';
+import { imageWithTopics, joining } from './group-builders.ts';
 import { commitOf, Line, world } from './shard-world.ts';
 
 it('while its log takes nothing a shard refuses changes, keeps its members and goes on by itself', async () => {
@@ -103,4 +104,19 @@ it('behind a change that waits for replicas nothing is read, and only so many me
   expect(line.told).toEqual([]);
   log.acknowledge();
   expect(line.told.at(-1)).toEqual([1, 4]);
+});
+
+it('a member that comes back again and again behind such a change has its partitions kept once', async () => {
+  const image = imageWithTopics({ a: 2_000 });
+  const { time, log, shard } = await world([], () => image);
+  const line = new Line();
+  const join = (): void => shard.join('g', joining('m1', ['a']), line);
+  join();
+  await time.advance(1);
+  log.isTaking = false;
+  const before = liveHeapBytes();
+  for (let count = 0; count < 200; count++) join();
+  expect(liveHeapBytes() - before).toBeLessThan(2_000_000);
+  log.acknowledge();
+  expect(line.told.at(-1)).toEqual([1, 2_000]);
 });
