@@ -55,8 +55,8 @@ export class MetadataWatch {
   #retryTimer: Timer | undefined;
   #failures = 0;
   #askedMs = 0;
-  /** What slow answers ask for, and until when. */
-  #slow = { dueMs: 0, untilMs: 0 };
+  /** What each slow answer asks for, and until when: a lesser one does not prolong a greater. */
+  #slow: { readonly dueMs: number; readonly untilMs: number }[] = [];
   #movedForStaleMs = Number.NEGATIVE_INFINITY;
   #lastError: HighwaterError | undefined;
   #lastHeard: string | undefined;
@@ -177,15 +177,15 @@ export class MetadataWatch {
   }
 
   #slowDueMs(nowMs: number): number {
-    return nowMs < this.#slow.untilMs ? this.#slow.dueMs : 0;
+    this.#slow = this.#slow.filter(({ untilMs }) => nowMs < untilMs);
+    return Math.max(0, ...this.#slow.map(({ dueMs }) => dueMs));
   }
 
   /** A prompt answer takes nothing back: it may be news that was on its way before the question. */
   #noteAnswer(): void {
     const nowMs = this.#options.machine.clock.now();
     const dueMs = 2 * (nowMs - this.#askedMs);
-    if (dueMs <= answerMs) return;
-    this.#slow = { dueMs: Math.max(dueMs, this.#slowDueMs(nowMs)), untilMs: nowMs + slowForMs };
+    if (dueMs > answerMs) this.#slow.push({ dueMs, untilMs: nowMs + slowForMs });
   }
 
   #onPart(open: OpenStream, part: MetadataUpdate): void {

@@ -96,6 +96,21 @@ describe('a client', () => {
     await cluster.run(hw.admin.describeCluster({ timeoutMs: 3_000 }));
   });
 
+  it('from far away forgets its slowest answer, though the later ones are not quick', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    cluster.latencyMs = 1_100;
+    const hw = await cluster.connect({ connectTimeoutMs: 60_000 });
+    const producer = hw.producer();
+    cluster.latencyMs = 400;
+    for (let sends = 0; sends < 60; sends++) {
+      await cluster.run(producer.send({ topic: 'orders', value: 'v' }));
+      await cluster.time.advance(1_000);
+    }
+    for (const id of followed()) cluster.hang(id);
+    await cluster.run(hw.admin.describeCluster({ timeoutMs: 6_000 }));
+  });
+
   it('sees a topic as soon as it has created it', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
