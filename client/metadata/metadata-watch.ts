@@ -54,7 +54,8 @@ export class MetadataWatch {
   #answerTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #failures = 0;
-  #askedMs = 0;
+  /** The last question, and how long its answer was given. */
+  #asked = { atMs: 0, dueMs: 0 };
   /** What each slow answer asks for, and until when: a lesser one does not prolong a greater. */
   #slow: { readonly dueMs: number; readonly untilMs: number }[] = [];
   #movedForStaleMs = Number.NEGATIVE_INFINITY;
@@ -168,9 +169,10 @@ export class MetadataWatch {
   #awaitAnswer(open: OpenStream): void {
     const { clock } = this.#options.machine;
     this.#answerTimer?.cancel();
-    this.#askedMs = clock.now();
-    const dueMs = Math.max(answerMs * (1 + this.#failures), this.#slowDueMs(this.#askedMs));
-    this.#answerTimer = clock.after(Math.min(dueMs, answerMs * patienceMax), () => {
+    const atMs = clock.now();
+    const wantedMs = Math.max(answerMs * (1 + this.#failures), this.#slowDueMs(atMs));
+    this.#asked = { atMs, dueMs: Math.min(wantedMs, answerMs * patienceMax) };
+    this.#answerTimer = clock.after(this.#asked.dueMs, () => {
       this.#answerTimer = undefined;
       this.#leave(open, new HighwaterError('CONNECTION_LOST', `${open.address} does not answer`));
     });
@@ -184,7 +186,10 @@ export class MetadataWatch {
   /** A prompt answer takes nothing back: it may be news that was on its way before the question. */
   #noteAnswer(): void {
     const nowMs = this.#options.machine.clock.now();
-    const dueMs = 2 * (nowMs - this.#askedMs);
+    const tookMs = nowMs - this.#asked.atMs;
+    // The timer is overdue as well: this process stood still, which says nothing of the link.
+    if (tookMs > this.#asked.dueMs) return;
+    const dueMs = 2 * tookMs;
     if (dueMs > answerMs) this.#slow.push({ dueMs, untilMs: nowMs + slowForMs });
   }
 

@@ -111,6 +111,23 @@ describe('a client', () => {
     await cluster.run(hw.admin.describeCluster({ timeoutMs: 6_000 }));
   });
 
+  it('does not take a stall of its own for a slow link', async () => {
+    cluster = new FakeCluster();
+    const hw = await cluster.connect();
+    const [before = 0] = followed();
+    cluster.hang(before);
+    const described = hw.admin.describeCluster();
+    await cluster.time.advance(1_100);
+    cluster.clientClock.pause();
+    cluster.goOn(before);
+    await cluster.time.advance(5_000);
+    cluster.clientClock.resume();
+    await cluster.run(described);
+    await cluster.time.advance(100);
+    for (const id of followed()) cluster.hang(id);
+    await cluster.run(hw.admin.describeCluster({ timeoutMs: 3_000 }));
+  });
+
   it('sees a topic as soon as it has created it', async () => {
     cluster = new FakeCluster();
     const hw = await cluster.connect();
