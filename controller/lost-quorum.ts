@@ -10,12 +10,13 @@
  *   that a log which the snapshot does not place there is to be kept;
  * - the term leaps, so that what is left of the old quorum is outdated wherever it is heard;
  * - every partition begins a round in an epoch that the forgotten history cannot have reached: its
- *   replicas are asked what they have, and the one that has most leads;
+ *   replicas are asked what they have, and the one that has most leads. One that is added later begins in
+ *   such an epoch too;
  * - every broker is fenced until it reports, and who was in sync is eligible instead: nobody is in sync
  *   while nobody leads, and whoever comes back first has lost nothing by that;
  * - producer ids leap over the blocks that may have been given out.
  */
-import { revisionLeap } from '../proto/metadata/forgotten-history.ts';
+import { epochLeap, revisionLeap } from '../proto/metadata/forgotten-history.ts';
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import {
   encodeRecords,
@@ -54,8 +55,7 @@ export interface Survey {
   readonly image: MetadataImage;
 }
 
-/** More elections and blocks than a history can be ahead of a survivor. */
-const epochLeap = 1_000_000;
+/** More ids than a history can be ahead of a survivor. */
 const producerIdLeap = 1_000_000_000;
 
 /** Reads a storage and changes nothing. */

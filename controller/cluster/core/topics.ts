@@ -1,4 +1,5 @@
 /** Topics: create, delete, add partitions. Settings are in `topic-config.ts`. */
+import { aboveForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
 import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import { type PartitionState, record } from '../../../proto/metadata/records.ts';
@@ -106,7 +107,7 @@ export function decideAddPartitions(
     random,
   });
   const partitions = placed.map((replicas, i) =>
-    freshPartition(image, topic, present + i, replicas),
+    pastForgotten(image, freshPartition(image, topic, present + i, replicas)),
   );
   const { topicId } = topic;
   const evidence = { from: present, to: request.total };
@@ -186,4 +187,20 @@ function freshPartition(
   };
   if (isr.length >= minimumOf(topic, state)) return state;
   return { ...state, elr: replicas.filter((node) => !isr.includes(node)) };
+}
+
+/**
+ * A lost quorum may have forgotten a partition of this number, of which logs and positions are left. In the same
+ * epochs they would be taken for this one's. So it begins as if an unclean election had lost all of that one.
+ */
+function pastForgotten(image: MetadataImage, fresh: PartitionState): PartitionState {
+  const above = aboveForgottenEpochs(image);
+  if (above === 0) return fresh;
+  return {
+    ...fresh,
+    leaderEpoch: leaderEpoch(above + fresh.leaderEpoch),
+    partitionEpoch: partitionEpoch(above + fresh.partitionEpoch),
+    // Not its first epoch: a leader that was elected uncleanly gives up what lies behind bad bytes.
+    uncleanEpoch: leaderEpoch(above),
+  };
 }
