@@ -183,13 +183,25 @@ export class ConsumerParts {
     const owned = this.holder.readBy(cursor);
     if (owned === undefined) return;
     this.holder.stopReading(owned);
-    // A deleted topic leaves with the next assignment, and so does a partition that a lost quorum has forgotten.
+    // A deleted topic leaves with the next assignment.
     const topic = this.#parts.metadata.view.topicsById.get(owned.topic.topicId);
-    if (topic?.partitions[owned.partition] === undefined) return;
+    if (topic === undefined) return;
+    if (topic.partitions[owned.partition] === undefined) return this.#retryOnceAdded(owned, error);
     const { onOutOfRange } = this.settings;
     if (error.code === 'OFFSET_OUT_OF_RANGE' && onOutOfRange !== 'fail')
       void this.#restart(owned, onOutOfRange);
     else this.source.fail(error, () => this.#retry(owned, error));
+  }
+
+  /** One that a lost quorum has forgotten stays assigned, if it is added again before a coordinator has missed it. */
+  #retryOnceAdded(owned: OwnedPartition, error: HighwaterError): void {
+    const { metadata } = this.#parts;
+    const stop = metadata.onChange(() => {
+      const topic = metadata.view.topicsById.get(owned.topic.topicId);
+      if (!owned.isClosed && topic?.partitions[owned.partition] === undefined) return;
+      stop();
+      this.#retry(owned, error);
+    });
   }
 
   /** Where records were lost that this member had read, it goes on at the place where the histories part. */

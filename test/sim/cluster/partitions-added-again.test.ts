@@ -12,8 +12,7 @@ async function added() {
   const { time } = world;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 200_000);
   const producer = client.producer();
-  const add = async (values: readonly string[]) => {
-    await run(client.admin.addPartitions('t', 2));
+  const write = async (values: readonly string[]) => {
     for (const value of values) await run(producer.send({ topic: 't', partition: 1, value }));
     await time.advance(3_000);
   };
@@ -27,13 +26,16 @@ async function added() {
   const [survivor, ...others] = cluster.nodes.slice(0, 3) as [SimNode, SimNode, SimNode];
   survivor.kill();
   await time.advance(2_000);
-  await add(['old 0', 'old 1']);
-  const addAgain = async () => {
+  await run(client.admin.addPartitions('t', 2));
+  await write(['old 0', 'old 1']);
+  const addAgain = async (thenStarted: readonly SimNode[] = []) => {
     for (const node of others) node.loseDisk();
     await run(goOnWith(cluster, survivor));
     survivor.start();
-    await time.advance(10_000);
-    await add(['new 0', 'new 1', 'new 2']);
+    await time.advance(5_000);
+    await run(client.admin.addPartitions('t', 2));
+    for (const node of thenStarted) node.start();
+    await write(['new 0', 'new 1', 'new 2']);
   };
   return { time, cluster, client, run, addAgain };
 }
@@ -77,5 +79,21 @@ it('a group that had committed in the forgotten one is told, and skips nothing o
     return undefined;
   };
   expect(await run(next().catch(({ code }: HighwaterError) => code))).toBe('POSITION_LOST');
+  expect(await run(next())).toBe('new 0');
+});
+
+it('a member reads it, whose coordinator was away for as long as it was forgotten', async () => {
+  const { time, cluster, client, run, addAgain } = await added();
+  const consumer = client.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
+  const next = async () => {
+    for await (const record of consumer) if (record.text().startsWith('new')) return record.text();
+    return undefined;
+  };
+  const first = next().catch(({ code }: HighwaterError) => code);
+  await time.advance(2_000);
+  const away = cluster.brokers.slice(1);
+  for (const node of away) node.kill();
+  await addAgain(away);
+  expect(await time.complete(first, 20_000)).toBe('POSITION_LOST');
   expect(await run(next())).toBe('new 0');
 });
