@@ -1,9 +1,9 @@
 /** A lost quorum has forgotten that a partition was added, and an operator adds it again: same topic, same number. */
 import { expect, it } from 'vitest';
-import type { HighwaterError } from '../../../proto/model/errors.ts';
-import { runningCluster } from './calm-cluster.ts';
-import { goOnWith } from './lost-quorum.ts';
-import type { SimNode } from './sim-node.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
+import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { goOnWith } from '../sim/cluster/lost-quorum.ts';
+import type { SimNode } from '../sim/cluster/sim-node.ts';
 
 /** Partition 1 has two records, on nodes 4, 5 and 6. Controller 1 has not heard of it, and is all that `recover` leaves. */
 async function added() {
