@@ -16,7 +16,15 @@ import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { findPartition } from './lookup.ts';
-import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
+import {
+  changed,
+  sameMembers,
+  stepped,
+  subjectOf,
+  union,
+  withIsr,
+  without,
+} from './partition-step.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { successorFor } from './successor.ts';
 import { roomFault } from './topic-checks.ts';
@@ -166,15 +174,17 @@ export function takeBackReassignment(
   rules: ClusterRules = everyClusterRule,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
-  const { adding } = partition;
+  const { adding, formerReplicas: former } = partition;
   const surplus = surplusOf(hosted);
   const back = [...without(partition.removing, surplus)];
   // Each of them gets the place of who was to come for it, that of the preferred leader too.
   const wanted = without(stayingReplicas(partition), surplus).flatMap((node) =>
     adding.includes(node) ? back.splice(0, 1) : [node],
   );
+  const kept = [...wanted, ...back];
   const state = stepped(topic, partition, {
-    replicas: [...wanted, ...back, ...surplus, ...adding],
+    // The target may have put those that stay in another order, and that is taken back as well.
+    replicas: [...(sameMembers(kept, former) ? former : kept), ...surplus, ...adding],
     adding: [],
     removing: [...surplus, ...adding],
   });

@@ -147,15 +147,15 @@ describe('a reassignment', () => {
     expect(refusal(decideReassignment(world.image, to())).message).toContain('none is running');
   });
 
-  it('that is cancelled leaves the preferred leader that was', () => {
-    const world = fourBrokers();
-    world.commit(decideReassignment(world.image, to(4, 2, 3)));
-    world.commit(decideReassignment(world.image, to()));
-    expect(world.partition('orders').replicas).toEqual([1, 2, 3]);
-    world.commit(decideReassignment(world.image, to(2, 4)));
-    world.commit(decideReassignment(world.image, to()));
-    expect(world.partition('orders').replicas).toEqual([2, 1, 3]);
-  });
+  it.each([[[4, 2, 3]], [[2, 3, 4]], [[2, 4]], [[3, 2, 1, 4]]])(
+    'that is cancelled leaves the preferred leader and the deputy that were, where it was to lead to %j',
+    (target) => {
+      const world = fourBrokers();
+      world.commit(decideReassignment(world.image, to(...target)));
+      world.commit(decideReassignment(world.image, to()));
+      expect(world.partition('orders').replicas).toEqual([1, 2, 3]);
+    },
+  );
 
   it('survives a leader’s loss in the middle and goes on under the next one', () => {
     const world = fourBrokers();
