@@ -8,7 +8,7 @@ import {
   type DescribeClusterResponse,
   type DescribeTopicResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { type MetadataImage, topicNamed } from '../../proto/metadata/image.ts';
+import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { minimumOf } from '../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../proto/metadata/records.ts';
 import { internalPrefix } from '../../proto/metadata/topic-name.ts';
@@ -149,7 +149,7 @@ async function describeTopic(
         } = state;
         const found = partitions.find({ topicId, topic: name, partition });
         const progress = found.kind === 'hosted' ? await measuredProgressOf(found.replica) : [];
-        const waitingFor = waitOf(image, name, state);
+        const waitingFor = waitOf(image, topic, state);
         return {
           partition,
           leader,
@@ -176,15 +176,22 @@ async function describeTopic(
 }
 
 /** What a partition waits for; empty if nothing. */
-function waitOf({ brokers }: MetadataImage, name: string, state: PartitionState): string {
-  const { partition, leader, adding, isr, elr } = state;
+function waitOf({ brokers }: MetadataImage, topic: TopicImage, state: PartitionState): string {
+  const { partition, leader, replicas, adding, removing, isr, elr } = state;
   if (leader === undefined) {
     const which = isr.length + elr.length === 0 ? 'an unclean election' : 'an election';
     // Who has answered what is known to the controllers alone.
-    return `${which}: cluster elect ${name}/${partition} --dry-run tells what each replica has`;
+    return `${which}: cluster elect ${topic.name}/${partition} --dry-run tells what each replica has`;
   }
-  const behind = adding
+  const staying = replicas.filter((node) => !removing.includes(node));
+  const inSync = staying.filter((node) => isr.includes(node));
+  // Once the new replicas have caught up, nobody is dropped while too few of those that stay are in sync.
+  const isShort = removing.length > 0 && inSync.length < minimumOf(topic, state);
+  const behind = (adding.length === 0 && isShort ? staying : adding)
     .filter((node) => !isr.includes(node))
     .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));
-  return behind.length === 0 ? '' : `a move: ${behind.join(', ')} to catch up`;
+  if (behind.length > 0) return `a move: ${behind.join(', ')} to catch up`;
+  const areDrained = inSync.every((node) => brokers.get(node)?.intent !== 'serve');
+  if (!removing.includes(leader) || !areDrained) return '';
+  return `a move: ${inSync.map((node) => `${node} (drained)`).join(' or ')} to lead`;
 }

@@ -67,7 +67,7 @@ export interface PartitionInfo {
   readonly semiSyncMembers: readonly number[];
   /** Of the broker that answered, if it has a replica; of the followers too, if it leads the partition. */
   readonly progress: readonly ReplicaProgressInfo[];
-  /** Why it waits, while it has no leader or replicas that a move adds are not in sync. */
+  /** Why it waits, while it has no leader or a move needs a replica to catch up or to lead. */
   readonly waitingFor: string;
 }
 

@@ -174,6 +174,24 @@ it('a removal ends and says why where only a drained node could lead', async () 
   expect(code).toBe(1);
 });
 
+it('the description of a topic names the node that a move needs in sync before it drops another', async () => {
+  const { time, cluster, admin, run } = await clusterWith([2, 3, 4]);
+  cluster.node(3)?.kill();
+  await time.advance(1_500);
+  await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+  const { partitions } = await run(admin.describeTopic('t'));
+  expect(partitions[0]?.waitingFor).toBe('a move: 3 (fenced) to catch up');
+});
+
+it('and the drained node that would have to lead', async () => {
+  const { time, admin, run } = await clusterWith([2]);
+  await run(admin.drain(3));
+  await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
+  await time.advance(1_500);
+  const { partitions } = await run(admin.describeTopic('t'));
+  expect(partitions[0]?.waitingFor).toBe('a move: 3 (drained) to lead');
+});
+
 it('a removal ends and says why where a partition has no leader though all nodes run', async () => {
   const { time, cluster, type } = await clusterWith([2]);
   cluster.node(2)?.kill();

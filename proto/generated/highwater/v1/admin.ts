@@ -534,7 +534,7 @@ export interface PartitionDescription {
   readonly elr: readonly NodeId[];
   readonly semiSyncMembers: readonly NodeId[];
   readonly progress: readonly ReplicaProgress[];
-  /** Why it waits, while it has no leader or replicas that a move adds are not in sync. */
+  /** Why it waits, while it has no leader or a move needs a replica to catch up or to lead. */
   readonly waitingFor: string;
 }
 
