@@ -55,6 +55,12 @@ async function drained({ admin }: Client, node: number, input: VerbInput): Promi
     hopelessAnswers = withoutSuccessor.length < leadersLeft ? 0 : hopelessAnswers + 1;
     return hopelessAnswers > hopelessAnswersMax ? 0 : leadersLeft;
   };
-  await untilNone(input, leftToMove, (count) => `node ${node} still leads ${count} partitions`);
+  try {
+    await untilNone(input, leftToMove, (count) => `node ${node} still leads ${count} partitions`);
+  } catch (caught) {
+    const goesOn = `The drain goes on by itself. highwater cluster drain ${node} --undo ends it.`;
+    if (progress !== undefined) input.output.note(goesOn);
+    throw caught;
+  }
   return progress ?? { leadersLeft: 0, withoutSuccessor: [], isLeaving: true };
 }

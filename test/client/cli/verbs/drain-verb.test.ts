@@ -38,6 +38,17 @@ it('a drain that somebody else has ended is not begun anew', async () => {
   expect(cluster.leaving.size).toBe(0);
 });
 
+it('who interrupts a drain is told that it goes on, and how to end it', async () => {
+  cluster = new FakeCluster(2);
+  cluster.createTopic('orders', 4);
+  cluster.fence(2);
+  const stop = new AbortController();
+  cluster.clientClock.after(2_000, () => stop.abort());
+  const { code, err } = await runTyped(cluster, clusterDrainVerb, '1', { signal: stop.signal });
+  expect(code).toBe(130);
+  expect(err).toContain('The drain goes on by itself. highwater cluster drain 1 --undo ends it.');
+});
+
 it('a number that no node can have is not taken for the node of its last 32 bits', async () => {
   cluster = new FakeCluster(2);
   cluster.createTopic('orders', 4);
