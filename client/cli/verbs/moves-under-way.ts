@@ -20,6 +20,8 @@ export class MovesUnderWay {
   #planned: PlannedMove[] = [];
   /** By partition, those included that others have begun. */
   #running = new Map<string, ReassignmentInfo>();
+  /** Partitions whose present hindrance was told. */
+  readonly #told = new Set<string>();
   #begun = 0;
   #isStuck = false;
   #quietLooks = 0;
@@ -107,8 +109,12 @@ export class MovesUnderWay {
       if (known === undefined) this.#tell(`${name}: on its way to ${replicas.join(',')} already`);
       if (waitsFor.length > 0 && known?.waitsFor.join() !== waitsFor.join())
         this.#tell(`${name}: waits for node ${waitsFor.join(', ')}, which is fenced`);
-      if (hindrance !== undefined && known?.hindrance !== hindrance)
+      // Not at the first look: in each hand-over a partition has no leader for a moment.
+      if (hindrance === undefined || hindrance !== known?.hindrance) this.#told.delete(name);
+      else if (!this.#told.has(name)) {
+        this.#told.add(name);
         this.#tell(`${name}: ${hindrance}`);
+      }
     }
   }
 

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { clusterSpreadVerb } from '../../../../client/cli/verbs/spread-verb.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
+import { invariant } from '../../../../proto/model/invariant.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runTyped } from '../../support/run-typed.ts';
 
@@ -40,6 +41,21 @@ it('a dry run shows what would move and moves nothing', async () => {
   expect(out).toMatch(/^TOPIC +PARTITION +FROM +TO\norders +0 +1,2 +/);
   expect(out).toMatch(/\n3 +true +0 +4 +0 +2\n/);
   expect(new Set(places())).toEqual(new Set(['1,2']));
+});
+
+it.each([
+  ['for one look, as in a hand-over, raises no alarm', 500, 0],
+  ['for longer is told once', 3_000, 1],
+])('a partition without a leader %s', async (_, forMs, told) => {
+  cluster.endsMoves = false;
+  const topic = cluster.topics.get('orders');
+  invariant(topic !== undefined, 'it was created');
+  const stop = new AbortController();
+  cluster.clientClock.after(2_250, () => cluster.elect(topic, 0, undefined));
+  cluster.clientClock.after(2_250 + forMs, () => cluster.elect(topic, 0, 1));
+  cluster.clientClock.after(8_000, () => stop.abort());
+  const { err } = await spread('', stop.signal);
+  expect(err.split('orders/0: has no leader')).toHaveLength(told + 1);
 });
 
 it('who interrupts it is told what goes on, which is no more than was allowed at a time', async () => {
