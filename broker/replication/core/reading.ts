@@ -99,8 +99,8 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
   let { endOffset } = epochEnd(log, position.epoch);
   // An epoch without records still ends the one before it, where it began.
   if (isLater && role.epochStart !== undefined && role.epoch > position.epoch) {
-    const last = history.at(-1);
-    const isOpenEnded = last === undefined || last.epoch <= position.epoch;
+    // The history may name later epochs all the same: led here before a restart, or with all their records deleted.
+    const isOpenEnded = endOffset === log.end;
     // Not where this log ends: a follower that still copies has not come to it yet.
     if (isOpenEnded) endOffset = role.epochStart;
     if (isOpenEnded && endOffset <= watermark && endOffset < position.offset) return endOffset;

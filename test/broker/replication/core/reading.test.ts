@@ -99,8 +99,7 @@ test('an epoch without records still ends the one before it', () => {
 const at = (epoch: number, end: number) => ({ epoch: leaderEpoch(epoch), offset: offset(end) });
 
 /** It leads epoch 3 alone, with five committed records of epoch 1. */
-function soleLeader() {
-  const state = replica(5);
+function soleLeader(state = replica(5)) {
   const alone = metadata({ leaderEpoch: leaderEpoch(3), isr: nodes(1) }, { minInsyncReplicas: 1 });
   take(state, { kind: 'metadata', metadata: alone });
   take(state, { kind: 'verified-epoch-persisted', epoch: alone.leaderEpoch });
@@ -111,6 +110,25 @@ test('a leader that has appended nothing knows that the epoch before its own has
   const position = at(1, 6);
   const verdict = decideRead(soleLeader(), { ...read(6), position });
   expect(verdict).toEqual({ kind: 'position-lost', divergedAt: 5 });
+});
+
+test('also where it has led an epoch without records in between, which a restart finds in the history', () => {
+  const history = [
+    { epoch: leaderEpoch(1), startOffset: offset(0) },
+    { epoch: leaderEpoch(2), startOffset: offset(5) },
+  ];
+  const state = soleLeader(replica(5, { history }));
+  expect(decideRead(state, read(0, [1, 6]))).toEqual({ kind: 'position-lost', divergedAt: 5 });
+  expect(decideRead(state, read(0, [1, 5])).kind).toBe('serve');
+});
+
+test('and so does a replica where all records of the later epoch are deleted', () => {
+  const state = follower(3);
+  started(state, 3);
+  replicated(state, 3, 5, 5);
+  take(state, { kind: 'log-start', offset: offset(5) });
+  expect(decideRead(state, read(5, [1, 6]))).toEqual({ kind: 'position-lost', divergedAt: 3 });
+  expect(decideRead(state, read(5, [1, 3]))).toEqual({ kind: 'wait', isBehind: false });
 });
 
 test('but not before its start is committed: the next leader may have more of that epoch', () => {
