@@ -3,6 +3,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import { checkedOffset } from '../connection/checked-input.ts';
 import type { Session } from '../session/session.ts';
+import { checkBehindEnd } from './position-check.ts';
 import type { ReaderOptions } from './reader-options.ts';
 import {
   type OffsetTarget,
@@ -52,11 +53,13 @@ export async function readRange(
 ): Promise<ReadRange> {
   const { follow, to } = options;
   const isBounded = follow === false || to === 'latest';
-  const [asked, latest] = await Promise.all([
+  const [asked, told] = await Promise.all([
     resolveStart(target, from),
-    isBounded ? latestOf(target, options, session) : undefined,
+    isBounded ? resolveStart(target, 'latest') : undefined,
   ]);
+  const latest = told === undefined ? undefined : latestOf(target, told, options, session);
   const isFixed = typeof from !== 'string' && 'offset' in from;
+  if (isFixed && told !== undefined) await checkBehindEnd(target, asked, told);
   // No broker will be asked for what lies behind the end, so that none can refuse it.
   const isBeyond = isFixed && latest !== undefined && asked.offset > latest.offset;
   const start = isBeyond ? await startAnew(target, asked.offset, latest.offset, options) : asked;
@@ -68,12 +71,12 @@ export async function readRange(
 }
 
 /** Behind what the session wrote, though the watermark may not be there yet. */
-async function latestOf(
+function latestOf(
   target: OffsetTarget,
+  end: StartPlace,
   { level }: RangeOptions,
   session: Session,
-): Promise<StartPlace> {
-  const end = await resolveStart(target, 'latest');
+): StartPlace {
   const own = session.positionOf(target.topic.topicId, target.partition);
   if (own === undefined || level === 'any') return end;
   return own.offset > end.offset ? placeAt(own) : end;

@@ -36,6 +36,14 @@ export interface StartPlace {
 
 type Question = NonNullable<OffsetQuery['at']>;
 
+/** What a leader says, or why it does not. */
+interface Answer {
+  readonly position?: Position | undefined;
+  readonly failure?: ReadFailure | undefined;
+}
+
+type Attempt = (address: string) => Promise<Answer>;
+
 const timeoutMs = 30_000;
 const earliest: Question = { kind: 'earliest', value: true };
 const latest: Question = { kind: 'latest', value: true };
@@ -123,16 +131,26 @@ async function ask(target: OffsetTarget, question: Question): Promise<StartPlace
   return found;
 }
 
-/** Asks the leader, whoever that is by then, until it answers; undefined: no record matches. */
+/** Undefined: no record matches. */
 async function askOnce(target: OffsetTarget, question: Question): Promise<StartPlace | undefined> {
+  const { parts, topic, partition, signal, level = 'leader' } = target;
+  const query = { topicId: topic.topicId, topic: '', partition, at: question };
+  const { position } = await askUntilAnswered(target, (address) =>
+    parts.offsets.ask(address, query, { level, signal }),
+  );
+  return position === undefined ? undefined : placeAt(position);
+}
+
+/** Asks the leader, whoever that is by then, until it answers. */
+export async function askUntilAnswered(target: OffsetTarget, attempt: Attempt): Promise<Answer> {
   const { parts, topic, partition, signal } = target;
   const { clock } = parts.machine;
   const { deadlineMs = clock.now() + timeoutMs } = target;
   let last: ReadFailure | undefined;
   for (let failures = 1; clock.now() < deadlineMs; failures++) {
-    const { position, failure } = await askLeader(target, question);
-    if (failure === undefined) return position === undefined ? undefined : placeAt(position);
-    last = failure;
+    const answer = await askLeader(target, attempt);
+    if (answer.failure === undefined) return answer;
+    last = answer.failure;
     if (!parts.metadata.view.topicsById.has(topic.topicId))
       throw new HighwaterError('UNKNOWN_TOPIC', `${topic.name} was deleted`, {
         cause: errorOf(last),
@@ -147,17 +165,13 @@ async function askOnce(target: OffsetTarget, question: Question): Promise<StartP
 }
 
 async function askLeader(
-  { parts, topic, partition, signal, level = 'leader' }: OffsetTarget,
-  question: Question,
-): Promise<{
-  readonly position?: Position | undefined;
-  readonly failure?: ReadFailure | undefined;
-}> {
+  { parts, topic, partition }: OffsetTarget,
+  attempt: Attempt,
+): Promise<Answer> {
   const leader = leaderOf(parts.metadata.view, topic.topicId, partition);
   if (leader === undefined) return { failure: noLeader(topic, partition) };
-  const query = { topicId: topic.topicId, topic: '', partition, at: question };
   try {
-    return await parts.offsets.ask(addressOf(leader.broker), query, { level, signal });
+    return await attempt(addressOf(leader.broker));
   } catch (caught) {
     return { failure: HighwaterError.from(caught) };
   }
