@@ -71,13 +71,17 @@ export async function lagsOf(
       member,
       ...(committed === undefined ? {} : { committedOffset: committed.offset }),
     };
-    lags.push(
-      replica === undefined ? lag : { ...lag, ...(await measured(replica, committed, wallMs)) },
-    );
+    const isKnown = replica !== undefined && isInSync(replica);
+    lags.push(isKnown ? { ...lag, ...(await measured(replica, committed, wallMs)) } : lag);
   }
   return lags.sort((a, b) =>
     a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
   );
+}
+
+/** One that is being built, or has fallen behind, would tell a lag that is too small by all that it lacks. */
+function isInSync({ state: { self, metadata } }: PartitionDriver): boolean {
+  return metadata?.isr.includes(self) === true;
 }
 
 async function measured(

@@ -52,9 +52,9 @@ export interface GroupPartitionInfo {
   readonly committed: bigint | undefined;
   readonly highWatermark: bigint | undefined;
   readonly lagRecords: bigint | undefined;
-  /** Of the batches that hold the records that are left; only where the coordinator has a replica. */
+  /** Of the batches that hold the records that are left; only where the coordinator has a replica in sync. */
   readonly lagBytes: number | undefined;
-  /** How long the first record that is left has been waiting; only where the coordinator has a replica. */
+  /** How long the first record that is left has been waiting; only where the coordinator has a replica in sync. */
   readonly lagMs: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * How far a group is behind where its coordinator holds no replica and cannot tell: the leader of the partition is
- * asked, once. What it does not answer stays open.
+ * How far a group is behind where its coordinator holds no replica in sync and cannot tell: the leader of the
+ * partition is asked, once. What it does not answer stays open.
  */
 
 import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';

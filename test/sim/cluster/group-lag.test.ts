@@ -1,0 +1,28 @@
+/** The lag of a group, where the replica on its coordinator's node is not as the leader wrote it. */
+import { expect, it } from 'vitest';
+import { groupPartitionOf } from '../../../broker/group/internal-topic.ts';
+import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+it('is not taken from a replica that has fallen behind', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const describe = async () => {
+    await client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3 });
+    await client.groups.reset('g', { topic: 't', to: 'earliest' });
+    const shards = cluster.partitions().filter(({ topic }) => topic.name === groupsTopic);
+    const coordinator = shards.find(
+      ({ topic, state }) => state.partition === groupPartitionOf('g', topic),
+    )?.state.leader;
+    const leader = cluster.brokers.find(({ id }) => id !== coordinator)?.id;
+    if (coordinator === undefined || leader === undefined) throw new Error('there is a group');
+    await client.admin.elect({ topic: 't', partition: 0 }, { leader });
+    world.network.cut(leader, coordinator);
+    // Acknowledged once the coordinator's node has left the in-sync set.
+    await client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' });
+    await world.sleep(1_000);
+    return client.groups.describe('g');
+  };
+  const { partitions } = await world.time.complete(describe(), 120_000);
+  expect(partitions).toMatchObject([{ committed: 0n, highWatermark: 1n, lagRecords: 1n }]);
+});
