@@ -11,6 +11,7 @@ import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
+import { horizonOf } from '../log/compaction/batch-rewrite.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import {
   type GroupState,
@@ -129,7 +130,10 @@ async function timestampAt(
   try {
     const [buffer] = await replica.log.read(from, { bytesMax: 1, below });
     const header = buffer === undefined ? undefined : readBatchHeader(buffer, 0);
-    return header?.kind === 'batch' ? header.baseTimestamp : undefined;
+    if (header?.kind !== 'batch') return undefined;
+    // Compaction makes the base the time at which marks of deleted keys may go; a batch that it empties keeps that.
+    const isRewritten = horizonOf(header) !== undefined || header.recordCount === 0;
+    return isRewritten ? header.maxTimestamp : header.baseTimestamp;
   } catch {
     // A damaged or removed place says nothing of the time; the other figures still hold.
     return undefined;

@@ -26,3 +26,28 @@ it('is not taken from a replica that has fallen behind', async () => {
   const { partitions } = await world.time.complete(describe(), 120_000);
   expect(partitions).toMatchObject([{ committed: 0n, highWatermark: 1n, lagRecords: 1n }]);
 });
+
+it('in milliseconds counts from when a deleted key was written, not from when its mark may go', async () => {
+  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const describe = async () => {
+    const config = {
+      'cleanup.policy': 'compact',
+      'segment.ms': 1_000,
+      'min.cleanable.dirty.ratio': 0,
+    };
+    await client.admin.createTopic({ name: 't', partitions: 1, config });
+    await client.groups.reset('g', { topic: 't', to: 'earliest' });
+    const producer = client.producer();
+    await producer.send({ topic: 't', key: 'deleted', value: null });
+    await world.sleep(2_000);
+    // It seals the segment, which is compacted meanwhile.
+    await producer.send({ topic: 't', key: 'kept', value: 'v' });
+    await world.sleep(20_000);
+    // Its memory still has the batch as it was written.
+    for (const broker of cluster.brokers) broker.restart();
+    await world.sleep(3_000);
+    return client.groups.describe('g');
+  };
+  const { partitions } = await world.time.complete(describe(), 120_000);
+  expect(partitions[0]?.lagMs).toBeGreaterThanOrEqual(25_000);
+});
