@@ -74,7 +74,8 @@ export function forgetLost(
 ): void {
   const cursor = cursors.find(({ partition }) => String(partition) === facts['partition']);
   if (code !== 'POSITION_LOST' || cursor === undefined) return;
-  const { topic, partition, epoch = 0, tokenEpoch = 0 } = cursor;
+  // A start that is lost never became the place of its cursor.
+  const { topic, partition, epoch = Number(facts['offsetEpoch'] ?? 0), tokenEpoch = 0 } = cursor;
   const keptTo = Number(facts['divergedAt'] ?? 0);
   const known = session.positionOf(topic.topicId, partition);
   if (known !== undefined && known.leaderEpoch <= Math.max(epoch, tokenEpoch))

@@ -57,3 +57,15 @@ it('says no such thing of a position that was not cut off', async () => {
     code: 'OFFSET_OUT_OF_RANGE',
   });
 });
+
+it.each([4n, 5n])(
+  'names the partition, and the session that wrote what is lost goes on where the histories part (from %i)',
+  async (offset) => {
+    const read = await cutLog(0);
+    await expect(read({ from: { offset, leaderEpoch: 1 } })).rejects.toMatchObject({
+      code: 'POSITION_LOST',
+      facts: { topic: 't', partition: '0', divergedAt: '2' },
+    });
+    expect(await read({ from: { offset: 2n, leaderEpoch: 1 } })).toBe(0);
+  },
+);
