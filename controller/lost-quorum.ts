@@ -13,7 +13,8 @@
  *   replicas are asked what they have, and the one that has most leads. One that is added later begins in
  *   such an epoch too;
  * - every broker is fenced until it reports, and who was in sync is eligible instead: nobody is in sync
- *   while nobody leads, and whoever comes back first has lost nothing by that;
+ *   while nobody leads, and whoever comes back first has lost nothing by that. Beyond that round only who has
+ *   as much as its winner stays eligible;
  * - producer ids leap over the blocks that may have been given out.
  */
 import { epochLeap, revisionLeap } from '../proto/metadata/forgotten-history.ts';

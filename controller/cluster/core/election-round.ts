@@ -33,6 +33,8 @@ export interface ElectionRound {
   /** When it was first found decidable; undefined: not yet. Starts the grace. */
   readonly decidableSinceMs: number | undefined;
   readonly graceMs: number;
+  /** After a lost quorum: who is eligible may have left the in-sync set in what was forgotten. */
+  readonly hasStaleSets: boolean;
   /** After a lost quorum: what was acknowledged may be on none of the replicas that have answered. */
   readonly mayLackHolders: boolean;
   /** What the topic says where all that is left is suspect. */
@@ -162,12 +164,18 @@ function elect(
   // After an unclean election nobody else is known to agree with the winner.
   const isr = isUnclean ? [leader] : union(round.isr, [leader]);
   const elr =
-    isUnclean || isr.length >= round.minInsyncReplicas
-      ? []
-      : round.elr.filter((node) => node !== leader);
+    isUnclean || isr.length >= round.minInsyncReplicas ? [] : stillEligible(round, winner);
   const isUsed = round.semiSyncMembers.length > 0 && !isUnclean;
   const semiSyncMembers = isUsed ? union(round.semiSyncMembers, [leader]) : [];
   return { kind: 'elected', leader, brokerEpoch, isr, elr, semiSyncMembers, isUnclean };
+}
+
+/** The next round believes any one of them: of stale sets only who has shown as much as the winner stays. */
+function stillEligible(round: ElectionRound, winner: RoundAnswer): readonly NodeId[] {
+  const others = round.elr.filter((node) => node !== winner.nodeId);
+  if (!round.hasStaleSets) return others;
+  const equals = round.answers.filter((answer) => compareAnswers(answer, winner) === 0);
+  return others.filter((node) => equals.some(({ nodeId }) => nodeId === node));
 }
 
 /** Only where the topic says so, and only when every assigned replica has said what it has. */

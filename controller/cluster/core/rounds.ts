@@ -217,7 +217,8 @@ export function electionOf(
     if (answer?.brokerEpoch === broker.brokerEpoch) answers.push(answer);
   }
   const minInsyncReplicas = minimumOf(topic, partition);
-  const mayLackHolders = lacksHolders(partition, answers, minInsyncReplicas);
+  const hasStaleSets = partition.roundPurpose === 'operator';
+  const mayLackHolders = hasStaleSets && lacksHolders(partition, answers, minInsyncReplicas);
   const { successor } = partition;
   const awaitsSuccessor =
     successor !== undefined &&
@@ -239,6 +240,7 @@ export function electionOf(
     reachable: mayLackHolders ? partition.replicas : able,
     decidableSinceMs: round.decidableSinceMs,
     graceMs: mayLackHolders ? recoveryGraceMs : graceMs,
+    hasStaleSets,
     mayLackHolders,
     uncleanRecovery: topic.settings.uncleanRecovery,
   };
@@ -254,11 +256,10 @@ function graceOf({ graceMs, open, slow }: RoundsState, awaited: NodeId | undefin
  * as the minimum says: only with fewer of them missing has one that holds it answered.
  */
 function lacksHolders(
-  { roundPurpose, replicas, suspects }: PartitionState,
+  { replicas, suspects }: PartitionState,
   answers: readonly RoundAnswer[],
   minimum: number,
 ): boolean {
-  if (roundPurpose !== 'operator') return false;
   const trusted = answers.filter((one) => !one.isSuspect && !suspects.includes(one.nodeId));
   return replicas.length - trusted.length >= minimum;
 }

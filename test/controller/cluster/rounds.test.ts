@@ -172,6 +172,13 @@ describe('a round after a recovery of the quorum', () => {
     expect(world.events.at(-1)).toMatchObject({ kind: 'leader-elected', evidence: { leader: 3 } });
   });
 
+  it('leaves eligible only who has as much as the winner', () => {
+    const world = recovered();
+    for (const id of [2, 3]) world.answer('orders', id, 1, 10);
+    const { isr, elr } = world.partition('orders');
+    expect([isr.length, [...isr, ...elr].sort((a, b) => a - b)]).toEqual([1, [2, 3]]);
+  });
+
   it.each([
     ['says that it is suspect', [], true],
     ['is known as suspect', [3], false],

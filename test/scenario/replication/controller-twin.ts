@@ -133,6 +133,7 @@ export function decide(controller: Controller): RoundVerdict | undefined {
       reachable: [],
       decidableSinceMs: undefined,
       graceMs: 0,
+      hasStaleSets: false,
       mayLackHolders: false,
       uncleanRecovery: 'wait',
     },

@@ -32,6 +32,7 @@ function round(over: Partial<ElectionRound>): ElectionRound {
     reachable: [],
     decidableSinceMs: undefined,
     graceMs: 100,
+    hasStaleSets: false,
     mayLackHolders: false,
     uncleanRecovery: 'wait',
     ...over,

@@ -1,0 +1,67 @@
+/** A lost quorum has forgotten changes that bear on who holds the records of a partition. */
+import { expect, it } from 'vitest';
+import type { Acks } from '../../proto/model/acks.ts';
+import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { goOnWith } from '../sim/cluster/lost-quorum.ts';
+import type { SimNode } from '../sim/cluster/sim-node.ts';
+
+/** One record is on these of the brokers 4 to 7. Controller 1 hears nothing from here on, and is all that `recover` leaves. */
+async function placed(replicas: readonly number[], config: Record<string, string> = {}) {
+  const roles = [
+    ...Array<'controller'>(3).fill('controller'),
+    ...Array<'broker'>(4).fill('broker'),
+  ];
+  const { world, cluster, client } = await runningCluster(roles, 3_000);
+  const { time } = world;
+  const { admin } = client;
+  const run = <Result>(work: Promise<Result>) => time.complete(work, 200_000);
+  const node = (id: number) => cluster.node(id) as SimNode;
+  const write = async (count: number, acks: Acks = 'all') => {
+    const producer = client.producer({ acks });
+    for (let sent = 0; sent < count; sent++) await run(producer.send({ topic: 't', value: 'v' }));
+    await time.advance(6_000); // The watermarks are on the disks.
+  };
+  const kill = async (...ids: number[]) => {
+    for (const id of ids) node(id).kill();
+    await time.advance(2_000);
+  };
+  const start = async (...ids: number[]) => {
+    for (const id of ids) node(id).start();
+    await time.advance(4_000);
+  };
+  await run(admin.createTopic({ name: 't', assignment: [replicas], config }));
+  await write(1);
+  await kill(1);
+  /** All brokers are down afterwards. */
+  const recover = async () => {
+    for (const broker of cluster.brokers) broker.kill();
+    for (const id of [2, 3]) node(id).loseDisk();
+    await run(goOnWith(cluster, node(1)));
+    await start(1);
+  };
+  const outcome = () => {
+    const [place] = cluster.partitions();
+    if (place === undefined) throw new Error('the topic is there');
+    const { topic, state } = place;
+    return {
+      ends: replicas.map((id) => cluster.replica(id, topic.topicId, 0)?.log.endOffset),
+      inSync: state.isr.length,
+      isUnclean: state.uncleanEpoch !== undefined,
+    };
+  };
+  return { time, admin, run, node, write, kill, start, recover, outcome };
+}
+
+it('who had left the in-sync set is not eligible when the first leader is lost', async () => {
+  const { time, node, write, kill, start, recover, outcome } = await placed([4, 5, 6]);
+  await kill(6);
+  await write(2);
+  await recover();
+  await start(6);
+  node(4).start();
+  while (outcome().inSync === 0) await time.advance(1);
+  // Elected this moment: nothing has been copied from it yet.
+  await kill(4);
+  await start(4, 5);
+  expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
+});
