@@ -65,3 +65,24 @@ it('who had left the in-sync set is not eligible when the first leader is lost',
   await start(4, 5);
   expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
 });
+
+it('a replica that was moved away does not stand in for one that has the records', async () => {
+  const { time, admin, run, write, kill, start, recover, outcome } = await placed([4, 5, 6]);
+  await run(admin.reassign({ topic: 't', partition: 0 }, [4, 5, 7]));
+  await time.advance(3_000);
+  await kill(5);
+  await write(2);
+  await recover();
+  await start(5, 6, 7);
+  await start(4);
+  expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
+});
+
+it('where all replicas were moved away, the loss is told', async () => {
+  const { time, admin, run, start, recover, outcome } = await placed([4, 5]);
+  await run(admin.reassign({ topic: 't', partition: 0 }, [6, 7]));
+  await time.advance(5_000);
+  await recover();
+  await start(4, 5, 6, 7);
+  expect(outcome()).toEqual({ ends: [0, 0], inSync: 2, isUnclean: true });
+});

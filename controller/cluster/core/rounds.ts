@@ -253,14 +253,18 @@ function graceOf({ graceMs, open, slow }: RoundsState, awaited: NodeId | undefin
 
 /**
  * After a lost quorum it is not known who was in sync last. What was acknowledged at `all` is on as many replicas
- * as the minimum says: only with fewer of them missing has one that holds it answered.
+ * as the minimum says: only with fewer of them missing has one that holds it answered. One that has never verified
+ * an epoch, and is not new, is missing too: a forgotten move may have deleted its log.
  */
 function lacksHolders(
-  { replicas, suspects }: PartitionState,
+  { replicas, adding, suspects }: PartitionState,
   answers: readonly RoundAnswer[],
   minimum: number,
 ): boolean {
-  const trusted = answers.filter((one) => !one.isSuspect && !suspects.includes(one.nodeId));
+  const trusted = answers.filter(
+    ({ nodeId, isSuspect, verifiedEpoch }) =>
+      !isSuspect && !suspects.includes(nodeId) && (verifiedEpoch > 0 || adding.includes(nodeId)),
+  );
   return replicas.length - trusted.length >= minimum;
 }
 
