@@ -86,3 +86,14 @@ it('where all replicas were moved away, the loss is told', async () => {
   await start(4, 5, 6, 7);
   expect(outcome()).toEqual({ ends: [0, 0], inSync: 2, isUnclean: true });
 });
+
+it('the holders of what was acknowledged at semi-sync are waited for, where its use is forgotten', async () => {
+  const config = { 'min.insync.replicas': '3' };
+  const { write, kill, start, recover, outcome } = await placed([4, 5, 6], config);
+  await kill(6);
+  await write(2, 'semi-sync');
+  await recover();
+  await start(6);
+  await start(4, 5);
+  expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
+});

@@ -9,7 +9,7 @@
 import type { ImageDelta, PartitionChange } from '../../../proto/metadata/delta.ts';
 import { isStaying } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
-import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
+import { minimumOf, semiSyncWanted } from '../../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
@@ -216,9 +216,8 @@ export function electionOf(
     const answer = round.answers.get(node);
     if (answer?.brokerEpoch === broker.brokerEpoch) answers.push(answer);
   }
-  const minInsyncReplicas = minimumOf(topic, partition);
   const hasStaleSets = partition.roundPurpose === 'operator';
-  const mayLackHolders = hasStaleSets && lacksHolders(partition, answers, minInsyncReplicas);
+  const mayLackHolders = hasStaleSets && lacksHolders({ topic, partition }, answers);
   const { successor } = partition;
   const awaitsSuccessor =
     successor !== undefined &&
@@ -234,7 +233,7 @@ export function electionOf(
     elr: partition.elr,
     semiSyncMembers: partition.semiSyncMembers,
     semiSyncReplicas: partition.semiSyncReplicas,
-    minInsyncReplicas,
+    minInsyncReplicas: minimumOf(topic, partition),
     suspects: partition.suspects,
     answers,
     reachable: mayLackHolders ? partition.replicas : able,
@@ -252,20 +251,22 @@ function graceOf({ graceMs, open, slow }: RoundsState, awaited: NodeId | undefin
 }
 
 /**
- * After a lost quorum it is not known who was in sync last. What was acknowledged at `all` is on as many replicas
- * as the minimum says: only with fewer of them missing has one that holds it answered. One that has never verified
- * an epoch, and is not new, is missing too: a forgotten move may have deleted its log.
+ * After a lost quorum it is not known who was in sync last, nor whether `semi-sync` was used. What was acknowledged is
+ * on as many replicas as the minimum says, or k: only with fewer of them missing has one that holds it answered. One
+ * that has never verified an epoch, and is not new, is missing too: a forgotten move may have deleted its log.
  */
 function lacksHolders(
-  { replicas, adding, suspects }: PartitionState,
+  { topic, partition }: HostedPartition,
   answers: readonly RoundAnswer[],
-  minimum: number,
 ): boolean {
+  const { replicas, adding, suspects } = partition;
+  const k = semiSyncWanted(topic, partition);
+  const holders = Math.min(minimumOf(topic, partition), k === 0 ? Infinity : k);
   const trusted = answers.filter(
     ({ nodeId, isSuspect, verifiedEpoch }) =>
       !isSuspect && !suspects.includes(nodeId) && (verifiedEpoch > 0 || adding.includes(nodeId)),
   );
-  return replicas.length - trusted.length >= minimum;
+  return replicas.length - trusted.length >= holders;
 }
 
 function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: number): OpenRound {
