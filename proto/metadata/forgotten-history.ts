@@ -17,6 +17,11 @@ export function hasForgotten(before: MetadataImage, after: MetadataImage): boole
   return after.revision - before.revision > revisionLeap / 2;
 }
 
+/** True if elections between these leader epochs may have been forgotten, unclean ones too. */
+export function hasForgottenEpochs(earlier: number, later: number): boolean {
+  return later - earlier > epochLeap / 2;
+}
+
 /** Above the epochs of every partition that was added in a forgotten history; 0 where none was forgotten. */
 export function aboveForgottenEpochs({ revision }: MetadataImage): number {
   return Math.floor(revision / revisionLeap) * epochLeap;

@@ -97,3 +97,28 @@ it('the holders of what was acknowledged at semi-sync are waited for, where its 
   await start(4, 5);
   expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
 });
+
+it('a replica follows the leader, where the unclean election that it has missed is forgotten', async () => {
+  const config = { 'min.insync.replicas': '1' };
+  const { admin, run, write, kill, start, recover, outcome } = await placed([4, 5], config);
+  await kill(5);
+  await write(3);
+  await kill(4);
+  await start(5);
+  await run(admin.elect({ topic: 't', partition: 0 }, { leader: 5, unclean: true }));
+  await write(1);
+  await recover();
+  await start(4, 5);
+  expect(outcome()).toMatchObject({ ends: [2, 2], inSync: 2 });
+});
+
+it('so does one that comes too late, where a lower minimum is forgotten', async () => {
+  const { admin, run, write, kill, start, recover, outcome } = await placed([4, 5, 6]);
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
+  await kill(5, 6);
+  await write(3);
+  await recover();
+  await start(5, 6);
+  await start(4);
+  expect(outcome()).toMatchObject({ ends: [1, 1, 1], inSync: 3 });
+});

@@ -6,8 +6,9 @@
  *
  * Invariants: (1) everything taken came through a stream of the present epoch whose opening agreed,
  * watermarks too (rule B2.5); (2) it never cuts below its own watermark, except after a committed unclean
- * election (rule B2.7); (3) it reports nothing stored until its verified epoch is durable.
+ * election or a lost quorum (rule B2.7); (3) it reports nothing stored until its verified epoch is durable.
  */
+import { hasForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochAt, truncateEpochs } from '../../log/core/epoch-history.ts';
@@ -166,9 +167,7 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
   // The leader has deleted what both may have had: nothing that it still has agrees with this log.
   const isPassed = at.epoch === undefined && at.endOffset > log.start;
   if (isPassed && at.endOffset >= watermark) return beginAnew(state, role, at.endOffset, effects);
-  const unclean = state.metadata?.uncleanEpoch;
-  const isAllowed = unclean !== undefined && unclean <= role.epoch && state.verifiedEpoch < unclean;
-  if (to < watermark && !isAllowed && state.rules.haltsBelowWatermark) {
+  if (to < watermark && !mayHaveMissedLoss(state, role) && state.rules.haltsBelowWatermark) {
     state.role = { kind: 'stopped', why: 'halted' };
     effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: to } });
     effects.push({ kind: 'halt', reason: 'cut-below-watermark', watermark, truncateTo: to });
@@ -177,6 +176,16 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
   // A log that is cut to its start and still begins behind all that the leader has.
   if (to < log.start && log.end === log.start) return beginAnew(state, role, to, effects);
   cutTo(state, role, to, effects);
+}
+
+/** Since it last agreed with a leader there was an unclean election, or a lost quorum that may have forgotten one. */
+function mayHaveMissedLoss(
+  { metadata, verifiedEpoch }: PartitionState,
+  { epoch }: Follower,
+): boolean {
+  const unclean = metadata?.uncleanEpoch;
+  if (unclean !== undefined && unclean <= epoch && verifiedEpoch < unclean) return true;
+  return hasForgottenEpochs(verifiedEpoch, epoch);
 }
 
 function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
