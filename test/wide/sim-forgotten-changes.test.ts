@@ -74,6 +74,7 @@ it('a replica that was moved away does not stand in for one that has the records
   await write(2);
   await recover();
   await start(5, 6, 7);
+  await time.advance(5_000);
   await start(4);
   expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
 });
@@ -89,11 +90,12 @@ it('where all replicas were moved away, the loss is told', async () => {
 
 it('the holders of what was acknowledged at semi-sync are waited for, where its use is forgotten', async () => {
   const config = { 'min.insync.replicas': '3' };
-  const { write, kill, start, recover, outcome } = await placed([4, 5, 6], config);
+  const { time, write, kill, start, recover, outcome } = await placed([4, 5, 6], config);
   await kill(6);
   await write(2, 'semi-sync');
   await recover();
   await start(6);
+  await time.advance(5_000);
   await start(4, 5);
   expect(outcome()).toEqual({ ends: [3, 3, 3], inSync: 3, isUnclean: false });
 });
@@ -113,12 +115,25 @@ it('a replica follows the leader, where the unclean election that it has missed 
 });
 
 it('so does one that comes too late, where a lower minimum is forgotten', async () => {
-  const { admin, run, write, kill, start, recover, outcome } = await placed([4, 5, 6]);
+  const { time, admin, run, write, kill, start, recover, outcome } = await placed([4, 5, 6]);
   await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
   await kill(5, 6);
   await write(3);
   await recover();
   await start(5, 6);
+  await time.advance(5_000);
   await start(4);
   expect(outcome()).toMatchObject({ ends: [1, 1, 1], inSync: 3 });
+});
+
+it('one that reports a moment after the others is not too late', async () => {
+  const { time, admin, run, node, write, kill, start, recover, outcome } = await placed([4, 5, 6]);
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
+  await kill(5, 6);
+  await write(3);
+  await recover();
+  for (const id of [5, 6]) node(id).start();
+  await time.advance(500);
+  await start(4);
+  expect(outcome()).toEqual({ ends: [4, 4, 4], inSync: 3, isUnclean: false });
 });

@@ -9,8 +9,7 @@
 import type { ImageDelta, PartitionChange } from '../../../proto/metadata/delta.ts';
 import { isStaying } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
-import { minimumOf, semiSyncWanted } from '../../../proto/metadata/partition-fault.ts';
-import type { PartitionState } from '../../../proto/metadata/records.ts';
+import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import {
@@ -21,12 +20,11 @@ import {
   type RoundRules,
   type RoundVerdict,
 } from './election-round.ts';
+import { recoveryTerms } from './recovery-round.ts';
 import { hasHeir, preference } from './successor.ts';
 
 /** All rounds are judged this often. */
 const judgeEveryMs = 1_000;
-/** How long a round of a recovered quorum waits for replicas that may have been in sync in what was forgotten. */
-const recoveryGraceMs = 30_000;
 /**
  * How long a round waits for the successor that a move is made for: as long as a stall that is to move nothing
  * (rule 6.8). Not for its session: if it hangs, nothing is written meanwhile at any level.
@@ -216,8 +214,6 @@ export function electionOf(
     const answer = round.answers.get(node);
     if (answer?.brokerEpoch === broker.brokerEpoch) answers.push(answer);
   }
-  const hasStaleSets = partition.roundPurpose === 'operator';
-  const mayLackHolders = hasStaleSets && lacksHolders({ topic, partition }, answers);
   const { successor } = partition;
   const awaitsSuccessor =
     successor !== undefined &&
@@ -236,11 +232,10 @@ export function electionOf(
     minInsyncReplicas: minimumOf(topic, partition),
     suspects: partition.suspects,
     answers,
-    reachable: mayLackHolders ? partition.replicas : able,
     decidableSinceMs: round.decidableSinceMs,
-    graceMs: mayLackHolders ? recoveryGraceMs : graceMs,
-    hasStaleSets,
-    mayLackHolders,
+    ...(partition.roundPurpose === 'operator'
+      ? recoveryTerms({ topic, partition }, answers)
+      : { reachable: able, graceMs, hasStaleSets: false, mayLackHolders: false }),
     uncleanRecovery: topic.settings.uncleanRecovery,
   };
 }
@@ -248,25 +243,6 @@ export function electionOf(
 function graceOf({ graceMs, open, slow }: RoundsState, awaited: NodeId | undefined): number {
   if (awaited !== undefined) return slow.has(awaited) ? slowGraceMs : successorGraceMs;
   return Math.max(graceMs, Math.min(successorGraceMs, Math.floor(open.size * graceMsPerRound)));
-}
-
-/**
- * After a lost quorum it is not known who was in sync last, nor whether `semi-sync` was used. What was acknowledged is
- * on as many replicas as the minimum says, or k: only with fewer of them missing has one that holds it answered. One
- * that has never verified an epoch, and is not new, is missing too: a forgotten move may have deleted its log.
- */
-function lacksHolders(
-  { topic, partition }: HostedPartition,
-  answers: readonly RoundAnswer[],
-): boolean {
-  const { replicas, adding, suspects } = partition;
-  const k = semiSyncWanted(topic, partition);
-  const holders = Math.min(minimumOf(topic, partition), k === 0 ? Infinity : k);
-  const trusted = answers.filter(
-    ({ nodeId, isSuspect, verifiedEpoch }) =>
-      !isSuspect && !suspects.includes(nodeId) && (verifiedEpoch > 0 || adding.includes(nodeId)),
-  );
-  return replicas.length - trusted.length >= holders;
 }
 
 function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: number): OpenRound {

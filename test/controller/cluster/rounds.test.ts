@@ -166,15 +166,18 @@ describe('a round after a recovery of the quorum', () => {
     expect(world.events.at(-1)).toMatchObject({ kind: 'unclean-election' });
   });
 
-  it('is clean, and waits no longer, once fewer replicas are missing than the minimum', () => {
+  it('is clean, and waits only for brokers that run, once fewer replicas are missing than the minimum', () => {
     const world = recovered();
     for (const id of [2, 3]) world.answer('orders', id, 1, 10 * id);
+    expect(leaderAfter(world, 4_999)).toBeUndefined();
+    leaderAfter(world, 1);
     expect(world.events.at(-1)).toMatchObject({ kind: 'leader-elected', evidence: { leader: 3 } });
   });
 
   it('leaves eligible only who has as much as the winner', () => {
     const world = recovered();
     for (const id of [2, 3]) world.answer('orders', id, 1, 10);
+    leaderAfter(world, 5_000);
     const { isr, elr } = world.partition('orders');
     expect([isr.length, [...isr, ...elr].sort((a, b) => a - b)]).toEqual([1, [2, 3]]);
   });
@@ -186,6 +189,6 @@ describe('a round after a recovery of the quorum', () => {
     const world = recovered(...suspects);
     world.answer('orders', 2, 1, 10);
     world.answerWith('orders', 3, { verified: 1, end: 10, suspect: saysSo });
-    expect(leaderAfter(world, 1000)).toBeUndefined();
+    expect(leaderAfter(world, 10_000)).toBeUndefined();
   });
 });
