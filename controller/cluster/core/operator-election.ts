@@ -4,7 +4,7 @@
  */
 import { isLeaving, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
-import { record } from '../../../proto/metadata/records.ts';
+import { type PartitionState, record } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import { decided, type Outcome, refused } from './decision.ts';
 import { compareAnswers, type RoundAnswer } from './election-round.ts';
@@ -169,15 +169,17 @@ function previewOf(hosted: HostedPartition, answers: readonly RoundAnswer[]): Lo
   const best = greatest(answers);
   return answers.map(({ nodeId, verifiedEpoch, storedEnd, isSuspect }) => {
     const suspect = isSuspect || partition.suspects.includes(nodeId);
-    const isMember = partition.isr.includes(nodeId) || partition.elr.includes(nodeId);
-    const why = suspect
-      ? 'its storage may lack what it had'
-      : isMember
-        ? 'has everything acknowledged at all'
-        : 'was not in sync';
+    const why = suspect ? 'its storage may lack what it had' : standingOf(partition, nodeId);
     const recordsLostAtLeast = Math.max(0, (best?.storedEnd ?? 0) - storedEnd);
     return { nodeId, verifiedEpoch, storedEnd, recordsLostAtLeast, suspect, why };
   });
+}
+
+function standingOf({ isr, elr, roundPurpose }: PartitionState, node: NodeId): string {
+  // The sets of a recovered quorum may be outdated either way, and its round does not believe them.
+  if (roundPurpose === 'operator') return 'whether it was in sync is lost with the quorum';
+  const isMember = isr.includes(node) || elr.includes(node);
+  return isMember ? 'has everything acknowledged at all' : 'was not in sync';
 }
 
 function greatest(answers: readonly RoundAnswer[]): RoundAnswer | undefined {

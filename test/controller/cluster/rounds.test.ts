@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { decided } from '../../../controller/cluster/core/decision.ts';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
+import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
 import { opened, stepped, withRound } from '../../../controller/cluster/core/partition-step.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
 import { decideAlterTopic } from '../../../controller/cluster/core/topic-config.ts';
@@ -180,6 +181,18 @@ describe('a round after a recovery of the quorum', () => {
     leaderAfter(world, 5_000);
     const { isr, elr } = world.partition('orders');
     expect([isr.length, [...isr, ...elr].sort((a, b) => a - b)]).toEqual([1, [2, 3]]);
+  });
+
+  it('does not tell an operator that a replica has everything, because it was in sync once', () => {
+    const world = recovered();
+    world.answer('orders', 2, 1, 10);
+    const dryRun = { topic: 'orders', partition: partitionNumber(0), unclean: false, dryRun: true };
+    const { candidates } = world.commit(
+      decideElectLeader(world.image, world.upkeep.rounds, dryRun),
+    );
+    expect(candidates).toMatchObject([
+      { nodeId: 2, why: 'whether it was in sync is lost with the quorum' },
+    ]);
   });
 
   it.each([
