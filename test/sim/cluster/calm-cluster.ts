@@ -13,7 +13,13 @@ export function calmCluster(
   chosen?: Partial<
     Pick<
       ClusterSwarm,
-      'sessionMs' | 'heartbeatMs' | 'electionMs' | 'snapshots' | 'partitionsAtOnce' | 'bounds'
+      | 'sessionMs'
+      | 'heartbeatMs'
+      | 'electionMs'
+      | 'snapshots'
+      | 'partitionsAtOnce'
+      | 'bounds'
+      | 'settings'
     >
   >,
 ): {

@@ -87,6 +87,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly deletesRecords?: boolean;
   /** Page caches are lost, earlier copies of disks put back, and topics change when they flush. */
   readonly goesBack?: boolean;
+  /** Of every node, by name; no seed draws any. */
+  readonly settings?: Readonly<Record<string, string>>;
 }
 
 /** With `flush=os` they count as a lost storage, and more than one of them is beyond the promises. */

@@ -66,6 +66,7 @@ export class SimCluster {
           ...(swarm.compacted === undefined
             ? []
             : [['cleaner-check-ms', String(swarm.compacted.checkMs)] as const]),
+          ...Object.entries(swarm.settings ?? {}),
         ]),
       });
     });

@@ -1,0 +1,26 @@
+/** A move whose rate is below that at which the partition is written, and so below that at which retention deletes. */
+import { expect, it } from 'vitest';
+import { calmCluster, clientOf } from './calm-cluster.ts';
+
+it('ends although retention passes the new replica', async () => {
+  const settings = { 'reassignment-bytes-per-second': '200000', 'retention-check-ms': '500' };
+  const { world, cluster } = calmCluster(['broker,controller', 'broker'], undefined, { settings });
+  const { time } = world;
+  for (const node of cluster.nodes) node.start();
+  await time.advance(2_000);
+  const client = await time.complete(clientOf(cluster), 30_000);
+  const config = { 'segment.bytes': '500000', 'retention.bytes': '3000000' };
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]], config }), 30_000);
+  const producer = client.producer({ acks: 'all' });
+  const value = Buffer.alloc(100_000);
+  const write = (): void => {
+    void producer.send({ topic: 't', value });
+    time.clock.after(100, write);
+  };
+  write();
+  await time.advance(3_000);
+  await time.complete(client.admin.reassign({ topic: 't', partition: 0 }, [1, 2]), 30_000);
+  const isr = () => cluster.partitions()[0]?.state.isr;
+  await time.runUntil(() => isr()?.length === 2, 30_000);
+  expect(isr()).toEqual([1, 2]);
+});
