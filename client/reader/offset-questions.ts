@@ -23,7 +23,8 @@ interface Call {
 /** Who answers: the leader as it thinks it is, or one that proves it first. */
 export type OffsetLevel = 'leader' | 'linearizable';
 
-const attemptMs = 5_000;
+/** How long a leader is given for one question. */
+export const attemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 /** Questions of one call; the rest go in further ones at the same time. */
 const questionsPerCall = 1_000;

@@ -3,11 +3,10 @@
  * records were cut off below it, and others written in their place: that is an error, never a silent jump (rule B6.8).
  */
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { errorOfFailure } from '../connection/failure.ts';
+import { attemptMs } from './offset-questions.ts';
+import { withPlace } from './read-failure.ts';
 import { askUntilAnswered, type OffsetTarget, type StartPlace } from './start-offsets.ts';
-
-const attemptMs = 5_000;
 
 /** Throws POSITION_LOST where the leader says so of a position that is not below the `end` it has told. */
 export async function checkBehindEnd(
@@ -26,21 +25,11 @@ export async function checkBehindEnd(
   await askUntilAnswered(target, async (address) => {
     const answer = await parts.channels.ask(address, fetchService.fetch, request, limits);
     const failure = answer.partitions[0]?.failure;
+    // No cursor stands there yet: the error itself tells the user where, and the session which epoch to forget.
     if (failure?.code === 'POSITION_LOST')
-      return { failure: lostAt(target, epoch, errorOfFailure(failure)) };
+      return { failure: withPlace(errorOfFailure(failure), target, { offsetEpoch: epoch }) };
     // That nothing can be read there is known, and what follows from it the reader's options say.
     const isKnown = failure?.code === 'OFFSET_OUT_OF_RANGE' || failure?.code === 'NOT_CAUGHT_UP';
     return isKnown ? {} : { failure };
-  });
-}
-
-/** No cursor stands there yet: the error itself tells the user where, and the session which epoch to forget. */
-function lostAt(
-  { topic, partition }: OffsetTarget,
-  offsetEpoch: number,
-  { code, message, facts }: HighwaterError,
-): HighwaterError {
-  return new HighwaterError(code, `${topic.name}/${partition}: ${message}`, {
-    facts: { ...facts, topic: topic.name, partition, offsetEpoch },
   });
 }

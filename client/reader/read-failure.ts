@@ -54,12 +54,15 @@ export function isBearable(cursor: PartitionCursor, error: ReadFailure, nowMs: n
 }
 
 /** The error with the partition that it is about. */
-export function withPlace(error: HighwaterError, cursor: PartitionCursor): HighwaterError {
-  const { topic, partition } = cursor;
+export function withPlace(
+  error: HighwaterError,
+  { topic, partition }: Pick<PartitionCursor, 'topic' | 'partition'>,
+  more: { readonly offsetEpoch?: number } = {},
+): HighwaterError {
   return new HighwaterError(error.code, `${topic.name}/${partition}: ${error.message}`, {
     cause: error,
     outcome: error.outcome,
-    facts: { ...error.facts, topic: topic.name, partition },
+    facts: { ...error.facts, topic: topic.name, partition, ...more },
   });
 }
 
