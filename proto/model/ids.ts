@@ -55,3 +55,8 @@ export const clusterId = (text: string): ClusterId => uuid(text, 'a cluster id')
 export const storageId = (text: string): StorageId => uuid(text, 'a storage id') as StorageId;
 export const incarnationId = (text: string): IncarnationId =>
   uuid(text, 'an incarnation id') as IncarnationId;
+
+/** Whether both have the same members, in any order. */
+export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((node) => b.includes(node));
+}

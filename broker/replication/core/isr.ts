@@ -5,7 +5,7 @@
  * refusal takes a proposal back, an unknown outcome does not (rule B3.2), and a partition epoch that
  * is not greater than the known one is late (rule B3.5).
  */
-import type { NodeId } from '../../../proto/model/ids.ts';
+import { sameMembers } from '../../../proto/model/ids.ts';
 import type { Effect } from './effects.ts';
 import type { ProposalAnswered } from './inputs.ts';
 import { advance } from './leader.ts';
@@ -56,15 +56,11 @@ export function adoptCommitted(
   leader.committed = { partitionEpoch, isr, semiSyncMembers, semiSyncReplicas };
   leader.pending = undefined;
   // The partition epoch grows with a hand-over or a move as well.
-  if (differ(before.isr, isr) || differ(before.semiSyncMembers, semiSyncMembers))
+  if (!sameMembers(before.isr, isr) || !sameMembers(before.semiSyncMembers, semiSyncMembers))
     effects.push({ kind: 'event', event: { event: 'isr-changed', isr, semiSyncMembers } });
   const minimum = state.metadata?.settings.minInsyncReplicas ?? 1;
   if (isr.length < minimum && state.rules.tellsBelowMinimum) {
     // The watermark rests until somebody joins: say so at once rather than by a timeout (rule B1.6).
     failQueue(leader.waiting.all, 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', effects);
   }
-}
-
-function differ(one: readonly NodeId[], other: readonly NodeId[]): boolean {
-  return one.length !== other.length || one.some((node) => !other.includes(node));
 }

@@ -10,13 +10,17 @@
 import { mayJoinIsr } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import {
+  type NodeId,
+  type PartitionNumber,
+  sameMembers,
+  type TopicId,
+} from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, PartitionEpoch } from '../../../proto/model/offset.ts';
 import { type EventDraft, type Refused, refused } from './decision.ts';
 import {
   changed,
   opened,
-  sameMembers,
   stepped,
   subjectOf,
   union,

@@ -126,8 +126,3 @@ export function union(a: readonly NodeId[], b: readonly NodeId[]): readonly Node
   const missing = b.filter((node) => !a.includes(node));
   return missing.length === 0 ? a : [...a, ...missing];
 }
-
-/** Whether both have the same members, in any order. */
-export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return a.length === b.length && a.every((node) => b.includes(node));
-}

@@ -12,19 +12,11 @@
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
-import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
+import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { findPartition } from './lookup.ts';
-import {
-  changed,
-  sameMembers,
-  stepped,
-  subjectOf,
-  union,
-  withIsr,
-  without,
-} from './partition-step.ts';
+import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { successorFor } from './successor.ts';
 import { roomFault } from './topic-checks.ts';
