@@ -5,6 +5,7 @@
 import { toolOptions } from '../support/tool-options.ts';
 import { clusterGoals } from './cluster/goals.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
+import { variantNames, variants } from './cluster/variants.ts';
 import { runRange, workersFor } from './seed-pool.ts';
 import { replayCommand, runSeed, type SeedRun } from './seed-run.ts';
 import { expectedSituations } from './seeds.ts';
@@ -18,9 +19,7 @@ const usage = `Simulated clusters on virtual time; the same seed is the same run
   npm run sim -- --minutes 10 --seed 5000    as many as fit, from a first one
 
   --of cluster|quorum     whole clusters (cluster), or a quorum of controllers alone
-  --over-budget           more disks are lost than the promises cover: partitions have to wait, and say so
-  --deleting              records are deleted all the time
-  --going-back            page caches are lost, and earlier copies of disks are put back
+${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].does}`).join('\n')}
   --without RULE          breaks one rule of the product, as listed by npm run mutants
   --faults 1,2,3 | none   only these faults of the seed
   --leave-out PART,...    without ${reducibleParts.join(', ')}
@@ -39,6 +38,7 @@ const { values } = toolOptions(usage, {
     'over-budget': { type: 'boolean', default: false },
     deleting: { type: 'boolean', default: false },
     'going-back': { type: 'boolean', default: false },
+    forgetting: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },
     workers: { type: 'string' },
@@ -85,8 +85,7 @@ async function main(): Promise<void> {
   for (const [what, count] of [...reached].sort(([a], [b]) => (a < b ? -1 : 1)))
     console.log(`  ${count}\t${what}`);
   if (failed.length > 0) process.exitCode = 1;
-  if (sum.seeds >= seedsForGoals && !run.isOverBudget && !run.deletesRecords && !run.goesBack)
-    tellUnreached(reached);
+  if (sum.seeds >= seedsForGoals && run.variants.length === 0) tellUnreached(reached);
   if (failed[0] !== undefined) await tellSmaller(run, failed[0]);
 }
 
@@ -131,9 +130,7 @@ function seedRun(): SeedRun {
   return {
     of,
     without,
-    isOverBudget: values['over-budget'],
-    deletesRecords: values.deleting,
-    goesBack: values['going-back'],
+    variants: variantNames.filter((name) => values[name]),
     reduction: { ...nothingLeftOut, faults: numbers, leftOut: leftOut() },
   };
 }

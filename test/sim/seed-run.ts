@@ -1,11 +1,12 @@
 /**
- * How one seed is run: by a simulator, perhaps with a rule broken, beyond the budget of the promises, or
+ * How one seed is run: by a simulator, perhaps with a rule broken, in a variant, or
  * with parts left out. It is plain data, so that it can be sent to another process.
  */
 import { everyRule, type Rules } from '../../controller/raft/core/rules.ts';
 import { brokenNodeRules } from './cluster/broken-rules.ts';
 import type { Reduction } from './cluster/reduction.ts';
 import { simulateCluster } from './cluster/simulate-cluster.ts';
+import type { Variant } from './cluster/variants.ts';
 import { simulate } from './simulate.ts';
 import type { RunResult } from './world.ts';
 
@@ -13,12 +14,7 @@ export interface SeedRun {
   readonly of: 'cluster' | 'quorum';
   /** The rule that is broken, by its name. */
   readonly without: string | undefined;
-  /** More disks are lost than the promises cover. */
-  readonly isOverBudget: boolean;
-  /** Records are deleted all the time. */
-  readonly deletesRecords: boolean;
-  /** Page caches are lost and earlier copies of disks put back. */
-  readonly goesBack: boolean;
+  readonly variants: readonly Variant[];
   readonly reduction: Reduction;
 }
 
@@ -35,10 +31,10 @@ export interface SeedResult extends RunResult {
 
 /** Runs a seed. */
 export function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
-  const { without, isOverBudget, deletesRecords, goesBack, reduction } = run;
+  const { without, variants, reduction } = run;
   if (run.of === 'quorum') return simulate(seed, brokenRules(without));
   const rules = without === undefined ? undefined : brokenNodeRules(without);
-  return simulateCluster(seed, { rules, isOverBudget, deletesRecords, goesBack, reduction });
+  return simulateCluster(seed, { rules, variants, reduction });
 }
 
 /** The same, with the processor time that it took. */
@@ -50,15 +46,10 @@ export async function runTimed(run: SeedRun, seed: number): Promise<SeedResult> 
 }
 
 /** The command that runs the seed again, in the same way. */
-export function replayCommand(
-  { of, without, isOverBudget, deletesRecords, goesBack, reduction }: SeedRun,
-  seed: number,
-): string {
+export function replayCommand({ of, without, variants, reduction }: SeedRun, seed: number): string {
   const words = ['npm run sim --', `--of ${of}`, `--seed ${seed}`];
   if (without !== undefined) words.push(`--without ${without}`);
-  if (isOverBudget) words.push('--over-budget');
-  if (deletesRecords) words.push('--deleting');
-  if (goesBack) words.push('--going-back');
+  words.push(...variants.map((name) => `--${name}`));
   if (reduction.faults !== undefined)
     words.push(`--faults ${reduction.faults.join(',') || 'none'}`);
   if (reduction.leftOut.length > 0) words.push(`--leave-out ${reduction.leftOut.join(',')}`);

@@ -6,9 +6,7 @@ import { replayCommand, type SeedRun } from './seed-run.ts';
 const usual: SeedRun = {
   of: 'cluster',
   without: undefined,
-  isOverBudget: false,
-  deletesRecords: false,
-  goesBack: false,
+  variants: [],
   reduction: nothingLeftOut,
 };
 

@@ -11,17 +11,17 @@ it('300 clusters under faults keep every promise, come to rest and get everywher
 }, 1_200_000);
 
 it('partitions wait, loudly, where more disks are lost than the promises cover', async () => {
-  const reached = await runSeeds(1, 8, { isOverBudget: true });
+  const reached = await runSeeds(1, 8, { variants: ['over-budget'] });
   expect(reached.get('halted: only suspects are left')).toBeGreaterThan(0);
 }, 300_000);
 
 it('records are deleted all the time, and none behind them is lost', async () => {
-  const reached = await runSeeds(1, 60, { deletesRecords: true });
+  const reached = await runSeeds(1, 60, { variants: ['deleting'] });
   expect(reached.get('operator: delete records')).toBeGreaterThan(100);
 }, 300_000);
 
 it('page caches are lost and earlier copies of disks put back, and nothing acknowledged is missed', async () => {
-  const reached = await runSeeds(1, 20, { goesBack: true });
+  const reached = await runSeeds(1, 20, { variants: ['going-back'] });
   expect(reached.get('earlier disk put back')).toBeGreaterThan(0);
 }, 600_000);
 
@@ -52,6 +52,6 @@ it('seed 348 without its fifth fault, which found a partition that waits after a
 }, 120_000);
 
 it('seed 950148 going back, which found a replica that is killed when it was just filled again', async () => {
-  const { violation } = await simulateCluster(950_148, { goesBack: true });
+  const { violation } = await simulateCluster(950_148, { variants: ['going-back'] });
   expect(violation).toBeUndefined();
 }, 120_000);

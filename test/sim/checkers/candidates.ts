@@ -33,7 +33,8 @@ export class Candidates implements ReplicaChecker {
     const watermark = Math.max(known, replica.watermark);
     this.#watermarks.set(place, watermark);
     const committed = this.#partitions(place);
-    if (committed === undefined) return;
+    // The round that a recovered quorum begins with asks everybody: its sets are known to be outdated.
+    if (committed === undefined || committed.roundPurpose === 'operator') return;
     for (const member of [...committed.isr, ...committed.elr]) {
       const candidate = this.#replicas.latest(place, member);
       if (candidate === undefined) continue;

@@ -83,6 +83,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly isOverBudget: boolean;
   /** After the faults a majority of the controllers loses its disks, and what is left is recovered. */
   readonly losesQuorum?: boolean;
+  /** Amid the faults the controllers are lost, and recovered from what one of them had so long before. */
+  readonly forgetsMs?: number;
   /** Records are deleted meanwhile: replicas may begin at different offsets. */
   readonly deletesRecords?: boolean;
   /** Page caches are lost, earlier copies of disks put back, and topics change when they flush. */

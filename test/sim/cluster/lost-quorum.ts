@@ -19,7 +19,7 @@ const restMs = 5_000;
 const lostMs = 1_500;
 const recoverMs = 30_000;
 
-/** Loses the quorum, recovers it and brings it back to its size. */
+/** Loses the quorum and recovers it; the lost voters run again, with empty disks. */
 export async function loseAndRecoverQuorum(cluster: SimCluster): Promise<void> {
   const { world, nodes } = cluster;
   await world.time.advance(restMs);
@@ -36,7 +36,11 @@ export async function loseAndRecoverQuorum(cluster: SimCluster): Promise<void> {
   await world.time.complete(goOnWith(cluster, survivor), recoverMs);
   world.reach('quorum recovered');
   for (const node of [survivor, ...lost]) node.start();
-  await world.time.complete(addAgain(cluster, lost), recoverMs);
+}
+
+/** Brings a recovered quorum back to its size. */
+export function addLostVoters(cluster: SimCluster): Promise<void> {
+  return cluster.world.time.complete(addAgain(cluster), recoverMs);
 }
 
 function drawn(nodes: readonly SimNode[], first: number): readonly SimNode[] {
@@ -46,7 +50,7 @@ function drawn(nodes: readonly SimNode[], first: number): readonly SimNode[] {
 /** As the command does on the survivor, which is stopped. */
 export async function goOnWith(
   { world }: Pick<SimCluster, 'world'>,
-  { storage, id }: SimNode,
+  { storage, id }: Pick<SimNode, 'storage' | 'id'>,
 ): Promise<void> {
   const store = await storage.mount(world.time.clock).open('/data/meta', {
     durability: 'synced',
@@ -58,7 +62,7 @@ export async function goOnWith(
   await store.close();
 }
 
-async function addAgain(cluster: SimCluster, lost: readonly SimNode[]): Promise<void> {
+async function addAgain(cluster: SimCluster): Promise<void> {
   const { world } = cluster;
   const client = await openClient(cluster.clientMachine('recovery'), {
     brokers: cluster.addresses,
@@ -66,7 +70,7 @@ async function addAgain(cluster: SimCluster, lost: readonly SimNode[]): Promise<
   });
   // Until the survivor is heard, the brokers' metadata name the voters of before.
   while (cluster.image.voters.length > 1) await world.sleep(50);
-  for (const { id, host } of lost) {
+  for (const { id, host } of cluster.nodes.filter(({ isVoter }) => isVoter)) {
     while (!cluster.image.voters.some(({ nodeId, isLearner }) => nodeId === id && !isLearner)) {
       try {
         await client.admin.addVoter(id, { address: `${host}:9093`, timeoutMs: 5_000 });

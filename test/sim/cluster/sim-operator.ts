@@ -69,7 +69,10 @@ export class SimOperator {
       );
     if (this.#swarm.moving !== undefined && this.#random.below(5) > 0)
       return this.#move(target, brokers);
-    switch (this.#random.below(6)) {
+    const choice = this.#random.below(6);
+    // A move or a setting that is forgotten may cost records.
+    if (this.#swarm.forgetsMs !== undefined && (choice === 2 || choice === 4)) return undefined;
+    switch (choice) {
       case 0:
         return this.#ask('elect', () => admin?.elect(target, { leader: node, ...limits }));
       case 1:

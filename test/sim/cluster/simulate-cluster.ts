@@ -5,29 +5,23 @@
  */
 import type { NodeRules } from '../../../broker/main/machine.ts';
 import { describe, type RunResult, Violation, World } from '../world.ts';
-import { beyondBudget } from './beyond-budget.ts';
 import { expectCalm } from './calm.ts';
 import { ClusterClients } from './cluster-clients.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterSwarm, drawClusterSwarm } from './cluster-swarm.ts';
 import { converge, halted } from './convergence.ts';
-import { deletingRecords } from './deleting.ts';
 import { auditReplicas } from './final-audit.ts';
-import { storageGoingBack } from './going-back.ts';
-import { loseAndRecoverQuorum } from './lost-quorum.ts';
+import { forgetAndRecover } from './forgetting.ts';
+import { addLostVoters, loseAndRecoverQuorum } from './lost-quorum.ts';
 import { nothingLeftOut, type Reduction, reduceSwarm } from './reduction.ts';
 import { SimCluster } from './sim-cluster.ts';
+import { type Variant, variantNames, variants } from './variants.ts';
 import { watchCluster } from './watched-cluster.ts';
 
 export interface ClusterRunOptions {
   /** Undefined: every rule holds. */
   readonly rules?: NodeRules | undefined;
-  /** More disks are lost than the promises cover. */
-  readonly isOverBudget?: boolean;
-  /** Records are deleted all the time. */
-  readonly deletesRecords?: boolean;
-  /** Page caches are lost and earlier copies of disks put back. */
-  readonly goesBack?: boolean;
+  readonly variants?: readonly Variant[];
   readonly reduction?: Reduction;
 }
 
@@ -40,9 +34,9 @@ export async function simulateCluster(
   seed: number,
   options: ClusterRunOptions = {},
 ): Promise<RunResult> {
-  const { rules, isOverBudget = false, reduction = nothingLeftOut } = options;
+  const { rules, reduction = nothingLeftOut } = options;
   const world = new World(seed);
-  const swarm = reduceSwarm(swarmOf(world, options), reduction);
+  const swarm = reduceSwarm(swarmOf(world, options.variants ?? []), reduction);
   world.note(JSON.stringify(swarm));
   const cluster = new SimCluster(world, swarm, rules);
   const clients = new ClusterClients(cluster, swarm, watchCluster(cluster, swarm));
@@ -52,10 +46,12 @@ export async function simulateCluster(
     await world.time.complete(clients.start(), formMs);
     const faults = new ClusterFaults(cluster, reduction.faults);
     void faults.run();
+    if (swarm.forgetsMs !== undefined) await forgetAndRecover(cluster, swarm.forgetsMs);
     await world.time.advance(safetyMs);
     faults.heal();
     if (swarm.losesQuorum === true) await loseAndRecoverQuorum(cluster);
-    const mayHalt = (): boolean => isOverBudget || world.reached.has('log-tail-cut');
+    if (world.reached.has('quorum recovered')) await addLostVoters(cluster);
+    const mayHalt = (): boolean => swarm.isOverBudget || world.reached.has('log-tail-cut');
     await converge(cluster, clients, mayHalt);
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);
@@ -78,14 +74,11 @@ export async function simulateCluster(
   };
 }
 
-function swarmOf(
-  world: World,
-  { isOverBudget = false, deletesRecords = false, goesBack = false }: ClusterRunOptions,
-): ClusterSwarm {
-  const drawn = drawClusterSwarm(world.random.fork('swarm'));
-  if (isOverBudget) return beyondBudget(drawn, world.random.fork('beyond budget'));
-  const swarm = goesBack ? storageGoingBack(drawn, world.random.fork('going back')) : drawn;
-  return deletesRecords ? deletingRecords(swarm) : swarm;
+function swarmOf({ random }: World, asked: readonly Variant[]): ClusterSwarm {
+  let swarm = drawClusterSwarm(random.fork('swarm'));
+  for (const name of variantNames)
+    if (asked.includes(name)) swarm = variants[name].reshape(swarm, random);
+  return swarm;
 }
 
 function lastWords(cluster: SimCluster): string[] {

@@ -1,0 +1,33 @@
+/** Kinds of runs that no seed draws: they are asked for by name, and each reshapes the swarm that was drawn. */
+import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { beyondBudget } from './beyond-budget.ts';
+import type { ClusterSwarm } from './cluster-swarm.ts';
+import { deletingRecords } from './deleting.ts';
+import { forgettingQuorum } from './forgetting.ts';
+import { storageGoingBack } from './going-back.ts';
+
+interface Reshaping {
+  readonly does: string;
+  reshape(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm;
+}
+
+export const variants = {
+  'over-budget': {
+    does: 'more disks are lost than the promises cover: partitions have to wait, and say so',
+    reshape: (swarm, random) => beyondBudget(swarm, random.fork('beyond budget')),
+  },
+  'going-back': {
+    does: 'page caches are lost, and earlier copies of disks are put back',
+    reshape: (swarm, random) => storageGoingBack(swarm, random.fork('going back')),
+  },
+  deleting: { does: 'records are deleted all the time', reshape: deletingRecords },
+  forgetting: {
+    does: 'the controllers are lost amid the faults, and recovered from one that is far behind',
+    reshape: (swarm, random) => forgettingQuorum(swarm, random.fork('forgetting')),
+  },
+} as const satisfies Record<string, Reshaping>;
+
+export type Variant = keyof typeof variants;
+
+/** In the order in which they reshape, where several are asked for. */
+export const variantNames = Object.keys(variants) as readonly Variant[];
