@@ -8,11 +8,13 @@ export interface ShownCertificate {
 
 /**
  * TLS 1.2 can be negotiated again, with another certificate: Node gives its verdict on the first one alone, and then
- * tells of the second. HTTP/2 forbids that by itself. A renewed context has to be told these again.
+ * tells of the second. A session that is resumed shows no certificate at all, and has the verdict of hours ago, when
+ * that had not expired yet; Node keeps no sessions, so without tickets there is none. A renewed context has to be
+ * told these again.
  */
 export const tlsRules = {
   minVersion: 'TLSv1.2',
-  secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+  secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET,
 } as const;
 
 /**

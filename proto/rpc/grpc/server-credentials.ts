@@ -1,6 +1,7 @@
 import { ServerCredentials } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
+import { tlsRules } from '../../ports/node/tls-rules.ts';
 
 /** What a server shows and whom it lets in. PEM bytes. */
 export interface ServerTls {
@@ -34,7 +35,6 @@ export class ReloadableServerCredentials extends ServerCredentials {
       {
         requestCert: asksForCertificate,
         rejectUnauthorized: asksForCertificate,
-        minVersion: 'TLSv1.2',
         handshakeTimeout: limits.rpcHandshakeMsMax,
       },
       contextOf(tls),
@@ -60,6 +60,7 @@ export class ReloadableServerCredentials extends ServerCredentials {
 
 function contextOf(tls: ServerTls) {
   return {
+    ...tlsRules,
     cert: tls.certificate,
     key: tls.key,
     ...(tls.clientAuthority === undefined ? {} : { ca: tls.clientAuthority }),

@@ -125,3 +125,23 @@ it.for(['http', 'grpc', 'peer'] as const)(
     expect(fate).toBe('refused');
   },
 );
+
+it.for(['http', 'grpc', 'peer'] as const)(
+  'on the %s address no session is resumed: nobody would see that its certificate has expired since',
+  async (name) => {
+    const both = Buffer.concat([ca, readFileSync(pem('uses-authority'))]);
+    writeFileSync(join(folder, 'ca.pem'), both);
+    machine.renew();
+    const protocols = name === 'grpc' ? { ALPNProtocols: ['h2'] } : {};
+    for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
+      const own = { ...at(node.addresses[name]), ...shown('both-uses'), ...protocols };
+      const first = tls.connect({ ...own, ca, maxVersion }).resume();
+      const [session] = (await once(first, 'session')) as [Buffer];
+      const second = tls.connect({ ...own, ca, maxVersion, session });
+      await once(second, 'secureConnect');
+      const isResumed = second.isSessionReused();
+      for (const socket of [first, second]) socket.destroy();
+      expect(isResumed, maxVersion).toBe(false);
+    }
+  },
+);
