@@ -10,7 +10,7 @@ import type { UnaryMethod } from '../../proto/ports/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { checkedOptions } from '../connection/checked-input.ts';
-import { endOfAttempts, moreTelling } from '../connection/failure.ts';
+import { endOfAttempts, isDenial, moreTelling } from '../connection/failure.ts';
 import { pause, throwIfAborted } from '../connection/waiting.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';
 
@@ -87,9 +87,11 @@ export class AdminCalls {
         any = any === undefined ? this.#metadata.address : this.#metadata.otherThan(any);
       }
     } catch (caught) {
-      // A refusal is the answer to all attempts, since they have one id. Who gives up has no answer.
-      const isGivenUp = ['CANCELLED', 'CLOSED'].includes(HighwaterError.from(caught).code);
-      throw isGivenUp ? endOfAttempts(last?.mayHaveBeenApplied === true, caught) : caught;
+      // A refusal is the answer to all attempts, since they have one id. Who gives up has no answer, nor has
+      // who is denied: the id was not looked at, and each node has its own tokens.
+      const error = HighwaterError.from(caught);
+      const isUnanswered = ['CANCELLED', 'CLOSED'].includes(error.code) || isDenial(error);
+      throw isUnanswered ? endOfAttempts(last?.mayHaveBeenApplied === true, caught) : caught;
     }
   }
 

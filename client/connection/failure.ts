@@ -13,6 +13,11 @@ export function endOfAttempts(isUnsure: boolean, caught: unknown): HighwaterErro
   return new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' });
 }
 
+/** True if the caller is refused for who it is, before anybody has looked at what it asks. */
+export function isDenial({ code }: HighwaterError): boolean {
+  return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
+}
+
 /** Of the failures of two attempts the later one; but an answer rather than silence. */
 export function moreTelling(
   before: HighwaterError | undefined,

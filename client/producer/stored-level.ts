@@ -19,7 +19,7 @@ import {
   invalidRequest,
   shown,
 } from '../connection/checked-input.ts';
-import { endOfAttempts } from '../connection/failure.ts';
+import { endOfAttempts, isDenial } from '../connection/failure.ts';
 import { pause, throwIfAborted } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
@@ -115,7 +115,7 @@ async function askUntilReached(
 /** A question that fails has not undone the records: told `not-written`, their sender would write them again. */
 function ofRecords(error: HighwaterError): HighwaterError {
   const { code, message, facts } = error;
-  if (code !== 'PERMISSION_DENIED' && code !== 'UNAUTHENTICATED') return endOfAttempts(true, error);
+  if (!isDenial(error)) return endOfAttempts(true, error);
   return new HighwaterError(code, `${message}: how far the records are stored cannot be asked`, {
     cause: error,
     outcome: 'maybe-written',

@@ -60,3 +60,15 @@ it('the offsets of a group that were moved behind a lost connection', async () =
   await loseAnswerOnce(() => cluster.committed.size > 0);
   expect(await cluster.run(error)).toMatchObject(givenUp);
 });
+
+it.each(['UNAUTHENTICATED', 'PERMISSION_DENIED'] as const)(
+  'a topic that was created behind a lost connection, by who is %s when asking again',
+  async (code) => {
+    const error = rejection(hw.admin.createTopic({ name: 'bills' }));
+    await loseAnswer(() => cluster.topics.has('bills'));
+    for (const broker of cluster.brokers.values()) broker.denial = code;
+    expect(await cluster.run(error)).toMatchObject({ code, outcome: 'maybe-written' });
+    const next = await cluster.run(rejection(hw.admin.createTopic({ name: 'letters' })));
+    expect(next).toMatchObject({ code, outcome: 'not-written' });
+  },
+);

@@ -38,6 +38,8 @@ export class FakeBroker {
   served = 0;
   /** What it says of every partition, while it has not heard of them or will not serve them. */
   refusal: ErrorCode | undefined;
+  /** What it says to who wants to watch the metadata or to create a topic. */
+  denial: 'UNAUTHENTICATED' | 'PERMISSION_DENIED' | undefined;
   /** While this is false it is too busy for a question about the metadata, and so for a probe. */
   answersQuestions = true;
   readonly #cluster: FakeCluster;
@@ -108,6 +110,8 @@ export class FakeBroker {
     });
     this.#server.stream(metadataService.watchMetadata, (stream) => ({
       onMessage: () => {
+        if (this.denial !== undefined)
+          return stream.cancel(new HighwaterError(this.denial, 'not you'));
         this.#watching.add(stream);
         stream.send(cluster.metadata(true));
       },
@@ -117,6 +121,7 @@ export class FakeBroker {
       },
     }));
     this.#server.unary(adminService.createTopic, async (request) => {
+      if (this.denial !== undefined) throw new HighwaterError(this.denial, 'not you');
       cluster.requestIds.push(request.requestId);
       const topic = cluster.createTopic(request.name, request.partitions);
       return { topicId: topic.topicId, revision: revision(cluster.revision) };
