@@ -64,16 +64,28 @@ export class Client implements AsyncDisposable {
     const { machine, metadata } = this.#parts;
     const { signal, connectTimeoutMs = connectTimeoutMsDefault } = options;
     const deadlineMs = machine.clock.now() + connectTimeoutMs;
-    const isConnected = await metadata.reached((view) => view.brokers.size > 0, deadlineMs, signal);
-    if (isConnected) return;
+    const isConnected = (): boolean => metadata.view.brokers.size > 0;
+    // One denial is not the end: each node reads its own tokens, and another may know this one already.
+    const isOver = (): boolean => isConnected() || metadata.firstDenial?.isOfAll === true;
+    await metadata.reached(isOver, deadlineMs, signal);
+    if (isConnected()) return;
     if (metadata.lastHeard !== undefined)
       throw new HighwaterError(
         'CONTROLLER_NOT_AVAILABLE',
         `${metadata.lastHeard} answered, but no controller has told it of the cluster since its start`,
         { outcome: 'not-written' },
       );
-    const cause = metadata.lastError;
     const brokers = options.brokers.join(', ');
+    if (metadata.firstDenial !== undefined) {
+      const { address, error: cause } = metadata.firstDenial;
+      const told = { cause, outcome: 'not-written', facts: { brokers } } as const;
+      throw new HighwaterError(
+        cause.code,
+        `${address} refuses this client: ${cause.message}`,
+        told,
+      );
+    }
+    const cause = metadata.lastError;
     const { hasCertificate = false } = machine;
     // Without a cause the first attempt was still under way: the time may be what is wrong.
     const why =

@@ -16,6 +16,7 @@ import type { Timer } from '../../proto/ports/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/ports/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
+import { isDenial } from '../connection/failure.ts';
 import { ended } from '../connection/waiting.ts';
 import { BrokerRotation } from './broker-rotation.ts';
 import { applyUpdate, type ClusterView, emptyView } from './cluster-view.ts';
@@ -63,6 +64,8 @@ export class MetadataWatch {
   #lastHeard: string | undefined;
   /** The broker that was tried last, if it has refused the credentials. */
   #refusedBy: string | undefined;
+  /** What each broker has said that refused them, before any has answered. */
+  readonly #firstDenials = new Map<string, HighwaterError>();
   #isClosed = false;
 
   constructor(options: MetadataWatchOptions) {
@@ -90,6 +93,13 @@ export class MetadataWatch {
     return this.#failures >= this.#rotation.addresses.length ? this.#lastError : undefined;
   }
 
+  /** A broker that has refused the credentials before any answered, and whether all have. */
+  get firstDenial(): { address: string; error: HighwaterError; isOfAll: boolean } | undefined {
+    const isOfAll = this.#firstDenials.size >= this.#rotation.addresses.length;
+    const [first] = this.#firstDenials;
+    return first && { address: first[0], error: first[1], isOfAll };
+  }
+
   /** The address of the last broker that has told what it knows, be that nothing. */
   get lastHeard(): string | undefined {
     return this.#lastHeard;
@@ -105,7 +115,7 @@ export class MetadataWatch {
     return this.#rotation.after(address);
   }
 
-  /** Calls back after each update. Returns how to stop that. */
+  /** Calls back after each update, and each of the first denials. Returns how to stop that. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -264,7 +274,7 @@ export class MetadataWatch {
     this.#answerTimer?.cancel();
     this.#answerTimer = undefined;
     this.#lastError = error;
-    const isRefused = error?.code === 'UNAUTHENTICATED' || error?.code === 'PERMISSION_DENIED';
+    const isRefused = error !== undefined && isDenial(error);
     this.#refusedBy = isRefused ? open.address : undefined;
     this.#failures++;
     // Every broker is tried once before any pause: the first that lives answers at once.
@@ -272,5 +282,8 @@ export class MetadataWatch {
     const { clock, random } = this.#options.machine;
     const waitMs = rounds === 0 ? 0 : drawBackoff(random, rounds, backoff);
     this.#retryTimer = clock.after(waitMs, () => this.#connect());
+    if (!isRefused || this.#lastHeard !== undefined) return;
+    this.#firstDenials.set(open.address, error);
+    for (const listener of [...this.#listeners]) listener();
   }
 }
