@@ -46,8 +46,8 @@ export interface LeaderSenderOptions {
   readonly silenceMs: number;
   /** The broker did not behave as the metadata says: look for news. */
   readonly suspect: () => void;
-  /** An answer that no send waits for: a failure at level `none`. */
-  readonly unawaited: (response: ProduceResponse) => void;
+  /** An answer that no send waits for: a failure at level `none`, or the denial of its whole stream. */
+  readonly unawaited: (answer: ProduceResponse | HighwaterError) => void;
 }
 
 /** The id of requests at level `none`: nobody looks for them when an answer comes. */
@@ -240,6 +240,7 @@ export class LeaderSender {
     const shared = this.#options.channels.shared(this.address, 'produce');
     this.#open = new ProduceStream(shared, {
       onMessage: (response) => this.#onResponse(response),
+      onDenied: this.#options.unawaited,
       onDrain: () => {
         this.#hasRoom = true;
         this.pump();

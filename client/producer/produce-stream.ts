@@ -4,12 +4,19 @@ import {
   type ProduceResponse,
   produceService,
 } from '../../proto/generated/highwater/v1/produce.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
 import type { BrokerSilence } from '../connection/broker-silence.ts';
+import { isDenial } from '../connection/failure.ts';
 import type { SharedChannel } from '../connection/shared-channel.ts';
 
 /** Costs one small question of the metadata each time. */
 const doubtEveryMs = 1_000;
+
+interface ProduceHandlers extends RpcStreamHandlers<ProduceResponse> {
+  /** The caller was not let in, and had sent something at level `none`. */
+  readonly onDenied: (error: HighwaterError) => void;
+}
 
 export class ProduceStream {
   readonly channel: RpcChannel;
@@ -21,10 +28,11 @@ export class ProduceStream {
   #onFinished: (() => void) | undefined;
 
   /** `onClose` is not told of an end that `finish` has asked for: the channel is in no doubt. */
-  constructor(shared: SharedChannel, handlers: RpcStreamHandlers<ProduceResponse>) {
+  constructor(shared: SharedChannel, { onDenied, ...handlers }: ProduceHandlers) {
     this.channel = shared.channel;
     this.#shared = shared;
     const onClose: typeof handlers.onClose = (error) => {
+      if (this.#isUnconfirmed && error !== undefined && isDenial(error)) onDenied(error);
       if (this.#onFinished === undefined) handlers.onClose(error);
       else this.#onFinished();
     };

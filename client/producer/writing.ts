@@ -1,6 +1,7 @@
 /** The parts of one producer, put together: each knows the others only by what it is given here. */
 
 import type { ProduceResponse } from '../../proto/generated/highwater/v1/produce.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { findCodec } from '../../proto/wire/compression/codecs.ts';
 import { compressionId } from '../../proto/wire/compression-id.ts';
@@ -129,17 +130,21 @@ function retryTeller({ onRetry }: ProducerOptions): (retry: ProducerRetry) => Pr
   };
 }
 
-/** A send at level `none` has resolved before it is refused, and without a role all that follow are lost as well. */
-function denialTeller(): (response: ProduceResponse) => void {
-  const warnedOf = new Set<TopicId>();
-  return ({ partitions }) => {
-    for (const { topicId, outcome } of partitions) {
+/** A send at level `none` has resolved before it is refused, and without a role or a token all that follow are lost as well. */
+function denialTeller(): (answer: ProduceResponse | HighwaterError) => void {
+  const warnedOf = new Set<TopicId | 'stream'>();
+  const warn = (of: TopicId | 'stream', why: string): void => {
+    if (warnedOf.has(of)) return;
+    warnedOf.add(of);
+    process.emitWarning(`Records sent at acks none are not written: ${why}`, {
+      code: 'HIGHWATER_WRITE_DENIED',
+    });
+  };
+  return (answer) => {
+    if (answer instanceof HighwaterError) return warn('stream', answer.message);
+    for (const { topicId, outcome } of answer.partitions) {
       const isDenied = outcome?.kind === 'failure' && outcome.value.code === 'PERMISSION_DENIED';
-      if (!isDenied || warnedOf.has(topicId)) continue;
-      warnedOf.add(topicId);
-      process.emitWarning(`Records sent at acks none are not written: ${outcome.value.message}`, {
-        code: 'HIGHWATER_WRITE_DENIED',
-      });
+      if (isDenied) warn(topicId, outcome.value.message);
     }
   };
 }

@@ -128,3 +128,16 @@ it('every producer of a client whose token is gone is told so, and writes again 
   renew(`${kept}leaked bert admin\n`);
   expect(await sendAll()).toMatchObject([written, written]);
 });
+
+it('a producer at none, which has no outcome to tell it, is warned that its token is gone', async () => {
+  await using hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
+  await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+  renew(kept);
+  const warned = once(process, 'warning');
+  await using producer = hw.producer({ acks: 'none', idempotent: false });
+  await producer.send({ topic: 'orders' });
+  await producer.close();
+  expect(await warned).toMatchObject([
+    { code: 'HIGHWATER_WRITE_DENIED', message: expect.stringContaining('token') as unknown },
+  ]);
+});
