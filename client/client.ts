@@ -9,7 +9,7 @@ import { GroupAdmin } from './admin/group-admin.ts';
 import type { ClientParts } from './client-parts.ts';
 import { BrokerChannels, type ClientMachine } from './connection/broker-channels.ts';
 import { isHostPort, shown } from './connection/checked-input.ts';
-import { probableCause } from './connection/foreign-answer.ts';
+import { certificateTrouble, probableCause } from './connection/foreign-answer.ts';
 import { cancelledBefore } from './connection/waiting.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions } from './consumer/consumer-options.ts';
@@ -87,6 +87,7 @@ export class Client implements AsyncDisposable {
     }
     const cause = metadata.lastError;
     const { hasCertificate = false } = machine;
+    const certificate = certificateTrouble(cause?.message ?? '');
     // Without a cause the first attempt was still under way: the time may be what is wrong.
     const why =
       cause === undefined
@@ -98,7 +99,11 @@ export class Client implements AsyncDisposable {
       {
         cause,
         outcome: 'not-written',
-        facts: hasCertificate ? { brokers, hasCertificate } : { brokers },
+        facts: {
+          brokers,
+          ...(hasCertificate && { hasCertificate }),
+          ...(certificate && { certificate }),
+        },
       },
     );
   }

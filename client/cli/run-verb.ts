@@ -107,7 +107,13 @@ function tellFailure(caught: unknown, { verb, words, host, output }: Typed): num
     error.facts['hasCertificate'] === 'true'
       ? 'does it accept the certificate of this client (--tls-cert)'
       : 'with TLS (--tls-ca)';
-  if (words.includes('--brokers') || host.environment['HIGHWATER_BROKERS'] !== undefined)
+  const { certificate } = error.facts;
+  if (certificate === 'wanted') output.note('Show one with --tls-cert and --tls-key.');
+  else if (certificate === 'not-accepted')
+    output.note(
+      "The broker's certificate has to be valid, signed by --tls-ca, and for the host that is dialled.",
+    );
+  else if (words.includes('--brokers') || host.environment['HIGHWATER_BROKERS'] !== undefined)
     output.note(
       `Does a broker listen for clients there (port 9092 unless said otherwise), and ${doubt}?`,
     );

@@ -7,6 +7,14 @@ const plainForTls = /wrong version number|packet length too long|http request/i;
 const notGrpc = /^protocol error/i;
 const endedAtOnce = /^failed to connect$/i;
 
+/** Whose certificate the text is about, where it says so: an alert is what the other side has sent. */
+export function certificateTrouble(text: string): 'wanted' | 'not-accepted' | undefined {
+  if (/alert certificate required/i.test(text)) return 'wanted';
+  return /(?<![\w.-])certificate(?![\w.-])/.test(text) && !/alert/i.test(text)
+    ? 'not-accepted'
+    : undefined;
+}
+
 /** What is probably wrong; the text itself where that says it. */
 export function probableCause(text: string, hasCertificate: boolean): string {
   if (plainForTls.test(text))
@@ -18,5 +26,9 @@ export function probableCause(text: string, hasCertificate: boolean): string {
     return "what answers there ends the connection at once: see whether this client's certificate has expired or is of an authority that the broker does not trust, and whether this is the port for clients";
   if (endedAtOnce.test(text))
     return 'what answers there ends the connection at once: see whether it wants TLS, and whether this is the port for clients';
+  const trouble = certificateTrouble(text);
+  if (trouble === 'wanted') return 'what answers there asks for a certificate of this client';
+  if (trouble === 'not-accepted')
+    return `this client does not accept the certificate of what answers there: ${text}`;
   return text;
 }

@@ -9,7 +9,8 @@ const path = (name: string): string =>
   fileURLToPath(new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
 const pem = (name: string): Buffer => readFileSync(path(name));
 
-it('whose certificate is refused is told to look at that, and not to turn TLS on', async () => {
+/** What a verb says that trusts this authority and shows this certificate to a server that asks for one. */
+async function toldWith(authority: string, certificate?: string): Promise<string> {
   const own = { certificate: pem('server'), key: pem('server.key') };
   const bed = new GrpcBed({ tls: { ...own, clientAuthority: pem('authority') } });
   await bed.start();
@@ -23,15 +24,32 @@ it('whose certificate is refused is told to look at that, and not to turn TLS on
   };
   const environment = {
     HIGHWATER_BROKERS: `127.0.0.1:${bed.port}`,
-    HIGHWATER_CLIENT_TLS_CA: path('authority'),
-    HIGHWATER_CLIENT_TLS_CERT: path('stranger'),
-    HIGHWATER_CLIENT_TLS_KEY: path('stranger.key'),
+    HIGHWATER_CLIENT_TLS_CA: path(authority),
+    HIGHWATER_CLIENT_TLS_CERT: certificate && path(certificate),
+    HIGHWATER_CLIENT_TLS_KEY: certificate && path(`${certificate}.key`),
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment };
   const verb = { name: 'consume', summary: '', ...consumeVerb };
   const code = await runVerb(verb, ['orders', '--timeout', '1000'], host);
   await bed.close();
+  expect(code).toBe(3);
+  return told;
+}
+
+it('whose certificate is refused is told to look at that, and not to turn TLS on', async () => {
+  const told = await toldWith('authority', 'stranger');
   expect(told).toMatch(/certificate has expired or is of an authority.*\n.*--tls-cert/);
   expect(told).not.toMatch(/wants TLS|--tls-ca/);
-  expect(code).toBe(3);
+});
+
+it('who shows no certificate is told to, and not to turn TLS on', async () => {
+  const told = await toldWith('authority');
+  expect(told).toMatch(/asks for a certificate of this client.*\n.*--tls-cert/);
+  expect(told).not.toMatch(/SSL routines|--tls-ca/);
+});
+
+it("who does not accept the broker's certificate is not sent to look at its own", async () => {
+  const told = await toldWith('stranger-authority', 'alice');
+  expect(told).toMatch(/does not accept the certificate of what answers there.*\n.*--tls-ca/);
+  expect(told).not.toMatch(/--tls-cert/);
 });
