@@ -32,9 +32,10 @@ for (const name of ['SIGINT', 'SIGTERM'] as const)
     if (nowMs - stopMs > againAfterMs) process.exit(interrupted);
     stop.abort(name);
   });
-// A terminal that closes ends what runs in it, in order too; a server has another use for the signal.
+// A terminal that closes ends what runs in it, in order too; a server has another use for the signal. Told by the
+// word, since the signal may come before the verb is loaded.
 process.on('SIGHUP', () => {
-  if (process.listenerCount('SIGHUP') === 1) stop.abort('SIGHUP');
+  if (process.argv[2] !== 'server') stop.abort('SIGHUP');
 });
 // A node that another process runs goes with it, also where that one was killed and could not say so.
 process.once('disconnect', () => stop.abort('disconnect'));

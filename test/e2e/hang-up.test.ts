@@ -20,6 +20,32 @@ it('a node without TLS goes on after SIGHUP', async () => {
   }
 });
 
+it('a node goes on after a SIGHUP that comes while its code is loaded', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
+  const atFirstListener = `process.on('newListener', function send(name) {
+    if (name !== 'SIGHUP') return;
+    process.off('newListener', send);
+    process.nextTick(() => process.kill(process.pid, name));
+  });`;
+  const preload = `--import=data:text/javascript,${encodeURIComponent(atFirstListener)}`;
+  const ports = ['listen', 'peer-listen', 'http-listen'].map((name) => `--${name}=127.0.0.1:0`);
+  const words = [preload, builtCommand, 'server', '--data', data, ...ports];
+  const server = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
+  const ended = once(server, 'close');
+  try {
+    let log = '';
+    for await (const chunk of server.stderr) {
+      log += String(chunk);
+      if (log.includes('lease-held')) break;
+    }
+    expect(log).toContain('lease-held');
+  } finally {
+    server.kill('SIGKILL');
+    await ended;
+    await rm(data, { recursive: true });
+  }
+});
+
 it('a development cluster whose terminal closes stops in order', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
   const dev = spawn(process.execPath, [builtCommand, 'dev', '--nodes', '1', '--data', data], {
