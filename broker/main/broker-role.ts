@@ -181,11 +181,12 @@ export class BrokerRole {
     return this.#membership.isLeaseHeld;
   }
 
-  /** Moves leaderships away first, then stops. Resolves to whether everything went in order. */
-  async stop(graceMs: number): Promise<void> {
+  /** Moves leaderships away first, then stops. Resolves to the epoch that it has stored, or is storing. */
+  async stop(graceMs: number): Promise<BrokerEpoch | undefined> {
     await this.#membership.stop(graceMs);
     this.close();
     await this.table?.settled();
+    return this.#membership.grantedEpoch;
   }
 
   /** Ends at once, without a word to anybody. */

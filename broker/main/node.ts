@@ -150,11 +150,11 @@ class NodeStart {
 
   async #stop(): Promise<void> {
     this.#machine.logger.info('node-stopping', 'Stopping: leaderships move away first.');
-    // Never registered, it hands on what it found: whoever stopped in order before it still did.
-    const brokerEpoch = this.#broker?.brokerEpoch ?? this.#directory?.cleanStop?.brokerEpoch;
     // A disk that fails here keeps nobody from handing over what it leads.
     void this.#directory?.giveReserve().catch(() => undefined);
-    await this.#broker?.stop(this.#number('shutdown-ms'));
+    const granted = await this.#broker?.stop(this.#number('shutdown-ms'));
+    // Never registered, it hands on what it found: whoever stopped in order before it still did.
+    const brokerEpoch = granted ?? this.#directory?.cleanStop?.brokerEpoch;
     // Streams end once they owe nothing: this second is for callers that are slow to take their answers.
     await this.#rpc?.stop(1_000);
     await this.#controller?.stop();

@@ -23,24 +23,7 @@ import {
   type MembershipState,
   stepMembership,
 } from './core/membership.ts';
-
-export interface MembershipListener {
-  /** Makes a granted epoch durable, before this broker speaks under it. */
-  onGranted(brokerEpoch: BrokerEpoch): Promise<void>;
-  onRegistered(brokerEpoch: BrokerEpoch, revision: Revision): void;
-  /** A controller was asked to register this broker and is not the active one, or cannot be reached. */
-  onActiveMissed(): void;
-  onLease(isHeld: boolean): void;
-  onFenced(isFenced: boolean): void;
-  /** Another controller is active, or none is known any more. */
-  onActiveController(): void;
-  /** The active controller has committed this much. */
-  onCommitted(revision: Revision): void;
-  /** The stamp to store before the next heartbeat. */
-  onStorageStamp(stamp: number): void;
-  /** A later incarnation of this node is registered: this process must end. */
-  onSuperseded(): void;
-}
+import type { MembershipListener } from './membership-listener.ts';
 
 export interface MembershipOptions {
   readonly links: ControllerLinks;
@@ -74,6 +57,7 @@ export class MembershipDriver {
   #registration: RegisterBrokerRequest | undefined;
   /** What a controller had against this broker when it asked to be registered last. */
   #refusal: HighwaterError | undefined;
+  #grantedEpoch: BrokerEpoch | undefined;
   #isClosed = false;
 
   constructor(options: MembershipOptions) {
@@ -89,6 +73,11 @@ export class MembershipDriver {
 
   get brokerEpoch(): BrokerEpoch | undefined {
     return this.#state.brokerEpoch;
+  }
+
+  /** From the controller's answer on, while `brokerEpoch` waits until it is stored. */
+  get grantedEpoch(): BrokerEpoch | undefined {
+    return this.#grantedEpoch;
   }
 
   /** Why there is no broker epoch yet. */
@@ -239,6 +228,7 @@ export class MembershipDriver {
         this.#registration,
         sessionMs,
       );
+      this.#grantedEpoch = brokerEpoch;
       await listener.onGranted(brokerEpoch);
       this.#step({ kind: 'registered', from: at, brokerEpoch, revision });
     };

@@ -2,9 +2,9 @@
 import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
 import {
   MembershipDriver,
-  type MembershipListener,
   type MembershipOptions,
 } from '../../../broker/membership/membership-driver.ts';
+import type { MembershipListener } from '../../../broker/membership/membership-listener.ts';
 import { RegisterBrokerRequest } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import type { MemoryWorld } from '../../proto/link/memory-world.ts';
