@@ -52,6 +52,7 @@ export class MembershipDriver {
   readonly #state: MembershipState;
   readonly #timer: DueTimer;
   #tickedMs = Number.NEGATIVE_INFINITY;
+  #steppedMs: number | undefined;
   #onMayStop: (() => void) | undefined;
   /** Said again until a controller takes it. */
   #registration: RegisterBrokerRequest | undefined;
@@ -172,8 +173,21 @@ export class MembershipDriver {
 
   #step(input: MembershipInput): void {
     if (this.#isClosed) return;
+    this.#noticeStandstill();
     for (const effect of stepMembership(this.#state, input)) this.#run(effect);
     this.#arm();
+  }
+
+  /** Steps are at most a heartbeat apart. Without this line a lost lease reads like a fault of the network. */
+  #noticeStandstill(): void {
+    const { clock, logger, sessionMs } = this.#options;
+    const nowMs = clock.now();
+    const silentMs = Math.round(nowMs - (this.#steppedMs ?? nowMs));
+    this.#steppedMs = nowMs;
+    if (silentMs < sessionMs) return;
+    const text =
+      'This process stood still (paused, swapped out or busy) and sent no heartbeat for a session: the controllers may have fenced it meanwhile.';
+    logger.warn('node-stood-still', text, { silentMs, sessionMs });
   }
 
   #arm(): void {

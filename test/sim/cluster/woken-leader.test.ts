@@ -31,3 +31,13 @@ it('has no lease before it knows that it leads no more, and then one again', asy
   expect(seen).not.toContain('leader with a lease');
   expect([...seen].at(-1)).toBe('follower with a lease');
 });
+
+it('says that it stood still, which those that waited for it do not', async () => {
+  const { world, cluster } = await runningCluster(['controller', 'broker', 'broker'], 2_000);
+  cluster.node(2)?.pause();
+  await world.time.advance(1_500);
+  expect(world.reached.get('node-stood-still')).toBeUndefined();
+  cluster.node(2)?.resume();
+  await world.time.advance(2_000);
+  expect(world.reached.get('node-stood-still')).toBe(1);
+});
