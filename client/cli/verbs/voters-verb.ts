@@ -63,18 +63,34 @@ async function change(
   switch (action) {
     case 'add':
       input.output.note(`node ${id} catches up, then it votes`);
-      return client.admin.addVoter(id, {
-        ...limits,
-        ...(address === undefined ? {} : { address }),
-      });
+      return awaitChange(
+        input,
+        client.admin.addVoter(id, {
+          ...limits,
+          ...(address === undefined ? {} : { address }),
+        }),
+      );
     case 'remove':
       await expectVoter(input, client, id);
-      return client.admin.removeVoter(id, limits);
+      return awaitChange(input, client.admin.removeVoter(id, limits));
     case 'transfer':
       await expectVoter(input, client, id);
       return moveTo(input, client, id);
     default:
       throw new UsageError('expected: list, add, remove or transfer');
+  }
+}
+
+/** The active controller goes on with what it was asked for, whether or not anybody waits. */
+async function awaitChange({ signal, output }: VerbInput, changed: Promise<void>): Promise<void> {
+  try {
+    await changed;
+  } catch (caught) {
+    if (signal.aborted)
+      output.note(
+        'Only the wait has ended: the change may still be made. highwater cluster voters shows who votes.',
+      );
+    throw caught;
   }
 }
 

@@ -4,7 +4,7 @@ import { revision } from '../../../proto/model/offset.ts';
 import type { RpcServer } from '../../../proto/ports/rpc.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
-/** Node 1 is the active controller and stays it, whoever is asked to take over. */
+/** Node 1 is the active controller and stays it, whoever is asked to take over; no change of the voters ends. */
 export function tellOfQuorum(server: RpcServer, cluster: FakeCluster): void {
   server.unary(adminService.describeCluster, async () => ({
     ...adminService.describeCluster.response.decode(Buffer.alloc(0)),
@@ -25,6 +25,7 @@ export function tellOfQuorum(server: RpcServer, cluster: FakeCluster): void {
       hasLostStorage: false,
     })),
   }));
+  server.unary(adminService.changeVoter, () => new Promise(() => undefined));
   server.unary(adminService.transferController, async (request) => ({
     nodeId: request.nodeId,
     revision: revision(cluster.revision),

@@ -77,6 +77,21 @@ test('a hand-over after which the voter is not seen to lead has failed', async (
   expect(code).toBe(1);
 });
 
+test.each(['add', 'remove'])(
+  'Ctrl-C in voters %s says that it may be done all the same',
+  async (action) => {
+    const cluster = new FakeCluster();
+    const stop = new AbortController();
+    cluster.clientClock.after(500, () => stop.abort());
+    const { code, err } = await runTyped(cluster, clusterVotersVerb, `${action} 2`, {
+      signal: stop.signal,
+    });
+    await cluster.close();
+    expect(err).toContain('the change may still be made');
+    expect(code).toBe(130);
+  },
+);
+
 test('features are finalised at the level that all speak, and at no higher one', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   const features = (...words: string[]) => runOn(cluster.brokers, clusterFeaturesVerb, ...words);
