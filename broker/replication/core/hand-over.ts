@@ -7,6 +7,12 @@ import type { Effect } from './effects.ts';
 import type { HandOverAsked } from './inputs.ts';
 import type { Leader, PartitionState } from './state.ts';
 
+/**
+ * Appends are held so much longer once the successor is ready, for the round to be committed and heard of here. With one
+ * more record this leader would win that round itself: an election for nothing, at every try.
+ */
+export const roundMs = 2_000;
+
 /** Begins a hand-over. Asked of anyone but the leader, it is late and ignored. */
 export function onHandOverAsked(
   state: PartitionState,
@@ -39,6 +45,7 @@ export function maybeFinishHandOver(
   const stored = leader.followers.get(successor)?.storedEnd;
   if (stored !== state.log.end || !leader.committed.isr.includes(successor)) return;
   handOver.isReady = true;
+  handOver.deadlineMs += roundMs;
   leader.hasHandedOver = true;
   effects.push({ kind: 'hand-over-ready', successor, leaderEpoch: leader.epoch });
 }

@@ -197,7 +197,7 @@ export type ProposalAnswer =
 export interface HandOverAsked {
   readonly kind: 'hand-over';
   readonly successor: NodeId;
-  /** When it is not done by then, the leader goes on appending. */
+  /** When the successor is not ready by then, the leader goes on appending. */
   readonly deadlineMs: number;
 }
 

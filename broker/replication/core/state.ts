@@ -224,7 +224,7 @@ export interface Waiter {
 /** Appends are held until the successor has stored everything. */
 interface HandOver {
   readonly successor: NodeId;
-  readonly deadlineMs: number;
+  deadlineMs: number;
   /** The driver was told that the successor is ready. */
   isReady: boolean;
 }
