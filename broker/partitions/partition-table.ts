@@ -98,9 +98,10 @@ export class PartitionTable {
     this.#hasForgotten = hasForgotten(before, image);
     const added: LogKey[] = [];
     for (const { before: was, after: topic } of image.topics.changesSince(before.topics)) {
-      if (topic === undefined) this.#dropTopic(was);
-      else if (was?.config !== topic.config) this.#configure(topic);
-      if (topic !== undefined) this.#applyTopic(was, topic, added);
+      if (topic !== undefined) {
+        if (was?.config !== topic.config) this.#configure(topic);
+        this.#applyTopic(was, topic, added);
+      } else if (was !== undefined) this.#dropTopic(was);
     }
     if (brokersDiffer(before, image)) this.#news.changed(this.drivers());
     if (added.length > 0) this.#enqueue(() => this.#open(added, false));
@@ -156,6 +157,7 @@ export class PartitionTable {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.handOverAsAsked(partition);
+    this.#options.node.streams.pace.follow(driver, partition);
     if (!this.#repair.isWhole({ key: driver }, partition) || !driver.log.isDamaged) return;
     // The mark goes at once: the next change must not find a healthy replica with it.
     driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
@@ -232,9 +234,7 @@ export class PartitionTable {
     }
   }
 
-  #dropTopic(topic: TopicImage | undefined): void {
-    if (topic === undefined) return;
-    const { topicId, partitions } = topic;
+  #dropTopic({ topicId, partitions }: TopicImage): void {
     const keys = partitions.values().flatMap(({ replicas, partition }) => {
       return replicas.includes(this.#options.nodeId) ? [{ topicId, partition }] : [];
     });

@@ -48,8 +48,8 @@ export class FeedSlot {
   epoch: LeaderEpoch = leaderEpoch(0);
   /** It waits for its turn to send what lies below `pacedBelow`. */
   isHeld = false;
-  /** What was there when a replica on the move began is sent at a bounded rate; only read by others. */
-  pacedBelow: Offset = offset(0);
+  /** What was there when a replica on the move was added is sent at a bounded rate. */
+  #pacedBelow: Offset = offset(0);
   #watermarkSent = -1;
   #startSent: Offset | undefined;
   #isReading = false;
@@ -80,7 +80,7 @@ export class FeedSlot {
   start(from: Offset, epoch: LeaderEpoch, pacedBelow: Offset): void {
     this.next = from;
     this.epoch = epoch;
-    this.pacedBelow = pacedBelow;
+    this.#pacedBelow = pacedBelow;
     this.isStarted = true;
     this.#fetched = undefined;
     this.#underWay.clear();
@@ -124,7 +124,7 @@ export class FeedSlot {
 
   /** What comes next is sent at a bounded rate. */
   get isPaced(): boolean {
-    return this.next < this.pacedBelow;
+    return this.next < this.#pacedBelow;
   }
 
   /** A report may open the window for more. The replica takes it as one of the incarnation that opened this. */

@@ -46,11 +46,6 @@ export class FollowerFeed implements SlotFeed {
   readonly #options: FollowerFeedOptions;
   readonly #slots = new Map<number, FeedSlot>();
   readonly #byReplica = new Map<Replica, FeedSlot>();
-  /**
-   * Of a slot that retention has passed, for the one in its place. Paced up to the end of that time it
-   * would be passed again, for as long as the partition is written faster than it is moved.
-   */
-  readonly #pacedBelow = new WeakMap<Replica, Offset>();
   readonly #turns = new FeedTurns();
   readonly #answers: ReturnType<typeof encodeOpenAnswer>[] = [];
   readonly #schedule: () => void;
@@ -81,8 +76,7 @@ export class FollowerFeed implements SlotFeed {
     if (slot === undefined || slot.stream !== answer.stream) return;
     this.#answers.push(encodeOpenAnswer(slot.number, answer));
     if (answer.answer.kind === 'start') {
-      const end = this.#pacedBelow.get(replica) ?? replica.log.endOffset;
-      this.#pacedBelow.delete(replica);
+      const end = this.#options.pace.pastEnd(replica, this.follower);
       const pacedBelow = this.#options.isAdded(replica) ? end : offset(0);
       slot.start(answer.answer.from, answer.leaderEpoch, pacedBelow);
       this.#turns.add(slot);
@@ -279,7 +273,6 @@ export class FollowerFeed implements SlotFeed {
   }
 
   #refuse(slot: FeedSlot): void {
-    if (slot.isStarted) this.#pacedBelow.set(slot.replica, slot.pacedBelow);
     this.#answers.push(refusedOpen(slot.number, slot.stream, slot.epoch));
     this.#forget(slot.number);
   }

@@ -9,7 +9,7 @@ export interface Replica {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
-  readonly state: Pick<PartitionState, 'role'>;
+  readonly state: Pick<PartitionState, 'role' | 'self'>;
   readonly watermark: Offset;
   /** By the clock of its node. */
   readonly nowMs: number;

@@ -39,20 +39,20 @@ export class ReplicationStreams {
   readonly #contacts = new Map<NodeId, LeaderContact>();
   /** Who waits for a node to answer a link from here. */
   readonly #seekers = new Map<NodeId, (() => void)[]>();
-  readonly #pace: MovePace;
+  readonly pace: MovePace;
   #isClosed = false;
 
   constructor(options: ReplicationStreamsOptions) {
     this.#options = options;
     const { moves } = options;
-    this.#pace = new MovePace(options.clock, moves.bytesPerSecond);
+    this.pace = new MovePace(options.clock, moves.bytesPerSecond);
     options.endpoint.accept('replication', (stream, peer) => {
       const { lookup, clock, logger } = options;
       const feed = new FollowerFeed({
         follower: peer.nodeId,
         stream,
         lookup,
-        pace: this.#pace,
+        pace: this.pace,
         isAdded: ({ topicId, partition }) => moves.isAdded(topicId, partition, peer.nodeId),
         clock,
         logger,
@@ -130,7 +130,7 @@ export class ReplicationStreams {
     this.#isClosed = true;
     for (const feeds of this.#feeds.values()) for (const feed of [...feeds]) feed.close();
     for (const contact of this.#contacts.values()) contact.intake?.close();
-    this.#pace.close();
+    this.pace.close();
   }
 
   #contactOf(leader: NodeId): LeaderContact {
