@@ -18,6 +18,8 @@ export class FeedFrame {
   readonly #payload: Buffer[] = [];
   /** Bytes of batches that still fit. */
   room: number = limits.coalescedBytesMax;
+  /** Bytes of batches that were read from the disk. */
+  fetchedBytes = 0;
 
   get isEmpty(): boolean {
     return this.#entries === 0;

@@ -189,10 +189,10 @@ export class FollowerFeed implements SlotFeed {
       if (this.#answers.length < limits.linkFrameEntriesMax) this.#collect(frame);
       const answers = this.#answers.splice(0, limits.linkFrameEntriesMax);
       if (answers.length === 0 && frame.isEmpty) return;
-      const { bytesBeside } = frame;
+      const { bytesBeside, fetchedBytes } = frame;
       this.#bytesBeside += bytesBeside;
       this.#hasCredit = frame.send(this.#options.stream, answers, () => {
-        if (this.#keepsTooMuch) this.#schedule();
+        if (this.#turns.readLeft(fetchedBytes) || this.#keepsTooMuch) this.#schedule();
         this.#bytesBeside -= bytesBeside;
       });
     }
@@ -209,6 +209,7 @@ export class FollowerFeed implements SlotFeed {
         this.#hold(slot);
         continue;
       }
+      const { hasFetched } = slot;
       const taken = this.#take(slot, Math.min(frame.room, limits.rpcMessageBytesTarget));
       if (taken === undefined) {
         const watermark = slot.watermarkToSend();
@@ -216,6 +217,10 @@ export class FollowerFeed implements SlotFeed {
         continue;
       }
       if (slot.isPaced) pace.sent(taken.bytes);
+      if (hasFetched) {
+        this.#turns.readFramed(taken.bytes);
+        frame.fetchedBytes += taken.bytes;
+      }
       frame.addBatches(slot.sent(taken), taken);
       if (slot.hasMore || slot.owesStart) this.#turns.add(slot);
     }

@@ -29,6 +29,23 @@ it('a partition that is fed from memory does not wait for those that need the di
   expect(bytesUntil(Infinity)).toBe(2 * oneBatch);
 });
 
+it('nor behind much of theirs on a thin link, which is kept busy', async () => {
+  const time = new VirtualTime();
+  const { bytesUntil, append, link } = fed(time, isAdded, [0, ...lengths], (at) => at > 0);
+  link.bytesPerMs = 2_000;
+  for (let seconds = 1; seconds <= 10; seconds++) {
+    await time.advance(1_000);
+    const before = bytesUntil(Infinity);
+    append(0, 1);
+    await time.advance(0);
+    expect(bytesUntil(Infinity)).toBe(before + oneBatch);
+    expect(link.busyUntilMs - time.now()).toBeLessThan(1_500);
+    expect(bytesUntil(Infinity)).toBeGreaterThan(seconds * 1_000 * link.bytesPerMs);
+  }
+  await time.advance(11_000);
+  expect(bytesUntil(Infinity)).toBe((2 * partitions + 10) * oneBatch);
+});
+
 it('little is held in memory for a follower on the move, which is still sent to at the rate', async () => {
   const time = new VirtualTime();
   const { bytesUntil, disk } = fed(

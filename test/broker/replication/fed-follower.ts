@@ -23,7 +23,8 @@ export function fed(
 ) {
   const { clock } = time;
   const sent: { readonly atMs: number; readonly bytes: number }[] = [];
-  const link = { hasCredit: true };
+  /** On a thin one each frame leaves after those before it. */
+  const link = { hasCredit: true, bytesPerMs: Infinity, busyUntilMs: 0 };
   const disk = { reads: 0 };
   const ends = [...lengths];
   const replicas = lengths.map((_, partition) => {
@@ -49,9 +50,11 @@ export function fed(
   const feed = new FollowerFeed({
     follower,
     stream: {
-      send(_, payload = []) {
+      send(_, payload = [], left = () => undefined) {
         const bytes = payload.reduce((sum, part) => sum + part.length, 0);
         if (bytes > 0) sent.push({ atMs: clock.now(), bytes });
+        link.busyUntilMs = Math.max(link.busyUntilMs, clock.now()) + bytes / link.bytesPerMs;
+        clock.after(link.busyUntilMs - clock.now(), left);
         return link.hasCredit;
       },
       consumed() {},
