@@ -25,6 +25,13 @@ it('page caches are lost and earlier copies of disks put back, and nothing ackno
   expect(reached.get('earlier disk put back')).toBeGreaterThan(0);
 }, 600_000);
 
+it('controllers are recovered from one that is far behind, and nothing acknowledged is missed', async () => {
+  const reached = await runSeeds(1, 30, { variants: ['forgetting'] });
+  expect(reached.get('node-failed STALE_BROKER_EPOCH'), 'forgotten registrations').toBeGreaterThan(
+    0,
+  );
+}, 600_000);
+
 /** The defects have tests of their own too: a change of timing gives a seed another story. */
 it.each([
   [2301, 'the answer to the proposal of another partition'],

@@ -202,7 +202,8 @@ export class ClusterFaults {
     const voters = this.#cluster.nodes.filter((one) => one.isVoter).length;
     if (this.#cluster.isWhole) this.#isRefilling = false;
     const isCovered = this.#swarm.survivesLostDisk && !this.#isRefilling;
-    const isMajority = 2 * (this.#votersLost + 1) < voters && this.#swarm.voters === undefined;
+    const staysAsItIs = this.#swarm.voters === undefined && this.#swarm.forgetsMs === undefined;
+    const isMajority = 2 * (this.#votersLost + 1) < voters && staysAsItIs;
     const keepsVoters = !node.isVoter || isMajority;
     if (!keepsVoters || !(isCovered || this.#swarm.isOverBudget)) return;
     if (node.isVoter) this.#votersLost++;
