@@ -4,6 +4,8 @@
  */
 import type { PartitionBatches } from '../../proto/generated/highwater/v1/fetch.ts';
 
+type MayFail = Pick<PartitionBatches, 'failure'>;
+
 /** Of a part without batches, and with no more than the code of a failure. */
 const briefBytesMax = 128;
 /** Tags and lengths of one fact. */
@@ -20,7 +22,7 @@ export function takeFitting(parts: PartitionBatches[], room: number): PartitionB
 }
 
 /** All of them; those for whose words and facts there is no room tell their code alone. */
-export function shortenedTo(parts: readonly PartitionBatches[], room: number): PartitionBatches[] {
+export function shortenedTo<Part extends MayFail>(parts: readonly Part[], room: number): Part[] {
   let left = room - parts.length * briefBytesMax;
   return parts.map((part) => {
     left -= wordBytes(part);
@@ -29,7 +31,7 @@ export function shortenedTo(parts: readonly PartitionBatches[], room: number): P
   });
 }
 
-function wordBytes({ failure }: PartitionBatches): number {
+function wordBytes({ failure }: MayFail): number {
   if (failure === undefined) return 0;
   let bytes = Buffer.byteLength(failure.message);
   for (const [name, value] of failure.facts)

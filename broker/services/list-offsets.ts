@@ -6,6 +6,7 @@ import {
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
@@ -13,6 +14,7 @@ import type { Authorizer, Principal } from '../access/authorizer.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
 import { latestOffset } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { shortenedTo } from './failed-parts.ts';
 import { failureFrom } from './failure.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
@@ -34,7 +36,7 @@ export function registerListOffsets(registry: RpcRegistry, options: ListOffsetsO
     const answers = request.partitions.map((query) =>
       answerQuery(turns, principal, request, query),
     );
-    return { partitions: await Promise.all(answers) };
+    return { partitions: shortenedTo(await Promise.all(answers), limits.clientMessageBytesMax) };
   });
 }
 

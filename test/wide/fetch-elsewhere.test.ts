@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
+import { fetchService, ListOffsetsResponse } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { elsewhere, nodeOf, sizeOf } from '../broker/services/fetch-node.ts';
 
@@ -16,4 +16,16 @@ it('a fetch of as many partitions as it may name, all elsewhere, is told a code 
   );
   expect(told).toHaveLength(partitions.length);
   expect(told[0]?.failure?.facts.get('leader')).toBe('2');
+});
+
+it('so is a question about the offsets of as many', async () => {
+  const { channel, settle } = await nodeOf([]);
+  const partitions = elsewhere(limits.repeatedElementsMax);
+  const request = { level: 'leader', partitions } as const;
+  const asked = channel.unary(fetchService.listOffsets, request, { deadlineMs: 60_000 });
+  await settle();
+  const response = await asked;
+  expect(Buffer.concat(ListOffsetsResponse.encode(response)).length).toBeLessThan(4 * 2 ** 20);
+  const codes = response.partitions.map(({ failure }) => failure?.code);
+  expect(codes).toEqual(partitions.map(() => 'LEADER_NOT_AVAILABLE'));
 });

@@ -443,6 +443,7 @@ export interface OffsetAnswer {
   /** Absent if no record matches the timestamp. */
   readonly position?: Position | undefined;
   readonly timestamp?: number | undefined;
+  /** Where thousands fail in one call, the later ones have only their code. */
   readonly failure?: Failure | undefined;
 }
 
