@@ -36,23 +36,11 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
   for (const [node, progress] of candidates(state, leader)) {
     const { chase, storedEnd = -1 } = progress;
     if (chase !== undefined && storedEnd < chase.end) continue;
-    const tookMs = chase === undefined ? Infinity : servedMs - chase.sinceMs;
-    progress.chase = { end: state.watermark, sinceMs: servedMs, lastTookMs: tookMs };
-    const waitMs = waitMsFor(state, tookMs, chase?.lastTookMs ?? Infinity);
-    if (waitMs > 0) leader.awaited ??= { node, untilMs: servedMs + waitMs };
+    progress.chase = { end: state.watermark, sinceMs: servedMs };
+    const keepsUp = chase !== undefined && servedMs - chase.sinceMs < nearMs;
+    if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + nearMs };
   }
   return false;
-}
-
-/**
- * One that is further behind than `nearMs` and still gains holds up nobody: it comes near by itself. One that gains no
- * more never will, and is waited for if it could stay a member: a record that just misses a flush takes twice as long,
- * and a lag is overstated by an eighth of what is allowed (`lag.ts`).
- */
-function waitMsFor({ metadata }: PartitionState, tookMs: number, lastTookMs: number): number {
-  if (tookMs < nearMs) return nearMs;
-  const couldStay = 2.5 * tookMs <= (metadata?.settings.lagTimeMaxMs ?? 0);
-  return couldStay && tookMs >= lastTookMs ? 2 * tookMs : 0;
 }
 
 /** Who has joined, or could not any more by reaching the watermark, is waited for no longer. */

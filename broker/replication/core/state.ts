@@ -149,14 +149,7 @@ export interface Progress {
   /** Those that it has not reached, oldest first. Reaching one moves `caughtUpMs` there. */
   marks: readonly Mark[];
   /** Outside the in-sync set: the watermark of a moment in served time, until it has stored that much. */
-  chase: Chase | undefined;
-}
-
-interface Chase {
-  readonly end: Offset;
-  readonly sinceMs: number;
-  /** What the one before it took; infinite where there was none. */
-  readonly lastTookMs: number;
+  chase: { readonly end: Offset; readonly sinceMs: number } | undefined;
 }
 
 /** The leader's end at a moment, in served time and by the node's clock. */

@@ -1,9 +1,10 @@
-/** A follower that keeps up and is always behind the others, under writes that never pause. */
+/** A follower that keeps up and is always a little behind the others, under writes that never pause. */
 import { expect, it } from 'vitest';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
-it.each([20, 1_500])('is let into the in-sync set again, %d ms behind', async (flushMs) => {
+/** It has left the in-sync set, and is started with flushes that take so long. */
+async function rejoining(flushMs: number, writeEveryMs: number) {
   const { world, cluster, client } = await runningCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
@@ -15,7 +16,7 @@ it.each([20, 1_500])('is let into the in-sync set again, %d ms behind', async (f
   const producer = client.producer({ acks: 'all' });
   const write = (): void => {
     void producer.send({ topic: 't', value: 'v' });
-    time.clock.after(flushMs / 4, write);
+    time.clock.after(writeEveryMs, write);
   };
   write();
   await time.advance(100);
@@ -23,6 +24,23 @@ it.each([20, 1_500])('is let into the in-sync set again, %d ms behind', async (f
   await time.runUntil(() => isr()?.length === 2, 5_000);
   slower.slowDown(flushMs);
   slower.start();
-  await time.runUntil(() => isr()?.length === 3, 40_000);
+  return { time, isr, slower };
+}
+
+it('is let into the in-sync set again', async () => {
+  const { time, isr } = await rejoining(20, 5);
+  await time.runUntil(() => isr()?.length === 3, 10_000);
   expect(isr()).toHaveLength(3);
+});
+
+it('but not with a disk that is slow and stalls now and then: every ack would wait for it, again and again', async () => {
+  const { time, isr, slower } = await rejoining(1_300, 100);
+  const sizes = new Set<number | undefined>();
+  for (let second = 0; second < 40; second++) {
+    slower.slowDown(second % 30 < 25 ? 1_300 : 7_000);
+    await time.advance(1_000);
+    sizes.add(isr()?.length);
+  }
+  expect([...sizes]).toEqual([2]);
+  expect([...slower.replicas][0]?.log.endOffset).toBeGreaterThan(0);
 });

@@ -83,19 +83,6 @@ test('one that is further behind holds up nobody', () => {
   expect(state.watermark).toBe(3);
 });
 
-test.each([
-  ['that gains no more is waited for', 2_000, 2_000, 3],
-  ['that still gains is not', 2_000, 1_900, 4],
-  ['that could not stay a member is not', 2_100, 2_100, 4],
-])('of those that are further behind, one %s', (_, firstMs, secondMs, watermark) => {
-  const state = chasing(firstMs);
-  write(state);
-  report(state, 3, 2);
-  tick(state, firstMs + secondMs, secondMs);
-  write(state);
-  expect(state.watermark).toBe(watermark);
-});
-
 test('one that stops is waited for once, and not for longer than it may lag to be near', () => {
   const state = chasing(10);
   write(state);
