@@ -13,6 +13,12 @@ import type { Leader, PartitionState } from './state.ts';
  */
 export const roundMs = 2_000;
 
+/**
+ * Only where the successor took so long, which tells of long links. Elsewhere the time that is left is plenty, and more
+ * of it would only keep writes waiting where no controller answers.
+ */
+export const farMs = 200;
+
 /** Begins a hand-over. Asked of anyone but the leader, it is late and ignored. */
 export function onHandOverAsked(
   state: PartitionState,
@@ -22,7 +28,7 @@ export function onHandOverAsked(
   const { role } = state;
   if (role.kind !== 'leader' || asked.successor === state.self) return;
   const { successor, deadlineMs } = asked;
-  role.handOver = { successor, deadlineMs, isReady: false };
+  role.handOver = { successor, deadlineMs, sinceMs: role.servedMs, isReady: false };
   maybeFinishHandOver(state, role, effects);
 }
 
@@ -45,7 +51,7 @@ export function maybeFinishHandOver(
   const stored = leader.followers.get(successor)?.storedEnd;
   if (stored !== state.log.end || !leader.committed.isr.includes(successor)) return;
   handOver.isReady = true;
-  handOver.deadlineMs += roundMs;
+  if (leader.servedMs - handOver.sinceMs >= farMs) handOver.deadlineMs += roundMs;
   leader.hasHandedOver = true;
   effects.push({ kind: 'hand-over-ready', successor, leaderEpoch: leader.epoch });
 }

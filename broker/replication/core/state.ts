@@ -225,6 +225,8 @@ export interface Waiter {
 interface HandOver {
   readonly successor: NodeId;
   deadlineMs: number;
+  /** When it began, in served time. */
+  readonly sinceMs: number;
   /** The driver was told that the successor is ready. */
   isReady: boolean;
 }

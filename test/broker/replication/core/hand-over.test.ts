@@ -1,6 +1,6 @@
 /** A planned move to node 2, which lacks one record. */
 import { expect, test } from 'vitest';
-import { roundMs } from '../../../../broker/replication/core/hand-over.ts';
+import { farMs, roundMs } from '../../../../broker/replication/core/hand-over.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leader, nodes, only, produce, replies, report, stored, take, tick } from './builders.ts';
 
@@ -33,8 +33,17 @@ test('holds appends until its deadline', () => {
   expect(only(produce(state), 'append')).toHaveLength(1);
 });
 
-test('and for longer once it is ready: with one more record it would win the round itself', () => {
+test('and no longer where the successor is near: if no round opens by then, no controller answers', () => {
   const state = handingOver();
+  tick(state, farMs - 1);
+  report(state, 2, 1);
+  tick(state, 500, 1);
+  expect(only(produce(state, { acks: 'all' }), 'append')).toHaveLength(1);
+});
+
+test('but for longer once a far one is ready: with one more record it would win the round itself', () => {
+  const state = handingOver();
+  tick(state, farMs);
   report(state, 2, 1);
   tick(state, 499 + roundMs);
   expect(replies(produce(state, { acks: 'all' }))).toEqual(held);
@@ -49,7 +58,7 @@ test('holds none once it is cancelled', () => {
 test('once it was ready, takes nothing at `leader` until it is cancelled: the successor may lead by now', () => {
   const state = handingOver();
   report(state, 2, 1);
-  tick(state, 500 + roundMs);
+  tick(state, 500);
   expect(replies(produce(state, { acks: 'leader' }))).toEqual(held);
   expect(only(produce(state, { acks: 'all' }), 'append')).toHaveLength(1);
   take(state, { kind: 'hand-over-cancelled' });
