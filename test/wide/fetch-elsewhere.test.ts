@@ -20,7 +20,8 @@ it('a fetch of as many partitions as it may name, all elsewhere, is told a code 
 
 it('so is a question about the offsets of as many', async () => {
   const { channel, settle } = await nodeOf([]);
-  const partitions = elsewhere(limits.repeatedElementsMax);
+  const at = { kind: 'latest', value: true } as const;
+  const partitions = elsewhere(limits.repeatedElementsMax).map((one) => ({ ...one, at }));
   const request = { level: 'leader', partitions } as const;
   const asked = channel.unary(fetchService.listOffsets, request, { deadlineMs: 60_000 });
   await settle();

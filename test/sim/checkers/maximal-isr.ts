@@ -7,7 +7,10 @@ import type { ReplicaChange, ReplicaChecker, SeenReplica } from '../cluster/repl
 import { Violation } from '../world.ts';
 
 /** What the controllers have committed of a partition, as the newest image tells. */
-export type CommittedPartition = Pick<PartitionState, 'leader' | 'leaderEpoch' | 'isr' | 'elr'>;
+export type CommittedPartition = Pick<
+  PartitionState,
+  'leader' | 'leaderEpoch' | 'isr' | 'elr' | 'roundPurpose'
+>;
 
 export type CommittedPartitions = (place: string) => CommittedPartition | undefined;
 

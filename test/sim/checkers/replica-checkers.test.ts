@@ -53,6 +53,7 @@ const everybody = {
   leaderEpoch: leaderEpoch(1),
   isr: nodes(1, 2, 3),
   elr: nodes(),
+  roundPurpose: 'unspecified' as const,
 };
 
 describe('S5: a leader waits for everybody who is in sync', () => {

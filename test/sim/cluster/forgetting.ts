@@ -3,7 +3,9 @@
  * before. The elections, in-sync sets, registrations and producer ids of the time between are forgotten, while
  * brokers and clients go on with them. No promised record may be missing.
  *
- * Nothing is forgotten of which the documents say that it may cost records: topics, moves, lower settings.
+ * Nothing is forgotten of which the documents say that it may cost records or needs an operator: topics, brokers,
+ * moves, lower settings. But where a disk is lost, the survivor may know of nobody else who was in sync: then a
+ * partition waits.
  */
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
@@ -39,8 +41,11 @@ export async function forgetAndRecover(cluster: SimCluster, forgetsMs: number): 
   const { topics, compacted, groups } = cluster.swarm;
   // The first member of a group has the topic of all groups made.
   const count = topics.length + (compacted === undefined ? 0 : 1) + Math.min(1, groups.length);
-  const knowsTopics = (): boolean => survivor.running?.controller?.image.topics.size === count;
-  await world.time.runUntil(knowsTopics, stepMs);
+  const knowsAll = (): boolean => {
+    const image = survivor.running?.controller?.image;
+    return image?.topics.size === count && image.brokers.size === cluster.brokers.length;
+  };
+  await world.time.runUntil(knowsAll, stepMs);
   survivor.kill();
   const earlier = copyStorage(survivor);
   survivor.start();

@@ -51,7 +51,10 @@ export async function simulateCluster(
     faults.heal();
     if (swarm.losesQuorum === true) await loseAndRecoverQuorum(cluster);
     if (world.reached.has('quorum recovered')) await addLostVoters(cluster);
-    const mayHalt = (): boolean => swarm.isOverBudget || world.reached.has('log-tail-cut');
+    const mayHalt = (): boolean =>
+      swarm.isOverBudget ||
+      world.reached.has('log-tail-cut') ||
+      (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, mayHalt);
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);
