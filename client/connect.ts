@@ -1,4 +1,5 @@
 /** Opens a client over real connections. */
+import { X509Certificate } from 'node:crypto';
 import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
 import { nodeClock } from '../proto/ports/node/node-clock.ts';
 import { nodeRandom } from '../proto/ports/node/node-random.ts';
@@ -6,6 +7,8 @@ import type { RpcConnector } from '../proto/ports/rpc.ts';
 import { type ClientTls, GrpcConnector } from '../proto/rpc/grpc/connector.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
 import { checkedOptions, checkNames, invalidRequest } from './connection/checked-input.ts';
+import { withExpiry } from './connection/foreign-answer.ts';
+import { watchedConnector } from './connection/watched-connector.ts';
 
 export interface ConnectOptions extends ClientOptions {
   /** Authority, own certificate and key; absent for plaintext. */
@@ -32,10 +35,11 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const { tls } = checkedOptions(options, 'connect');
   checkNames(options, names, 'connect');
   if (tls !== undefined) checkTls(tls);
-  const connector = new GrpcConnector({
+  const grpc = new GrpcConnector({
     clock: nodeClock,
     ...(tls === undefined ? {} : { tls: () => tls }),
   });
+  const connector = tls?.certificate === undefined ? grpc : namingExpiry(grpc, tls.certificate);
   const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
   const machine = {
     clock: nodeClock,
@@ -46,6 +50,15 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     { ...machine, connector: isTokenPlain ? warningOfToken(connector) : connector },
     options,
   );
+}
+
+/** Only where a connection is refused: a broker that asks for no certificate does not mind an old one. */
+function namingExpiry(connector: RpcConnector, certificate: string | Buffer): RpcConnector {
+  const expiredAt = (): Date | undefined => {
+    const end = new Date(new X509Certificate(certificate).validTo);
+    return end.getTime() <= nodeClock.wall() ? end : undefined;
+  };
+  return watchedConnector(connector, () => ({ failed: (error) => withExpiry(error, expiredAt) }));
 }
 
 /** Warns once. Of what is dialled, not of `brokers`: a broker on loopback may name others that are not. */

@@ -109,6 +109,7 @@ function tellFailure(caught: unknown, { verb, words, host, output }: Typed): num
       : 'with TLS (--tls-ca)';
   const { certificate } = error.facts;
   if (certificate === 'wanted') output.note('Show one with --tls-cert and --tls-key.');
+  else if (certificate === 'expired') output.note('Show a new one with --tls-cert and --tls-key.');
   else if (certificate === 'not-accepted')
     output.note(
       "The broker's certificate has to be valid, signed by --tls-ca, and for the host that is dialled.",

@@ -2,13 +2,30 @@
  * What the transport says when something else answers than a broker: true, and of no help to whoever gave the
  * wrong port or forgot about TLS.
  */
+import { HighwaterError } from '../../proto/model/errors.ts';
 
 const plainForTls = /wrong version number|packet length too long|http request/i;
 const notGrpc = /^protocol error/i;
 const endedAtOnce = /^failed to connect$/i;
+const ownExpired = "the connection is ended at once: this client's certificate expired at";
+
+/** A broker refuses a certificate without a word; of one reason the client knows by itself. */
+export function withExpiry(
+  error: HighwaterError,
+  expiredAt: () => Date | undefined,
+): HighwaterError {
+  const at = endedAtOnce.test(error.message) ? expiredAt() : undefined;
+  if (at === undefined) return error;
+  const { code, facts, outcome } = error;
+  const text = `${ownExpired} ${at.toISOString()}`;
+  return new HighwaterError(code, text, { facts, outcome, cause: error });
+}
 
 /** Whose certificate the text is about, where it says so: an alert is what the other side has sent. */
-export function certificateTrouble(text: string): 'wanted' | 'not-accepted' | undefined {
+export function certificateTrouble(
+  text: string,
+): 'wanted' | 'not-accepted' | 'expired' | undefined {
+  if (text.includes(ownExpired)) return 'expired';
   if (/alert certificate required/i.test(text)) return 'wanted';
   return /(?<![\w.-])certificate(?![\w.-])/.test(text) && !/alert/i.test(text)
     ? 'not-accepted'

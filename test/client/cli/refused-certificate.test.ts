@@ -53,3 +53,9 @@ it("who does not accept the broker's certificate is not sent to look at its own"
   expect(told).toMatch(/does not accept the certificate of what answers there.*\n.*--tls-ca/);
   expect(told).not.toMatch(/--tls-cert/);
 });
+
+it('whose certificate has expired is told so, and when', async () => {
+  const told = await toldWith('authority', 'expired');
+  expect(told).toMatch(/this client's certificate expired at 2021-01-01T00:00:00.*\n.*--tls-cert/);
+  expect(told).not.toMatch(/does not accept|--tls-ca/);
+});
