@@ -2,7 +2,7 @@
 import { HighwaterError } from '../proto/model/errors.ts';
 import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId } from '../proto/model/ids.ts';
-import type { RpcHeaders } from '../proto/ports/rpc.ts';
+import type { RpcConnector, RpcHeaders } from '../proto/ports/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
@@ -10,7 +10,9 @@ import type { ClientParts } from './client-parts.ts';
 import { BrokerChannels, type ClientMachine } from './connection/broker-channels.ts';
 import { isHostPort, shown } from './connection/checked-input.ts';
 import { certificateTrouble, probableCause } from './connection/foreign-answer.ts';
+import { UnreachedBrokers } from './connection/unreached-brokers.ts';
 import { cancelledBefore } from './connection/waiting.ts';
+import { watchedConnector } from './connection/watched-connector.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions } from './consumer/consumer-options.ts';
 import { MetadataWatch } from './metadata/metadata-watch.ts';
@@ -48,7 +50,7 @@ export class Client implements AsyncDisposable {
   #isClosed = false;
 
   constructor(machine: ClientMachine, options: ClientOptions) {
-    const channels = new BrokerChannels(machine.connector, headersOf(options));
+    const channels = new BrokerChannels(this.#watched(machine), headersOf(options));
     const metadata = new MetadataWatch({ machine, channels, brokers: options.brokers });
     const calls = new AdminCalls(machine, channels, metadata);
     const offsets = new OffsetQuestions(channels, machine);
@@ -162,6 +164,21 @@ export class Client implements AsyncDisposable {
     await Promise.all(Array.from(this.#opened, (one) => one.close()));
     this.#parts.metadata.close();
     await this.#parts.channels.close();
+  }
+
+  #watched({ connector, clock, warn }: ClientMachine): RpcConnector {
+    if (warn === undefined) return connector;
+    const unreached = new UnreachedBrokers({
+      clock,
+      liveAt: (address) => {
+        // An outage is told as one, and what was last heard of the brokers says nothing then.
+        if (this.#closing !== undefined || this.outage !== undefined) return undefined;
+        const brokers = [...this.#parts.metadata.view.brokers.values()];
+        return brokers.find((broker) => !broker.fenced && hostPort(broker) === address);
+      },
+      warn: (text) => warn(text, 'HIGHWATER_BROKER_UNREACHED'),
+    });
+    return watchedConnector(connector, (address, purpose) => unreached.watcherOf(address, purpose));
   }
 
   #keep<Opened extends { close(): Promise<void> }>(open: (onClosed: () => void) => Opened): Opened {

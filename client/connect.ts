@@ -45,6 +45,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     clock: nodeClock,
     random: nodeRandom,
     hasCertificate: tls?.certificate !== undefined,
+    warn: (text: string, code: string) => process.emitWarning(text, { code }),
   };
   return openClient(
     { ...machine, connector: isTokenPlain ? warningOfToken(connector) : connector },

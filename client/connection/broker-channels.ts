@@ -26,6 +26,8 @@ export interface ClientMachine {
   readonly connector: RpcConnector;
   /** The connector shows brokers a certificate, which they may refuse. */
   readonly hasCertificate?: boolean;
+  /** Where to say what no call fails with. */
+  readonly warn?: (text: string, code: string) => void;
 }
 
 /** `control` for questions and changes, `produce` for bulk to a broker, `fetch` for bulk from it. */

@@ -5,7 +5,7 @@ import type { RpcChannel, RpcConnector } from '../../proto/ports/rpc.ts';
 export interface CallWatcher {
   /** A call has its answer, or a stream its first message. */
   readonly answered?: () => void;
-  /** Returns what the caller is told. */
+  /** A call has failed, or a stream before its first message. Returns what the caller is told. */
   readonly failed: (error: HighwaterError) => HighwaterError;
 }
 
@@ -39,7 +39,7 @@ function watched(channel: RpcChannel, { answered, failed }: CallWatcher): RpcCha
           isAnswered = true;
           handlers.onMessage(message);
         },
-        onClose: (error) => handlers.onClose(error && failed(error)),
+        onClose: (error) => handlers.onClose(isAnswered ? error : error && failed(error)),
       };
       return channel.stream(method, looking, options);
     },
