@@ -33,7 +33,7 @@ import { finishRemovals } from './log-removal.ts';
 import { LogChanges, LogStore } from './log-store.ts';
 import { logsWithoutFolder, markShortLogs } from './missing-logs.ts';
 import { ReadBuffers } from './read-buffers.ts';
-import { recoverAll } from './recovery-round.ts';
+import { recoverAll, tellRecovery } from './recovery-round.ts';
 import { indexScansAtOnce } from './segment-index.ts';
 import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
@@ -96,6 +96,7 @@ async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<S
   await flushSetAside(fs, path);
 
   const parts = prepare(options, fatal);
+  if (cleanStop === undefined) tellRecovery(options.logger, parts.store.activeKeys().length);
   const missing = await logsWithoutFolder(options.directory, parts.store);
   const short = await markShortLogs(options.directory, parts.store, missing);
   const redo =

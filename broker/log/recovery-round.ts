@@ -1,4 +1,5 @@
 /** Recovers all logs that need it, behind the redo of the journal. */
+import type { Logger } from '../../proto/ports/logger.ts';
 import type { RedoResult } from './journal-redo.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogKey, logName } from './log-key.ts';
@@ -38,4 +39,12 @@ export async function recoverAll(
     });
   });
   return reports;
+}
+
+/** Before the redo: with thousands of logs the two take many seconds, in which a node says nothing else. */
+export function tellRecovery(logger: Logger, logs: number): void {
+  if (logs === 0) return;
+  const message =
+    'The last stop was not in order: the logs that were being written are read first.';
+  logger.info('logs-recovering', message, { logs });
 }

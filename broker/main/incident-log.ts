@@ -2,6 +2,7 @@
 import type { ClusterId, NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 
 /** In or out of touch with the controllers. */
 export function tellLease(logger: Logger, isHeld: boolean): void {
@@ -48,4 +49,16 @@ export function tellOtherVoters(
       'Unless voters were changed (highwater cluster voters), it belongs to another cluster: stop this node, and see to the setting data.',
     { clusterId, voters, named },
   );
+}
+
+/** Until it is disposed of. A recovery is not broken off, and whoever has sent the signal waits. */
+export function tellStopAtStart(logger: Logger, signal: AbortSignal): Disposable {
+  const tell = (): void =>
+    logger.info(
+      'node-stop-asked',
+      'Told to stop while starting; logs that need it are recovered first.',
+    );
+  if (signal.aborted) tell();
+  else listenForAbort(signal, tell);
+  return { [Symbol.dispose]: () => signal.removeEventListener('abort', tell) };
 }

@@ -27,6 +27,7 @@ import { addressText, advertised, hostAndPort, parseQuorum } from './addresses.t
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
 import { joinOrForm, storageIdOf } from './formation.ts';
+import { tellStopAtStart } from './incident-log.ts';
 import type { Machine } from './machine.ts';
 import { NamedPeers } from './named-peers.ts';
 import { NodeHttp } from './node-http.ts';
@@ -41,6 +42,7 @@ export async function startNode(
   signal: AbortSignal,
 ): Promise<RunningNode> {
   const starting = new NodeStart(settings, machine, signal);
+  using _told = tellStopAtStart(machine.logger, signal);
   try {
     return await starting.run();
   } catch (caught) {
