@@ -24,6 +24,7 @@ import {
   stepMembership,
 } from './core/membership.ts';
 import type { MembershipListener } from './membership-listener.ts';
+import { tellStoodStill, tellStopOverdue } from './membership-log.ts';
 
 export interface MembershipOptions {
   readonly links: ControllerLinks;
@@ -153,7 +154,10 @@ export class MembershipDriver {
     const done = new Promise<void>((resolve) => {
       this.#onMayStop = resolve;
     });
-    const timer = this.#options.clock.after(graceMs, () => this.#step({ kind: 'stop-deadline' }));
+    const timer = this.#options.clock.after(graceMs, () => {
+      tellStopOverdue(this.#options.logger, graceMs);
+      this.#step({ kind: 'stop-deadline' });
+    });
     this.#step({ kind: 'stop', nowMs: this.#options.clock.now() });
     await done;
     timer.cancel();
@@ -184,10 +188,7 @@ export class MembershipDriver {
     const nowMs = clock.now();
     const silentMs = Math.round(nowMs - (this.#steppedMs ?? nowMs));
     this.#steppedMs = nowMs;
-    if (silentMs < sessionMs) return;
-    const text =
-      'This process stood still (paused, swapped out or busy) and sent no heartbeat for a session: the controllers may have fenced it meanwhile.';
-    logger.warn('node-stood-still', text, { silentMs, sessionMs });
+    if (silentMs >= sessionMs) tellStoodStill(logger, silentMs, sessionMs);
   }
 
   #arm(): void {

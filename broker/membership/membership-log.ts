@@ -1,0 +1,15 @@
+/** What a broker says where its own time has run out. */
+import type { Logger } from '../../proto/ports/logger.ts';
+
+export function tellStoodStill(logger: Logger, silentMs: number, sessionMs: number): void {
+  const text =
+    'This process stood still (paused, swapped out or busy) and sent no heartbeat for a session: the controllers may have fenced it meanwhile.';
+  logger.warn('node-stood-still', text, { silentMs, sessionMs });
+}
+
+/** Its files are closed in order all the same, and the last line says only that. */
+export function tellStopOverdue(logger: Logger, shutdownMs: number): void {
+  const text =
+    'shutdown-ms has run out before the controllers let this broker stop: what it still leads is served by nobody until another leader is elected.';
+  logger.warn('stop-overdue', text, { shutdownMs });
+}

@@ -1,0 +1,16 @@
+import { expect, it } from 'vitest';
+import { calmCluster } from './calm-cluster.ts';
+
+it.each([
+  ['warns that its time has run out', '1', 1],
+  ['that has time enough does not warn', '15000', undefined],
+])('a broker that stops %s', async (_, shutdownMs, warnings) => {
+  const settings = { 'shutdown-ms': shutdownMs };
+  const { world, cluster } = calmCluster(['controller', 'broker'], undefined, { settings });
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+  cluster.node(2)?.restart();
+  await world.time.advance(20_000);
+  expect(world.reached.get('node-stopped')).toBe(1);
+  expect(world.reached.get('stop-overdue')).toBe(warnings);
+});
