@@ -17,7 +17,7 @@ import type { PeerAddress } from '../../ports/link.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { type ConnectionBounds, shareConnections } from '../../ports/node/connection-shares.ts';
 import { NameLookups } from '../../ports/node/name-lookups.ts';
-import { certificateRefusal, tlsRules } from '../../ports/node/tls-rules.ts';
+import { certificateRefusal, remoteOf, tlsRules } from '../../ports/node/tls-rules.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 
@@ -218,8 +218,4 @@ function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions &
 function nameOf(credentials: LinkCredentials, host: string): { readonly servername?: string } {
   const name = credentials.serverName ?? host;
   return isAddress(name) ? {} : { servername: name };
-}
-
-function remoteOf(socket: net.Socket): string {
-  return `${socket.remoteAddress ?? 'unknown'}:${socket.remotePort ?? 0}`;
 }

@@ -43,3 +43,19 @@ export function certificateRefusal(socket: {
   const code = socket.authorizationError;
   return typeof code === 'string' ? `its certificate was refused: ${code}` : undefined;
 }
+
+/** What is used of a socket to name its other end. */
+export interface RemoteEnd {
+  readonly remoteAddress?: string | undefined;
+  readonly remotePort?: number | undefined;
+}
+
+/**
+ * `address:port`. A handshake that failed is told when its socket is closed, and no longer knows. The one that was
+ * accepted remembers, since `shareConnections` has asked it; Node shows it only as `_parent`.
+ */
+export function remoteOf(socket: RemoteEnd & { readonly _parent?: RemoteEnd | null }): string {
+  const { remoteAddress, remotePort } =
+    socket.remoteAddress === undefined ? (socket._parent ?? socket) : socket;
+  return `${remoteAddress ?? 'unknown'}:${remotePort ?? 0}`;
+}

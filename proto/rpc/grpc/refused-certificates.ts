@@ -1,13 +1,13 @@
 /** A client is not told why its certificate is refused, so the log says it: rarely, as strangers can cause it. */
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
-import { certificateRefusal } from '../../ports/node/tls-rules.ts';
+import { certificateRefusal, type RemoteEnd, remoteOf } from '../../ports/node/tls-rules.ts';
 
 /** What is used of a server. One without TLS never tells of this. */
 export interface Handshakes {
   on(
     event: 'tlsClientError',
-    listener: (error: Error, socket: { readonly authorizationError?: unknown }) => void,
+    listener: (error: Error, socket: RemoteEnd & { readonly authorizationError?: unknown }) => void,
   ): unknown;
 }
 
@@ -21,6 +21,9 @@ export function logRefusedCertificates(server: Handshakes, clock: Clock, logger:
     if (detail === undefined) return;
     if (clock.now() - (toldMs.get(detail) ?? Number.NEGATIVE_INFINITY) < repeatMs) return;
     toldMs.set(detail, clock.now());
-    logger.warn('rpc-certificate-refused', 'The connection of a client was closed.', { detail });
+    logger.warn('rpc-certificate-refused', 'The connection of a client was closed.', {
+      detail,
+      remote: remoteOf(socket),
+    });
   });
 }

@@ -49,6 +49,7 @@ describe('mutual TLS keeps strangers out', () => {
     expect([seen.closed, seen.opened]).toEqual([['closed'], []]);
     expect(refusals()[0]?.fields['reason']).toBe('mismatch');
     expect(refusals()[0]?.fields['detail']).toMatch(/certificate was refused: UNABLE_TO_/);
+    expect(refusals()[0]?.fields['remote']).toMatch(/^127\.0\.0\.1:[1-9]/);
     expect(accepted).toEqual([]);
   });
 

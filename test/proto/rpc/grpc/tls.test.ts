@@ -108,6 +108,7 @@ describe('TLS', () => {
     const told = lines.filter(({ event }) => event === 'rpc-certificate-refused');
     expect(told).toHaveLength(1);
     expect(told[0]?.fields['detail']).toMatch(/certificate was refused: UNABLE_TO_/);
+    expect(told[0]?.fields['remote']).toMatch(/^127\.0\.0\.1:[1-9]/);
   });
 
   it('does not talk plaintext on a TLS port, nor TLS on a plaintext one', async () => {
