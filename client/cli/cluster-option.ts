@@ -147,10 +147,12 @@ export function pairsOf(words: readonly string[], what: string): [string, string
 }
 
 function tlsOf(input: VerbInput): ClientTls | undefined {
-  const { environment } = input;
-  const authority = input.option('tls-ca') ?? environment['HIGHWATER_CLIENT_TLS_CA'];
-  const certificate = input.option('tls-cert') ?? environment['HIGHWATER_CLIENT_TLS_CERT'];
-  const key = input.option('tls-key') ?? environment['HIGHWATER_CLIENT_TLS_KEY'];
+  // Templates of containers set what they have no value for to nothing; a node reads its own so too.
+  const variable = (name: string): string | undefined =>
+    input.environment[name] === '' ? undefined : input.environment[name];
+  const authority = input.option('tls-ca') ?? variable('HIGHWATER_CLIENT_TLS_CA');
+  const certificate = input.option('tls-cert') ?? variable('HIGHWATER_CLIENT_TLS_CERT');
+  const key = input.option('tls-key') ?? variable('HIGHWATER_CLIENT_TLS_KEY');
   if ((certificate === undefined) !== (key === undefined))
     throw new UsageError('--tls-cert and --tls-key go together');
   if (authority === undefined && certificate === undefined) return undefined;

@@ -59,3 +59,7 @@ it('whose certificate has expired is told so, and when', async () => {
   expect(told).toMatch(/this client's certificate expired at 2021-01-01T00:00:00.*\n.*--tls-cert/);
   expect(told).not.toMatch(/does not accept|--tls-ca/);
 });
+
+it('a variable that is empty names no file', async () => {
+  expect(await toldWith('authority', '')).toMatch(/asks for a certificate of this client/);
+});
