@@ -22,9 +22,10 @@ export function lostWith(reason: HighwaterError | undefined, address: string): H
   if (reason !== undefined && isRefusal(reason)) return reason;
   const isUnheard =
     reason === undefined || (reason.code === 'CONNECTION_LOST' && !reason.mayHaveBeenApplied);
+  const why = reason?.message ?? 'the broker ended the stream';
   return new HighwaterError(
     'CONNECTION_LOST',
-    `${address}: ${reason?.message ?? 'the broker ended the stream'}`,
+    why.startsWith(`${address}: `) ? why : `${address}: ${why}`,
     { cause: reason, outcome: isUnheard ? 'not-written' : 'maybe-written' },
   );
 }

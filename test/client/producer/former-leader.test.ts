@@ -91,3 +91,11 @@ it.each([
     expect(lostWith(reason, 'b1:9092')).toMatchObject({ code, outcome });
   },
 );
+
+it.each(['b1:9092: another node has this address now', 'another node has this address now'])(
+  'the end of a stream names its address once: %s',
+  (text) => {
+    const { message } = lostWith(new HighwaterError('CONNECTION_LOST', text), 'b1:9092');
+    expect(message).toBe('b1:9092: another node has this address now');
+  },
+);
