@@ -20,6 +20,7 @@ import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
+import { noteAdded } from '../replication/added-replicas.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
 import { FormerReplicas } from './former-replicas.ts';
@@ -155,6 +156,7 @@ export class PartitionTable {
 
   #tell(driver: PartitionDriver, topic: TopicImage, partition: PartitionState): void {
     if (this.#image === undefined) return;
+    noteAdded(driver, partition.replicas);
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.handOverAsAsked(partition);
     this.#options.node.streams.pace.follow(driver, partition);
@@ -235,10 +237,8 @@ export class PartitionTable {
   }
 
   #dropTopic({ topicId, partitions }: TopicImage): void {
-    const keys = partitions.values().flatMap(({ replicas, partition }) => {
-      return replicas.includes(this.#options.nodeId) ? [{ topicId, partition }] : [];
-    });
-    this.#drop(keys);
+    const own = partitions.values().filter((one) => one.replicas.includes(this.#options.nodeId));
+    this.#drop(own.map(({ partition }) => ({ topicId, partition })));
   }
 
   /** The replicas are not to be here any more: their logs go, those too that nobody has opened. */

@@ -35,6 +35,8 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
   isTicked = false;
   /** Set by the node when this replica begins to lead. */
   ledSinceMs = 0;
+  /** Set by the node for replicas that are added while this one leads. */
+  addedAtMs: Map<NodeId, number> | undefined;
   feedSlots: Replica['feedSlots'] = [];
   readonly #node: ReplicaNode;
   /** Inputs that came during a step; mostly none does. */
@@ -99,10 +101,8 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     const verdict = this.log.judgeProducer(header);
     // A duplicate needs no room, and deduplication comes before every other refusal (rule 6.9).
     const refusal = verdict?.kind === 'fresh' ? this.log.refusalOf(batch.length) : undefined;
-    if (verdict === undefined || (refusal !== undefined && refusal !== 'DISK_FULL')) {
-      done({ kind: 'failed', code: refusal ?? 'OVERLOADED', outcome: 'not-written' });
-      return;
-    }
+    if (verdict === undefined || (refusal !== undefined && refusal !== 'DISK_FULL'))
+      return done({ kind: 'failed', code: refusal ?? 'OVERLOADED', outcome: 'not-written' });
     this.step({
       kind: 'produce',
       token: this.#requests.add(verdict.kind === 'duplicate' ? undefined : batch, done),

@@ -6,7 +6,8 @@ import { behindSinceMs } from '../replication/core/lag.ts';
 import { lagBytesOf } from '../replication/lag-bytes.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
-type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'>;
+type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'> &
+  Partial<Pick<PartitionDriver, 'addedAtMs'>>;
 
 /** The same with the bytes that each follower has not stored yet. */
 export async function measuredProgressOf(replica: PartitionDriver): Promise<ReplicaProgress[]> {
@@ -66,11 +67,12 @@ export function followerLagsOf(replica: TimedReplica): FollowerLag[] {
     const end = progress === undefined ? role.epochStart : (progress.storedEnd ?? progress.logEnd);
     const from = end > log.start ? end : log.start;
     const ms = rows.find((row) => row.nodeId === nodeId)?.lagMs;
+    const knownSinceMs = Math.max(replica.ledSinceMs, replica.addedAtMs?.get(nodeId) ?? 0);
     return {
       nodeId,
       from,
       records: Math.max(0, log.end - from),
-      ms: ms ?? Math.round(replica.nowMs - replica.ledSinceMs),
+      ms: ms ?? Math.round(replica.nowMs - knownSinceMs),
     };
   });
 }

@@ -1,5 +1,6 @@
 /** What the verbs say of moves and elections that wait, against production nodes. */
 import { expect, it } from 'vitest';
+import { followerLagsOf } from '../../../broker/services/replica-progress.ts';
 import type { Verb } from '../../../client/cli/verb.ts';
 import { clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
 import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
@@ -201,4 +202,14 @@ it('a removal ends and says why where a partition has no leader though all nodes
   const { code, err } = await type(clusterRemoveVerb, '2');
   expect(err).toContain('has no leader: highwater cluster elect t/0 --dry-run');
   expect(code).toBe(1);
+});
+
+it('a replica that was added and never heard lags since then, not since the lead began', async () => {
+  const { time, cluster, admin, run } = await clusterWith([2]);
+  await time.advance(30_000);
+  cluster.world.network.cutBoth(nodeId(2), nodeId(3));
+  await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
+  await time.advance(5_000);
+  const lags = [...(cluster.node(2)?.replicas ?? [])].flatMap(followerLagsOf);
+  expect(lags.map(({ nodeId: node, ms }) => [node, Math.round(ms / 1_000)])).toEqual([[3, 5]]);
 });
