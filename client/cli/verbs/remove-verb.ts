@@ -9,6 +9,9 @@ import { nodeArgument, untilNone } from './cluster-verbs.ts';
 
 /** So many answers in a row: a node may be about to come back. */
 const hopelessAnswersMax = 20;
+/** So many in a row with as many replicas left, before the moves are named. */
+const quietAnswersMax = 30;
+const namedMax = 5;
 
 export const clusterRemoveVerb: Verb = {
   positionals: ['<node>'],
@@ -43,6 +46,7 @@ async function removed(client: Client, node: number, input: VerbInput): Promise<
   const { signal } = input;
   let progress: Removal | undefined;
   let hopelessAnswers = 0;
+  let quietAnswers = 0;
   const leftToMove = async (): Promise<number> => {
     const before = progress?.replicasLeft;
     // Asked for once: another operator may end it.
@@ -55,6 +59,8 @@ async function removed(client: Client, node: number, input: VerbInput): Promise<
     const isHopeless =
       replicasLeft === before && kept.length > 0 && !(await isCopying(client, signal));
     hopelessAnswers = isHopeless ? hopelessAnswers + 1 : 0;
+    quietAnswers = replicasLeft === before ? quietAnswers + 1 : 0;
+    if (quietAnswers === quietAnswersMax) await tellWhatCopies(client, input);
     return hopelessAnswers > hopelessAnswersMax ? 0 : replicasLeft;
   };
   try {
@@ -71,6 +77,25 @@ async function removed(client: Client, node: number, input: VerbInput): Promise<
 async function isCopying(client: Client, signal: AbortSignal): Promise<boolean> {
   const moves = await client.admin.reassignments({ signal });
   return !moves.every(isHeldUp);
+}
+
+/** The metadata does not tell a long copy from one whose node cannot reach the leader: so the wait goes on. */
+async function tellWhatCopies({ admin }: Client, { output, signal }: VerbInput): Promise<void> {
+  // It only explains a wait, and what keeps it from an answer does not end that.
+  const moves = await admin.reassignments({ signal }).catch(() => []);
+  const copying = moves.filter((move) => !isHeldUp(move)).slice(0, namedMax);
+  let isTold = false;
+  for (const { topic, partition } of copying) {
+    const described = await admin.describeTopic(topic, { signal }).catch(() => undefined);
+    const { leader, waitingFor = '' } = described?.partitions[partition] ?? {};
+    if (leader === undefined || waitingFor === '') continue;
+    output.note(`  ${topic}/${partition}, led by node ${leader}, waits for ${waitingFor}`);
+    isTold = true;
+  }
+  if (isTold)
+    output.note(
+      'Much data takes its time. A node that cannot reach the leader never catches up: its log says link-failed.',
+    );
 }
 
 function tellThatItGoesOn({ output }: VerbInput, node: number): void {

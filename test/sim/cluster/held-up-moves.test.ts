@@ -213,3 +213,14 @@ it('a replica that was added and never heard lags since then, not since the lead
   const lags = [...(cluster.node(2)?.replicas ?? [])].flatMap(followerLagsOf);
   expect(lags.map(({ nodeId: node, ms }) => [node, Math.round(ms / 1_000)])).toEqual([[3, 5]]);
 });
+
+it('a removal whose new replica cannot reach the leader says once whom it waits for, and waits on', async () => {
+  const { time, cluster, type } = await clusterWith([2, 3]);
+  const { network } = cluster.world;
+  network.cutBoth(nodeId(2), nodeId(4));
+  time.clockFor('repair').after(30_000, () => network.healAll());
+  const { code, err } = await type(clusterRemoveVerb, '3');
+  expect(err.match(/t\/0, led by node 2, waits for a move: 4 to catch up/g)).toHaveLength(1);
+  expect(err).toContain('link-failed');
+  expect(code).toBe(0);
+});
