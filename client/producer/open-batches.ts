@@ -15,6 +15,8 @@ export interface OpenBatchesOptions {
   readonly memory: BatchMemory;
   readonly deliveryTimeoutMs: number;
   readonly begun: (batch: WaitedBatch, partition: PartitionProducer) => void;
+  /** A record is refused by a limit of the metadata, which may be old: no broker is asked that would show it. */
+  readonly suspect: () => void;
 }
 
 /** Records of one call, and from which on they are to be placed. */
@@ -106,8 +108,11 @@ export class OpenBatches {
   ): Placed {
     const open = partition.begin(planOf(partition, this.#options.memory, plan));
     try {
-      for (const record of records)
-        if (!open.put(record, plan.wallMs)) throw tooLargeError(record, open.batch.plan.bytesMax);
+      for (const record of records) {
+        if (open.put(record, plan.wallMs)) continue;
+        this.#options.suspect();
+        throw tooLargeError(record, open.batch.plan.bytesMax);
+      }
     } catch (caught) {
       partition.drop(open.batch);
       throw caught;

@@ -98,6 +98,7 @@ export function createWriting(
       memory,
       line,
       deliveryTimeoutMs: settings.deliveryTimeoutMs,
+      suspect: () => metadata.suspect(),
       placeWanted: (place) => {
         hooks.placeWanted(place);
         leaders.watch();
