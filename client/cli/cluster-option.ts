@@ -150,7 +150,12 @@ function tlsOf(input: VerbInput): ClientTls | undefined {
   // Templates of containers set what they have no value for to nothing; a node reads its own so too.
   const variable = (name: string): string | undefined =>
     input.environment[name] === '' ? undefined : input.environment[name];
-  const authority = input.option('tls-ca') ?? variable('HIGHWATER_CLIENT_TLS_CA');
+  const authority = input.option('tls-ca') ?? input.environment['HIGHWATER_CLIENT_TLS_CA'];
+  // Not so this one: a mistake in a template would turn TLS off, and send the token in the clear.
+  if (authority === '')
+    throw new UsageError(
+      '--tls-ca or HIGHWATER_CLIENT_TLS_CA is empty: name a file, or leave it out to go without TLS',
+    );
   const certificate = input.option('tls-cert') ?? variable('HIGHWATER_CLIENT_TLS_CERT');
   const key = input.option('tls-key') ?? variable('HIGHWATER_CLIENT_TLS_KEY');
   if ((certificate === undefined) !== (key === undefined))

@@ -24,7 +24,7 @@ async function toldWith(authority: string, certificate?: string): Promise<string
   };
   const environment = {
     HIGHWATER_BROKERS: `127.0.0.1:${bed.port}`,
-    HIGHWATER_CLIENT_TLS_CA: path(authority),
+    HIGHWATER_CLIENT_TLS_CA: authority && path(authority),
     HIGHWATER_CLIENT_TLS_CERT: certificate && path(certificate),
     HIGHWATER_CLIENT_TLS_KEY: certificate && path(`${certificate}.key`),
   };
@@ -32,7 +32,7 @@ async function toldWith(authority: string, certificate?: string): Promise<string
   const verb = { name: 'consume', summary: '', ...consumeVerb };
   const code = await runVerb(verb, ['orders', '--timeout', '1000'], host);
   await bed.close();
-  expect(code).toBe(3);
+  expect(code).toBe(authority === '' ? 2 : 3);
   return told;
 }
 
@@ -62,4 +62,8 @@ it('whose certificate has expired is told so, and when', async () => {
 
 it('a variable that is empty names no file', async () => {
   expect(await toldWith('authority', '')).toMatch(/asks for a certificate of this client/);
+});
+
+it('an empty authority does not turn TLS off', async () => {
+  expect(await toldWith('')).toMatch(/HIGHWATER_CLIENT_TLS_CA is empty/);
 });
