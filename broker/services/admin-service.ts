@@ -8,6 +8,7 @@ import {
   type DescribeClusterResponse,
   type DescribeTopicResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
+import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { minimumOf } from '../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../proto/metadata/records.ts';
@@ -177,13 +178,13 @@ async function describeTopic(
 
 /** What a partition waits for; empty if nothing. */
 function waitOf({ brokers }: MetadataImage, topic: TopicImage, state: PartitionState): string {
-  const { partition, leader, replicas, adding, removing, isr, elr } = state;
+  const { partition, leader, adding, removing, isr, elr } = state;
   if (leader === undefined) {
     const which = isr.length + elr.length === 0 ? 'an unclean election' : 'an election';
     // Who has answered what is known to the controllers alone.
     return `${which}: cluster elect ${topic.name}/${partition} --dry-run tells what each replica has`;
   }
-  const staying = replicas.filter((node) => !removing.includes(node));
+  const staying = stayingReplicas(state);
   const inSync = staying.filter((node) => isr.includes(node));
   // Once the new replicas have caught up, nobody is dropped while too few of those that stay are in sync.
   const isShort = removing.length > 0 && inSync.length < minimumOf(topic, state);

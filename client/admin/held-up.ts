@@ -1,5 +1,6 @@
 /** What keeps replicas where they are, read from the metadata as the controllers read it. */
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
+import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { minInsyncReplicasOf, readTopicSettings } from '../../proto/model/topic-settings.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
@@ -25,11 +26,6 @@ export interface HeldLeadership {
 
 export function isMoving({ adding, removing }: Partition): boolean {
   return adding.length + removing.length > 0;
-}
-
-/** Who is to hold the partition when all is done. */
-export function wantedReplicas({ replicas, removing }: Partition): readonly NodeId[] {
-  return replicas.filter((node) => !removing.includes(node));
 }
 
 /** Fenced nodes without which a move does not go on. */
@@ -59,7 +55,7 @@ export function awaited({ config }: TopicView, partition: Partition): readonly N
   if (leader === undefined) return replicas;
   const behind = (nodes: readonly NodeId[]) => nodes.filter((node) => !isr.includes(node));
   if (adding.length > 0) return behind(adding);
-  const staying = wantedReplicas(partition);
+  const staying = stayingReplicas(partition);
   const inSync = staying.length - behind(staying).length;
   const isEnough = inSync >= minInsyncReplicasOf(readTopicSettings(config), staying.length);
   return isEnough ? [] : behind(staying);
@@ -79,7 +75,7 @@ export function hindranceOf(
   const crowded = waitsForRoom(topic, partition, full);
   if (crowded.length > 0) return `waits for room on the disk of node ${crowded.join(', ')}`;
   if (adding.length > 0 || !removing.includes(leader)) return undefined;
-  const heirs = wantedReplicas(partition).filter((node) => brokers.get(node)?.fenced === false);
+  const heirs = stayingReplicas(partition).filter((node) => brokers.get(node)?.fenced === false);
   const areDrained = heirs.length > 0 && heirs.every((node) => brokers.get(node)?.draining);
   return areDrained ? `waits for node ${heirs.join(', ')} to lead, which is drained` : undefined;
 }

@@ -1,5 +1,6 @@
 /** Moves of replicas that run, and those that are wanted: both read from the metadata as of the call. */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
+import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientParts } from '../client-parts.ts';
 import {
@@ -12,7 +13,7 @@ import type { CallLimits } from './admin-calls.ts';
 import type { PartitionRef } from './cluster-admin.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
 import { fullDisks } from './full-disks.ts';
-import { hindranceOf, isMoving, waitsFor, waitsForRoom, wantedReplicas } from './held-up.ts';
+import { hindranceOf, isMoving, waitsFor, waitsForRoom } from './held-up.ts';
 
 /** A move that runs. */
 export interface ReassignmentInfo extends PartitionRef {
@@ -40,7 +41,7 @@ export async function runningReassignments(
     topic.partitions.filter(isMoving).map((partition) => ({
       topic: topic.name,
       partition: partition.partition,
-      replicas: wantedReplicas(partition),
+      replicas: stayingReplicas(partition),
       waitsFor: waitsFor(view, topic, partition),
       waitsForRoom: waitsForRoom(topic, partition, full),
       hindrance: hindranceOf(view, topic, partition, full),
@@ -68,7 +69,7 @@ export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<
       partitions.map((partition) => ({
         topic: name,
         partition: partition.partition,
-        replicas: wantedReplicas(partition),
+        replicas: stayingReplicas(partition),
         canMove: partition.leader !== undefined && !isMoving(partition),
       })),
     ),

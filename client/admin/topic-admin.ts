@@ -1,5 +1,6 @@
 /** Topics: create, describe, change, delete. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { isUnderReplicated } from '../../proto/metadata/partition-fault.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
@@ -18,7 +19,6 @@ import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';
 import { numbersOf } from '../reader/start-offsets.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
-import { wantedReplicas } from './held-up.ts';
 
 /** A setting as it is given; it travels and is kept as a text. */
 export type SettingValue = string | number | boolean;
@@ -258,7 +258,7 @@ function summaryOf(topic: TopicView): TopicSummary {
     name,
     isInternal,
     partitions: partitions.length,
-    replicationFactor: first === undefined ? 0 : wantedReplicas(first).length,
+    replicationFactor: first === undefined ? 0 : stayingReplicas(first).length,
     offline: partitions.filter((one) => one.leader === undefined).length,
     underReplicated: partitions.filter(isUnderReplicated).length,
     config: Object.fromEntries(topic.config),

@@ -1,4 +1,4 @@
-/** Who may do what in a partition, as the image says: read alike by controllers and brokers. */
+/** Who may do what in a partition, as the image says: read alike by controllers, brokers and clients. */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { MetadataImage } from './image.ts';
@@ -24,6 +24,14 @@ export function mayJoinIsr(
   node: NodeId,
 ): boolean {
   return isServing(image, node) && !isLeaving(state, node);
+}
+
+/** Who is to hold the partition when its reassignment is done. */
+export function stayingReplicas({
+  replicas,
+  removing,
+}: Pick<PartitionState, 'replicas' | 'removing'>): readonly NodeId[] {
+  return replicas.filter((node) => !removing.includes(node));
 }
 
 /** True if a running reassignment has nothing more to add and drops this replica. */

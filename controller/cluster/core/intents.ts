@@ -2,6 +2,8 @@
  * What an operator wants of a broker: serve, be drained, be removed. A removal moves the replicas away,
  * some at a time, and ends with the broker forgotten; data is never dropped before its copies stand.
  */
+
+import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import {
   type HostedPartition,
   type MetadataImage,
@@ -24,7 +26,7 @@ import {
 } from './decision.ts';
 import { without } from './partition-step.ts';
 import { placeableBrokers, replacementFor } from './placement.ts';
-import { beginReassignment, stayingReplicas, takeBackReassignment } from './reassignment.ts';
+import { beginReassignment, takeBackReassignment } from './reassignment.ts';
 
 type Intent = 'serve' | 'drain' | 'remove';
 

@@ -1,8 +1,8 @@
 /** The planned moves that are under way, and what came of earlier ones: read from the committed records alone. */
 import type { ImageDelta } from '../../../proto/metadata/delta.ts';
+import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
-import { stayingReplicas } from './reassignment.ts';
 
 /** Lives in memory; rebuilt from the image. */
 export interface MovesState {

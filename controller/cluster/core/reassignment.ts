@@ -9,6 +9,8 @@
  * member is dropped only after the leader has settled it (rule 6.5); (3) the leader is not dropped: it
  * hands over first.
  */
+
+import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
@@ -259,11 +261,6 @@ function leftOver(
   const tooMany = without(replicas, adding).length - stayingReplicas(state).length;
   // Those that were to go stand last.
   return tooMany > 0 ? idle.slice(-tooMany) : [];
-}
-
-/** Who is to hold the partition when all is done, the preferred leader first. */
-export function stayingReplicas({ replicas, removing }: PartitionState): readonly NodeId[] {
-  return without(replicas, removing);
 }
 
 function phaseOf(before: PartitionState, after: PartitionState): string {

@@ -1,4 +1,6 @@
 /** Topics: create, delete, add partitions. Settings are in `topic-config.ts`. */
+
+import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import { aboveForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
 import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
@@ -9,7 +11,6 @@ import { readTopicSettings } from '../../../proto/model/topic-settings.ts';
 import { decided, type Outcome, type Refused, refused } from './decision.ts';
 import { findAlterableTopic } from './lookup.ts';
 import { lastingBrokers, placeReplicas, replicasDefault } from './placement.ts';
-import { stayingReplicas } from './reassignment.ts';
 import {
   assignmentFault,
   configFault,

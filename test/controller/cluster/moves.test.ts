@@ -3,9 +3,9 @@ import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import {
   decideReassignment,
   type Reassignment,
-  stayingReplicas,
 } from '../../../controller/cluster/core/reassignment.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
+import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { DecisionWorld, fourBrokers, refusal } from './decision-world.ts';

@@ -4,7 +4,7 @@
  * record, and what was begun has to come to its end once everything works.
  */
 import { type Client, openClient } from '../../../client/client.ts';
-import { stayingReplicas } from '../../../controller/cluster/core/reassignment.ts';
+import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { ClusterSwarm, TopicPlan } from './cluster-swarm.ts';
