@@ -99,6 +99,7 @@ export class PartitionProducer {
 
   /** Begins a batch behind all others. No other records come into it before it is `begun`. */
   begin(plan: WaitedBatch['plan']): OpenBatch {
+    if (plan.acks !== 'none') this.queue.noteUse(this.#host.clock.wall());
     const open = new OpenBatch(this, plan);
     this.#forgetClosed();
     return open;

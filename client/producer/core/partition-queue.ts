@@ -88,6 +88,13 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return batch;
   }
 
+  /** A batch that will carry a sequence is begun, at this time of the wall clock. */
+  noteUse(wallMs: number): void {
+    const isQuiet = this.sequence.endsQuiet(wallMs);
+    if (isQuiet && this.#batches.every((batch) => batch.sequence === undefined))
+      this.sequence.nextEpoch();
+  }
+
   /** A batch that was begun in vain, just now. */
   drop(batch: QueuedBatch<Waiters>): void {
     this.#remove(batch);

@@ -14,6 +14,8 @@ export interface ProducerIdentity {
 const sequenceModulus = 2 ** 31;
 /** It travels as 16 bits. */
 const epochMax = 2 ** 15 - 1;
+/** Half the time for which a log knows a producer (rule B6.4): clocks differ, and records may be dated ahead. */
+const quietMsMax = 12 * 3_600_000;
 
 /** The sequence of what follows so many records. */
 export function sequenceBehind(sequence: BatchSequence, recordCount: number): BatchSequence {
@@ -33,6 +35,7 @@ export function usesUpSequences(batch: QueuedBatch<unknown> | undefined): boolea
 export class ProducerSequence {
   #identity: ProducerIdentity | undefined;
   #next = 0;
+  #usedMs: number | undefined;
 
   /** Undefined while an id is wanted: at first, and when the epochs of the last one are used up. */
   get identity(): ProducerIdentity | undefined {
@@ -51,6 +54,16 @@ export class ProducerSequence {
     const sequence = { ...this.#identity, baseSequence: this.#next };
     this.#next = sequenceBehind(sequence, recordCount).baseSequence;
     return sequence;
+  }
+
+  /**
+   * Notes a use. True if the log may have forgotten the producer since the last one: it would refuse what goes on
+   * with this sequence, and where that answer is lost the batch could only fail, as maybe written.
+   */
+  endsQuiet(wallMs: number): boolean {
+    const before = this.#usedMs ?? wallMs;
+    this.#usedMs = wallMs;
+    return wallMs - before > quietMsMax;
   }
 
   /** Goes on under the next epoch, or waits for another id. */

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { SendBatchOptions } from '../../../client/producer/record.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
+import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -16,7 +17,8 @@ async function writing() {
   const { admin } = client;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 60_000);
   await run(admin.createTopic({ name: 't', assignment: [[2, 3]] }));
-  const opening = openClient(cluster.clientMachine('p'), { brokers: cluster.addresses });
+  const machine = cluster.clientMachine('p');
+  const opening = openClient(machine, { brokers: cluster.addresses });
   const own = await run(opening);
   const producer = own.producer();
   const send = (value: string, how?: SendBatchOptions) =>
@@ -48,6 +50,10 @@ async function writing() {
     await time.runUntil(() => cluster.partitions()[0]?.state.leader === 4, 20_000);
   };
   const log = () => run(read());
+  const jumpWalls = (ms: number) => {
+    for (const node of cluster.nodes) node.jumpWall(ms);
+    (machine.clock as VirtualClock).jumpWall(ms);
+  };
   return {
     time,
     cluster,
@@ -60,6 +66,7 @@ async function writing() {
     send,
     unanswered,
     moveToNew,
+    jumpWalls,
     log,
   };
 }
@@ -122,6 +129,29 @@ it('a producer that was forgotten while it was idle goes on, in order', async ()
   const sent = ['b', 'c', 'd'].map((value) => send(value, { atomic: true }));
   expect(await run(Promise.all(sent))).toEqual(['written', 'written', 'written']);
   expect(await log()).toEqual(['b', 'c', 'd']);
+});
+
+it('one that was quiet for days, while others wrote, gets through a failover with its next records', async () => {
+  const { own, admin, leader, run, send, unanswered, jumpWalls, log } = await writing();
+  await run(admin.alterTopic('t', { 'min.insync.replicas': '1' }));
+  await run(send('a'));
+  jumpWalls(2 * 86_400_000);
+  await run(own.producer().send({ topic: 't', value: 'other' }));
+  const unsequenced = send('none', { acks: 'none' });
+  const retry = await unanswered(['b', 'c']);
+  leader.kill();
+  expect([await unsequenced, ...(await retry())]).toEqual(['written', 'written', 'written']);
+  expect(await log()).toEqual(['a', 'other', 'none', 'b', 'c']);
+});
+
+it('a clock that jumps under a batch in flight does not end its sequence', async () => {
+  const { run, send, unanswered, jumpWalls, log } = await writing();
+  await run(send('a'));
+  const retry = await unanswered(['b']);
+  jumpWalls(13 * 3_600_000);
+  const next = send('c');
+  expect([...(await retry()), await run(next)]).toEqual(['written', 'written']);
+  expect(await log()).toEqual(['a', 'b', 'c']);
 });
 
 it('the next leader knows a conditional batch that the topic has become too small for', async () => {
