@@ -3,7 +3,8 @@
  * is being made to somebody who does not answer, be it by TCP or TLS, outlives the channel that began it, and its
  * process with it. So does one that was made, until the server has closed its side too. And a server without a name is
  * asked for by its address, which TLS does not allow: Node warns of it. And each channel looks its name up by
- * itself, so that one that is given up for a slow resolver is followed by one that waits as long.
+ * itself, so that one that is given up for a slow resolver is followed by one that waits as long. And a connection that
+ * has no numbers left for calls is kept, and fails each of them.
  *
  * Feature-detected: a grpc-js without these fields works as it does by itself.
  */
@@ -21,9 +22,15 @@ interface CredentialsInternals {
   _createSecureConnector?(...given: readonly unknown[]): SecureConnector;
 }
 
+interface Transport {
+  readonly session?: { request(...given: readonly unknown[]): NodeJS.EventEmitter };
+  /** Ends its calls as a lost connection does; the next call makes another. */
+  handleDisconnect?(): void;
+}
+
 interface Connector {
   /** The address is what `net.connect` is given. */
-  connect(address: object, ...others: readonly unknown[]): Promise<unknown>;
+  connect(address: object, ...others: readonly unknown[]): Promise<Transport>;
   tcpConnect?(...given: readonly unknown[]): Promise<ClosingSocket>;
 }
 
@@ -83,7 +90,7 @@ export function followConnections(channel: Channel, clock: Clock): () => void {
       const attempt = new AbortController();
       attempts.add(attempt);
       const connecting = connect({ ...address, signal: attempt.signal }, ...others);
-      return connecting.finally(() => attempts.delete(attempt));
+      return connecting.then(endWhenUsedUp).finally(() => attempts.delete(attempt));
     };
   };
   pool.getOrCreateSubchannel = (...given) => {
@@ -97,6 +104,18 @@ export function followConnections(channel: Channel, clock: Clock): () => void {
     for (const attempt of attempts) attempt.abort();
     for (const socket of sockets) linger(socket, clock);
   };
+}
+
+/** HTTP/2 has numbers for 2^30 calls on a connection: twelve days at a thousand a second. */
+function endWhenUsedUp(transport: Transport): Transport {
+  const { session } = transport;
+  if (session === undefined) return transport;
+  const request = session.request.bind(session);
+  const onError = ({ code }: NodeJS.ErrnoException): void => {
+    if (code === 'ERR_HTTP2_OUT_OF_STREAMS') transport.handleDisconnect?.();
+  };
+  session.request = (...given) => request(...given).on('error', onError);
+  return transport;
 }
 
 /** Keeps the sockets of a connector in the set for as long as they are open. */
