@@ -25,7 +25,9 @@ interface Silence {
 
 /** Longer than it takes to fence a broker that has died, and to find a connection dead. */
 const toldAfterMs = 10_000;
-/** Attempts that are further apart say nothing of the time between them. */
+/** Who needs a broker tries again sooner. After a longer pause nothing is known of the time between two attempts. */
+const pauseMsMax = 3_000;
+/** Nor where their ends are further apart: this process may have stood still. */
 const apartMsMax = 30_000;
 
 export class UnreachedBrokers {
@@ -40,27 +42,28 @@ export class UnreachedBrokers {
   watcherOf(address: string, purpose: string): CallWatcher {
     // A send ends by itself, and says why; at acks none a broker that is reached answers nothing either.
     if (purpose === 'produce') return { failed: (error) => error };
+    const beganMs = this.#options.clock.now();
     const answered = (): void => {
       const silences = this.#silences.get(address);
       silences?.delete(purpose);
       if (silences?.size === 0) this.#silences.delete(address);
     };
     const failed = (error: HighwaterError): HighwaterError => {
-      if (isUnanswered(error)) this.#missed(address, purpose, error);
+      if (isUnanswered(error)) this.#missed(address, purpose, error, beganMs);
       else if (error.code !== 'CANCELLED') answered();
       return error;
     };
     return { answered, failed };
   }
 
-  #missed(address: string, purpose: string, error: HighwaterError): void {
+  #missed(address: string, purpose: string, error: HighwaterError, beganMs: number): void {
     const { clock, liveAt, warn } = this.#options;
     const broker = liveAt(address);
     if (broker === undefined) return void this.#silences.delete(address);
     const nowMs = clock.now();
     const silences = this.#silences.get(address) ?? new Map<string, Silence>();
     this.#silences.set(address, silences);
-    const silence = continued(silences.get(purpose), broker, nowMs);
+    const silence = continued(silences.get(purpose), broker, beganMs, nowMs);
     silences.set(purpose, silence);
     const lastedMs = nowMs - silence.sinceMs;
     if (lastedMs < toldAfterMs || [...silences.values()].some(({ isTold }) => isTold)) return;
@@ -78,9 +81,16 @@ function isUnanswered({ code }: HighwaterError): boolean {
 }
 
 /** A broker that has started anew is not blamed for the time before. */
-function continued(before: Silence | undefined, broker: Broker, nowMs: number): Silence {
+function continued(
+  before: Silence | undefined,
+  broker: Broker,
+  beganMs: number,
+  nowMs: number,
+): Silence {
   const isSame = before?.broker.brokerEpoch === broker.brokerEpoch;
-  if (!isSame || (!before.isTold && nowMs - before.lastMs > apartMsMax))
+  const isApart = ({ lastMs }: Silence): boolean =>
+    beganMs - lastMs > pauseMsMax || nowMs - lastMs > apartMsMax;
+  if (!isSame || (!before.isTold && isApart(before)))
     return { broker, sinceMs: nowMs, lastMs: nowMs, isTold: false };
   before.lastMs = nowMs;
   return before;

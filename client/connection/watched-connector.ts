@@ -9,28 +9,32 @@ export interface CallWatcher {
   readonly failed: (error: HighwaterError) => HighwaterError;
 }
 
+/** `watcherOf` is asked for each call, as that begins. */
 export function watchedConnector(
   connector: RpcConnector,
   watcherOf: (address: string, purpose: string) => CallWatcher,
 ): RpcConnector {
   return {
     connect: (address, purpose) =>
-      watched(connector.connect(address, purpose), watcherOf(address, purpose)),
+      watched(connector.connect(address, purpose), () => watcherOf(address, purpose)),
   };
 }
 
-function watched(channel: RpcChannel, { answered, failed }: CallWatcher): RpcChannel {
+function watched(channel: RpcChannel, watch: () => CallWatcher): RpcChannel {
   return {
     address: channel.address,
-    unary: (method, request, options) =>
-      channel.unary(method, request, options).then(
+    unary(method, request, options) {
+      const { answered, failed } = watch();
+      return channel.unary(method, request, options).then(
         (response) => {
           answered?.();
           return response;
         },
         (caught: unknown) => Promise.reject(failed(HighwaterError.from(caught))),
-      ),
+      );
+    },
     stream(method, handlers, options) {
+      const { answered, failed } = watch();
       let isAnswered = false;
       const looking: typeof handlers = {
         ...handlers,

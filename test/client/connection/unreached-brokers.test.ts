@@ -80,3 +80,16 @@ it('readers that are closed one after the other are no attempts', async () => {
   }
   expect(warned).toEqual([]);
 });
+
+it('two short cuts are not told as a long one where nothing was tried between them', async () => {
+  for (let cuts = 0; cuts < 2; cuts++) {
+    cluster.hang(2);
+    const reader = hw.reader({ topic: 'orders', from: { offset: 0n } });
+    void reader.batches().next();
+    await cluster.time.advance(1_000);
+    await reader.close();
+    cluster.goOn(2);
+    await cluster.time.advance(20_000);
+  }
+  expect(warned).toEqual([]);
+});
