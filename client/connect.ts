@@ -39,12 +39,14 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     clock: nodeClock,
     ...(tls === undefined ? {} : { tls: () => tls }),
   });
-  const connector = tls?.certificate === undefined ? grpc : namingExpiry(grpc, tls.certificate);
+  // The connector takes null for none as well.
+  const certificate = tls?.certificate ?? undefined;
+  const connector = certificate === undefined ? grpc : namingExpiry(grpc, certificate);
   const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
   const machine = {
     clock: nodeClock,
     random: nodeRandom,
-    hasCertificate: tls?.certificate !== undefined,
+    hasCertificate: certificate !== undefined,
     warn: (text: string, code: string) => process.emitWarning(text, { code }),
   };
   return openClient(

@@ -2,7 +2,8 @@ import { readFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { expect, it } from 'vitest';
+import { createServer as createTlsServer } from 'node:tls';
+import { expect, it, onTestFinished } from 'vitest';
 import { type ConnectOptions, connect } from '../../../client/connect.ts';
 import { rejection } from '../support/rejection.ts';
 
@@ -25,4 +26,22 @@ it.each([
   expect(error.message).toMatch(text);
   server.closeAllConnections();
   await new Promise((resolve) => server.close(resolve));
+});
+
+it('a certificate that is null, as settings in JSON have it, is none', async () => {
+  const secure = { key: pem('server.key'), cert: pem('server'), ALPNProtocols: ['h2'] };
+  const server = createTlsServer(secure, (socket) => {
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .end();
+  });
+  onTestFinished(() => void server.close());
+  await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
+  const { port } = server.address() as AddressInfo;
+  const tls = { authority: pem('authority'), certificate: null as never, key: null as never };
+  const connecting = connect({ brokers: [`127.0.0.1:${port}`], connectTimeoutMs: 1_000, tls });
+  const error = await rejection(connecting);
+  expect(error.message).toMatch(/ends the connection at once/);
+  expect(error.facts['hasCertificate']).toBeUndefined();
 });
