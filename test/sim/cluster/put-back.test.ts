@@ -27,7 +27,8 @@ async function putBack() {
   await run(goOnWith(cluster, node));
   node.start();
   await world.time.advance(3_000);
-  await expect(write('refused')).rejects.toMatchObject({ code: 'OUT_OF_ORDER_SEQUENCE' });
+  // Its first attempt goes into the connection to the machine that is gone, and may have been written.
+  await expect(write('unsure')).rejects.toMatchObject({ outcome: 'maybe-written' });
   await write('f', 'g', 'h', 'i');
   return { run, client, reader };
 }
