@@ -246,10 +246,12 @@ export class GroupMembership {
     }
     this.#line.lost(channel, error);
     if (!this.#isAlive) return;
+    // A channel that was dropped here, as one that fell silent, says CLOSED.
+    const why = error && this.#parts.channels.failureAt(channel.address, error);
     // Each refused try to join again ends here, twice a second.
-    if (this.#disconnected !== undefined && this.#disconnected.error?.code === error?.code) return;
-    this.#disconnected = { error };
-    this.#listener.onDisconnected(error);
+    if (this.#disconnected !== undefined && this.#disconnected.error?.code === why?.code) return;
+    this.#disconnected = { error: why };
+    this.#listener.onDisconnected(why);
   }
 
   #reconnected(): void {

@@ -16,12 +16,16 @@ async function member(sessionTimeoutMs: number) {
   const events: string[] = [];
   const handled: string[] = [];
   const told: string[] = [];
+  const reasons: (HighwaterError | undefined)[] = [];
   const consumer = hw.consumer({
     group: 'billing',
     topics: ['orders'],
     from: 'earliest',
     sessionTimeoutMs,
-    onEvent: ({ kind }) => events.push(kind),
+    onEvent(event) {
+      events.push(event.kind);
+      if (event.kind === 'coordinator-lost') reasons.push(event.error);
+    },
   });
   void (async () => {
     for await (const record of consumer) {
@@ -35,7 +39,7 @@ async function member(sessionTimeoutMs: number) {
   await write(hw, ['1', '2']);
   await cluster.time.advance(3_500);
   expect(handled).toEqual(['1', '2']);
-  return { hw, events, handled, told };
+  return { hw, events, handled, told, reasons };
 }
 
 async function write(hw: Client, values: readonly string[]): Promise<void> {
@@ -127,6 +131,14 @@ it('a member whose coordinator is another one from now on is told when it has fo
   await cluster.time.advance(5_000);
   expect(events).toEqual(['assigned', 'coordinator-lost', 'coordinator-found']);
   expect(handled).toEqual(['1', '2']);
+});
+
+it('a member whose coordinator falls silent is told of a lost connection, and to where', async () => {
+  const { reasons } = await member(6_000);
+  cluster.hang(1);
+  await cluster.time.advance(5_000);
+  expect(reasons).toMatchObject([{ code: 'CONNECTION_LOST', retriable: true }]);
+  expect(reasons[0]?.message).toContain(cluster.addresses[0]);
 });
 
 it('a member that is refused again and again is told of it once for each reason', async () => {
