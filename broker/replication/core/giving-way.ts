@@ -9,6 +9,7 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
+import { lastStored } from './lag.ts';
 import type { Leader, PartitionState } from './state.ts';
 
 /** Who is offered the lead together with the shrink to `kept`; undefined: nobody, it leads on. */
@@ -29,8 +30,7 @@ export function offerLead(
   const owed = owedEnd(state, leader);
   const successor = cutOff.find(
     ({ nodeId }) =>
-      leader.committed.isr.includes(nodeId) &&
-      (leader.followers.get(nodeId)?.storedEnd ?? -1) >= owed,
+      leader.committed.isr.includes(nodeId) && (lastStored(leader, nodeId) ?? -1) >= owed,
   )?.nodeId;
   if (successor !== undefined && leader.pending?.mayGiveWay !== true)
     effects.push({ kind: 'event', event: { event: 'lead-offered', successor } });
@@ -52,5 +52,6 @@ function owedEnd({ watermark, rules }: PartitionState, leader: Leader): Offset {
 
 function isCutOff(leader: Leader, node: NodeId): boolean {
   const progress = leader.followers.get(node);
-  return progress === undefined || (progress.phase === 'closed' && !progress.hasLeft);
+  if (progress === undefined) return true;
+  return !progress.hasLeft && (progress.phase === 'closed' || progress.stuckAt !== undefined);
 }

@@ -12,6 +12,7 @@
  * while there are no ticks, as for a follower that is away and out of the in-sync set.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
+import type { Offset } from '../../../proto/model/offset.ts';
 import type { Leader, Mark, PartitionState, Progress } from './state.ts';
 
 /**
@@ -62,6 +63,12 @@ export function lagMs(state: PartitionState, leader: Leader, node: NodeId): numb
   const counts = progress.phase !== 'closed' || !state.rules.lagsWithoutStream;
   if (counts && (progress.storedEnd ?? -1) >= state.log.end) return 0;
   return leader.servedMs - progress.caughtUpMs;
+}
+
+/** Also by an earlier stream: a follower reports once its opening is answered, which may be lost with the first batch. */
+export function lastStored(leader: Leader, node: NodeId): Offset | undefined {
+  const progress = leader.followers.get(node);
+  return progress?.storedEnd ?? progress?.stuckAt;
 }
 
 /** By the node's clock, since when a follower lacks something or has no stream; undefined: for less than a tick. */

@@ -4,7 +4,7 @@
  * Invariant (rule B1.3): an end counts only if it was reported under the present leader epoch, by the
  * stream of the incarnation whose opening agreed with this log, and is not beyond what is here.
  */
-import { offset } from '../../../proto/model/offset.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { compareTail } from './divergence.ts';
 import type { Effect, OpenAnswer } from './effects.ts';
 import type { FollowerClosed, FollowerOpened, FollowerReported } from './inputs.ts';
@@ -39,6 +39,7 @@ export function onFollowerOpened(
     stream,
     phase: answer.kind === 'start' ? 'started' : 'diverged',
     hasLeft: false,
+    stuckAt: answer.kind === 'start' ? stuckAt(state, before, opened) : undefined,
     behindSinceMs: role.unheard.includes(follower) ? -Infinity : before?.behindSinceMs,
     logEnd: opened.logEnd < state.log.end ? opened.logEnd : state.log.end,
     storedEnd: undefined,
@@ -50,6 +51,17 @@ export function onFollowerOpened(
   });
   role.unheard = role.unheard.filter((node) => node !== follower);
   effects.push({ kind: 'answer-open', follower, stream, leaderEpoch, answer });
+}
+
+/** Undefined unless the same incarnation comes again after a break, with all that it had and short of this log. */
+function stuckAt(
+  { log }: PartitionState,
+  before: Progress | undefined,
+  { brokerEpoch, logEnd }: FollowerOpened,
+): Offset | undefined {
+  if (before?.brokerEpoch !== brokerEpoch || before.hasLeft) return undefined;
+  if (logEnd < before.logEnd || logEnd >= log.end) return undefined;
+  return before.storedEnd ?? before.stuckAt;
 }
 
 /** A follower says how far it is. The hot path: once per batch and follower, no allocation. */
@@ -64,7 +76,10 @@ export function onFollowerReported(
   if (progress === undefined) return;
   if (state.rules.countsAgreedStream && !isAgreed(progress, reported)) return;
   if (reported.logEnd > state.log.end) return; // Beyond what was sent: not a report of this log.
-  if (reported.logEnd > progress.logEnd) progress.logEnd = reported.logEnd;
+  if (reported.logEnd > progress.logEnd) {
+    progress.logEnd = reported.logEnd;
+    progress.stuckAt = undefined;
+  }
   progress.logStart = reported.logStart ?? Infinity;
   const { storedEnd } = reported;
   if (storedEnd === undefined || storedEnd > reported.logEnd) return;

@@ -11,7 +11,7 @@ import { brokerEpoch } from '../../../proto/model/offset.ts';
 import type { Effect, IsrProposal } from './effects.ts';
 import { offerLead } from './giving-way.ts';
 import { joiners } from './joining.ts';
-import { lagMs } from './lag.ts';
+import { lagMs, lastStored } from './lag.ts';
 import { semiSyncNeed } from './semi-sync.ts';
 import type { Leader, PartitionState, PendingIsr } from './state.ts';
 
@@ -49,7 +49,7 @@ export function onProposalTick(state: PartitionState, leader: Leader, effects: E
   const removed = isr.filter((node) => node !== state.self && lagMs(state, leader, node) > lagMax);
   if (removed.length === 0) return;
   const evidence = removed.map((node) => ({
-    storedEnd: leader.followers.get(node)?.storedEnd ?? state.log.start,
+    storedEnd: lastStored(leader, node) ?? state.log.start,
     lagMs: lagMs(state, leader, node),
   }));
   const logEnd = state.log.end;

@@ -129,6 +129,11 @@ export interface Progress {
   /** It has closed the stream itself: so it reaches this leader, and would follow no other either. */
   hasLeft: boolean;
   /**
+   * What it had stored when an earlier stream broke, until this one brings it something that it lacks: a path that
+   * drops large packets lets every opening through, and no batch. Nothing is acknowledged by it (rule B3.20).
+   */
+  stuckAt: Offset | undefined;
+  /**
    * By the node's clock, and only to be told: when it last had everything. Undefined: it had when last looked
    * at, however long ago. -Infinity: not since this one leads.
    */

@@ -2,7 +2,13 @@
 import { expect, test } from 'vitest';
 import type { PartitionSettings } from '../../../../broker/replication/core/metadata.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
-import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
+import {
+  brokerEpoch,
+  leaderEpoch,
+  offset,
+  partitionEpoch,
+} from '../../../../proto/model/offset.ts';
 import {
   answerProposal,
   close,
@@ -114,4 +120,54 @@ test.each<[string, (state: PartitionState) => unknown]>([
   const state = waiting();
   happen(state);
   expect(offerAfterCut(state)).toBeUndefined();
+});
+
+/** The stream of a follower ends, and it opens the next one at once with so many records. */
+function comeAgain(
+  state: PartitionState,
+  node: number,
+  stream: number,
+  { has = 1, hasLeft = false } = {},
+): void {
+  const who = { follower: nodeId(node), brokerEpoch: brokerEpoch(node) };
+  take(state, { kind: 'follower-closed', ...who, stream: stream - 1, nowMs: 0, hasLeft });
+  const tail = { lastEpoch: leaderEpoch(1), logEnd: offset(has) };
+  const epochs = { leaderEpoch: leaderEpoch(1), partitionEpoch: partitionEpoch(1) };
+  take(state, { kind: 'follower-opened', ...who, stream, ...epochs, ...tail });
+}
+
+test.each([
+  ['the answers to the openings pass', true],
+  ['they are lost with the batch', false],
+])(
+  'offers the lead where each stream opens, brings no batch and breaks, and %s',
+  (_, isAnswered) => {
+    const state = waiting();
+    for (const stream of [2, 3]) {
+      for (const follower of [2, 3]) {
+        comeAgain(state, follower, stream);
+        if (isAnswered) report(state, follower, 1, stream);
+      }
+    }
+    const effects = tick(state, 5_001);
+    expect(only(effects, 'propose')).toMatchObject([{ proposal: { offeredTo: 2 } }]);
+    expect(only(effects, 'event')[0]?.event).toMatchObject({
+      evidence: [{ storedEnd: 1 }, { storedEnd: 1 }],
+    });
+    expect(answeredEnds(state)).toEqual([1, 1]);
+  },
+);
+
+test.each<[string, (state: PartitionState) => unknown]>([
+  ['has got a batch since', (state) => report(state, 3, 2, 2)],
+  ['has closed the next one itself', (state) => comeAgain(state, 3, 3, { hasLeft: true })],
+  ['has lost what it had', (state) => comeAgain(state, 3, 3, { has: 0 })],
+])('leads on where a follower whose stream broke %s', (_, happen) => {
+  const state = waiting();
+  produce(state);
+  for (const follower of [2, 3]) comeAgain(state, follower, 2);
+  happen(state);
+  expect(only(tick(state, 5_001), 'propose')).toMatchObject([
+    { proposal: { isr: [{ nodeId: 1 }], offeredTo: undefined } },
+  ]);
 });
