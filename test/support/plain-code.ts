@@ -31,6 +31,8 @@ export async function plainCode(module: string): Promise<string> {
     packages: 'external',
     platform: 'node',
     format: 'esm',
+    // The oldest that is supported: it does not know `using`.
+    target: 'node20',
     plugins: [ownPlaces],
     write: false,
   });
