@@ -20,7 +20,6 @@ import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
-import { noteAdded } from '../replication/added-replicas.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
 import { FormerReplicas } from './former-replicas.ts';
@@ -156,10 +155,8 @@ export class PartitionTable {
 
   #tell(driver: PartitionDriver, topic: TopicImage, partition: PartitionState): void {
     if (this.#image === undefined) return;
-    noteAdded(driver, partition.replicas);
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
-    driver.handOverAsAsked(partition);
-    this.#options.node.streams.pace.follow(driver, partition);
+    driver.followMoves(partition);
     if (!this.#repair.isWhole({ key: driver }, partition) || !driver.log.isDamaged) return;
     // The mark goes at once: the next change must not find a healthy replica with it.
     driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));

@@ -76,7 +76,7 @@ export class FollowerFeed implements SlotFeed {
     if (slot === undefined || slot.stream !== answer.stream) return;
     this.#answers.push(encodeOpenAnswer(slot.number, answer));
     if (answer.answer.kind === 'start') {
-      const end = this.#options.pace.pastEnd(replica, this.follower);
+      const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;
       const pacedBelow = this.#options.isAdded(replica) ? end : offset(0);
       slot.start(answer.answer.from, answer.leaderEpoch, pacedBelow);
       this.#turns.add(slot);

@@ -4,11 +4,8 @@
  * so a move ends however fast the partition is written.
  */
 import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
-import type { PartitionState } from '../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { Offset } from '../../proto/model/offset.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
-import type { Replica } from './replica.ts';
 
 export interface MoveRules {
   /** Over all moves from this node; 0: no limit. */
@@ -38,28 +35,11 @@ export class MovePace {
   #paidMs: number;
   readonly #waiting: (() => void)[] = [];
   #timer: Timer | undefined;
-  /**
-   * Where each log ended when a replica was added. Paced up to the end at each opening, a move that is slower than
-   * the writes would be further from its end after each lost link or change of leader, and each time retention passes it.
-   */
-  readonly #pasts = new WeakMap<Replica, ReadonlyMap<NodeId, Offset>>();
 
   constructor(clock: Clock, bytesPerSecond: number) {
     this.#clock = clock;
     this.#bytesPerSecond = bytesPerSecond;
     this.#paidMs = clock.now();
-  }
-
-  /** Notes the end of a log for those that are added. Every replica in sync does: it may lead before the move is over. */
-  follow(replica: Replica, { adding, isr }: Pick<PartitionState, 'adding' | 'isr'>): void {
-    if (adding.length === 0 || !isr.includes(replica.state.self)) this.#pasts.delete(replica);
-    else
-      this.#pasts.set(replica, new Map(adding.map((node) => [node, this.pastEnd(replica, node)])));
-  }
-
-  /** What lies below it is sent to that follower at the rate. */
-  pastEnd(replica: Replica, follower: NodeId): Offset {
-    return this.#pasts.get(replica)?.get(follower) ?? replica.log.endOffset;
   }
 
   /** More may be sent. */

@@ -2,12 +2,12 @@
  * Runs one replica: one queue of inputs, stepped one after the other, effects begun in order before
  * the next step. All decisions are the core's; this file only carries them out. Nothing is per record.
  */
-import type { Acks } from '../../proto/model/acks.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/wire/batch-header.ts';
 import { stampBatch } from '../../proto/wire/batch-stamp.ts';
 import type { LogFailure } from '../log/partition-log.ts';
+import { additionsAt, type MovedPartition } from './added-replicas.ts';
 import { AskedMove, type PlacedPartition } from './asked-move.ts';
 import { checkReplicated } from './batch-intake.ts';
 import type { AppendProduced, Effect, ProduceResult } from './core/effects.ts';
@@ -15,16 +15,10 @@ import type { Input } from './core/inputs.ts';
 import { needsTicks } from './core/leader.ts';
 import { step } from './core/partition.ts';
 import type { PartitionState } from './core/state.ts';
-import { PendingRequests, waitFor } from './pending-requests.ts';
+import { PendingRequests, type ProduceOptions, waitFor } from './pending-requests.ts';
 import type { Replica, ReplicatedBatches } from './replica.ts';
 import type { ReplicaLog, ReplicaLogListener } from './replica-log.ts';
 import type { ReplicaNode } from './replica-node.ts';
-
-export interface ProduceOptions {
-  readonly acks: Acks;
-  readonly deadlineMs: number;
-  readonly expectedOffset: Offset | undefined;
-}
 
 export class PartitionDriver implements Replica, ReplicaLogListener {
   readonly topicId: TopicId;
@@ -35,8 +29,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
   isTicked = false;
   /** Set by the node when this replica begins to lead. */
   ledSinceMs = 0;
-  /** Set by the node for replicas that are added while this one leads. */
-  addedAtMs: Map<NodeId, number> | undefined;
+  additions: Replica['additions'];
   feedSlots: Replica['feedSlots'] = [];
   readonly #node: ReplicaNode;
   /** Inputs that came during a step; mostly none does. */
@@ -132,8 +125,9 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     return () => this.#readers?.delete(callback);
   }
 
-  /** The metadata asks this leader to move the lead to a successor, or no longer does. */
-  handOverAsAsked(placed: PlacedPartition): void {
+  /** The metadata adds replicas, asks this leader to move the lead to a successor, or no longer does. */
+  followMoves(placed: PlacedPartition & MovedPartition): void {
+    this.additions = additionsAt(this, placed);
     this.#move.follow(this, placed, this.#node);
   }
 

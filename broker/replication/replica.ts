@@ -1,6 +1,7 @@
 /** One hosted replica as the streams between nodes see it; the partition driver is its implementation. */
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { Additions } from './added-replicas.ts';
 import type { Input } from './core/inputs.ts';
 import type { PartitionState } from './core/state.ts';
 import type { ReplicaLog } from './replica-log.ts';
@@ -13,6 +14,8 @@ export interface Replica {
   readonly watermark: Offset;
   /** By the clock of its node. */
   readonly nowMs: number;
+  /** Of the move that is under way. */
+  readonly additions: Additions | undefined;
   /** Its places on the streams of followers, kept by those: each is told when log or watermark move. */
   feedSlots: readonly { readonly bytesUnderWay: number; touched(): void }[];
   /** Takes one input; effects run before it returns, unless it is called from one. */

@@ -7,7 +7,7 @@ import { lagBytesOf } from '../replication/lag-bytes.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'> &
-  Partial<Pick<PartitionDriver, 'addedAtMs'>>;
+  Partial<Pick<PartitionDriver, 'additions'>>;
 
 /** The same with the bytes that each follower has not stored yet. */
 export async function measuredProgressOf(replica: PartitionDriver): Promise<ReplicaProgress[]> {
@@ -67,7 +67,7 @@ export function followerLagsOf(replica: TimedReplica): FollowerLag[] {
     const end = progress === undefined ? role.epochStart : (progress.storedEnd ?? progress.logEnd);
     const from = end > log.start ? end : log.start;
     const ms = rows.find((row) => row.nodeId === nodeId)?.lagMs;
-    const knownSinceMs = Math.max(replica.ledSinceMs, replica.addedAtMs?.get(nodeId) ?? 0);
+    const knownSinceMs = Math.max(replica.ledSinceMs, replica.additions?.get(nodeId)?.atMs ?? 0);
     return {
       nodeId,
       from,

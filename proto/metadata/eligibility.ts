@@ -26,7 +26,7 @@ export function mayJoinIsr(
   return isServing(image, node) && !isLeaving(state, node);
 }
 
-/** Who is to hold the partition when its reassignment is done. */
+/** Who is to hold the partition when its reassignment is done, the preferred leader first. */
 export function stayingReplicas({
   replicas,
   removing,

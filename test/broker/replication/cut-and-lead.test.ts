@@ -123,7 +123,8 @@ it('gives a follower nothing of what is about to go, and its own records there a
 it('holds appends back for the successor that was named while it waited to lead', async () => {
   const { world, driver } = await electedInCut();
   const successor = nodeId(3);
-  driver.handOverAsAsked({ successor, replicas: nodes(1, 3), removing: nodes(1) });
+  const replicas = nodes(1, 3);
+  driver.followMoves({ successor, replicas, isr: replicas, adding: [], removing: nodes(1) });
   await world.settle(10_000);
   expect(driver.state.role).toMatchObject({ kind: 'leader', handOver: { successor } });
 });
