@@ -57,3 +57,19 @@ export async function runningCluster(
   await world.time.advance(sinceMs);
   return { world, cluster, client: await world.time.complete(clientOf(cluster), 30_000) };
 }
+
+/** From now on 100 KB go to a topic at `all`, so often. Nobody waits for them. */
+export function writeSteadily(
+  { time }: World,
+  client: Client,
+  topic: string,
+  everyMs: number,
+): void {
+  const producer = client.producer({ acks: 'all' });
+  const value = Buffer.alloc(100_000);
+  const write = (): void => {
+    void producer.send({ topic, value });
+    time.clock.after(everyMs, write);
+  };
+  write();
+}

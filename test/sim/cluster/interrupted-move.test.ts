@@ -1,7 +1,7 @@
 /** A move whose rate is below that at which the partition is written, and whose stream is opened again and again. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { calmCluster, clientOf, writeSteadily } from './calm-cluster.ts';
 
 it.each(['link', 'leader'])('ends although it loses its %s every few seconds', async (lost) => {
   const settings = { 'reassignment-bytes-per-second': '100000' };
@@ -12,13 +12,7 @@ it.each(['link', 'leader'])('ends although it loses its %s every few seconds', a
   await time.advance(2_000);
   const client = await time.complete(clientOf(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[1, 2]] }), 30_000);
-  const producer = client.producer({ acks: 'all' });
-  const value = Buffer.alloc(100_000);
-  const write = (): void => {
-    void producer.send({ topic: 't', value });
-    time.clock.after(200, write);
-  };
-  write();
+  writeSteadily(world, client, 't', 200);
   await time.advance(4_000);
   const partition = { topic: 't', partition: 0 };
   await time.complete(client.admin.reassign(partition, [1, 2, 3]), 30_000);

@@ -1,6 +1,6 @@
 /** A move whose rate is below that at which the partition is written, and so below that at which retention deletes. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { calmCluster, clientOf, writeSteadily } from './calm-cluster.ts';
 
 it('ends although retention passes the new replica', async () => {
   const settings = { 'reassignment-bytes-per-second': '200000', 'retention-check-ms': '500' };
@@ -11,13 +11,7 @@ it('ends although retention passes the new replica', async () => {
   const client = await time.complete(clientOf(cluster), 30_000);
   const config = { 'segment.bytes': '500000', 'retention.bytes': '3000000' };
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]], config }), 30_000);
-  const producer = client.producer({ acks: 'all' });
-  const value = Buffer.alloc(100_000);
-  const write = (): void => {
-    void producer.send({ topic: 't', value });
-    time.clock.after(100, write);
-  };
-  write();
+  writeSteadily(world, client, 't', 100);
   await time.advance(3_000);
   await time.complete(client.admin.reassign({ topic: 't', partition: 0 }, [1, 2]), 30_000);
   const isr = () => cluster.partitions()[0]?.state.isr;
