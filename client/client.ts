@@ -9,13 +9,13 @@ import { GroupAdmin } from './admin/group-admin.ts';
 import type { ClientParts } from './client-parts.ts';
 import { BrokerChannels, type ClientMachine } from './connection/broker-channels.ts';
 import { isHostPort, shown } from './connection/checked-input.ts';
-import { certificateTrouble, probableCause } from './connection/foreign-answer.ts';
 import { UnreachedBrokers } from './connection/unreached-brokers.ts';
 import { cancelledBefore } from './connection/waiting.ts';
 import { watchedConnector } from './connection/watched-connector.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions } from './consumer/consumer-options.ts';
 import { MetadataWatch } from './metadata/metadata-watch.ts';
+import { notConnected } from './metadata/not-connected.ts';
 import { Producer } from './producer/producer.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
 import { OffsetQuestions } from './reader/offset-questions.ts';
@@ -71,43 +71,9 @@ export class Client implements AsyncDisposable {
     const isOver = (): boolean => isConnected() || metadata.firstDenial?.isOfAll === true;
     await metadata.reached(isOver, deadlineMs, signal);
     if (isConnected()) return;
-    if (metadata.lastHeard !== undefined)
-      throw new HighwaterError(
-        'CONTROLLER_NOT_AVAILABLE',
-        `${metadata.lastHeard} answered, but no controller has told it of the cluster since its start`,
-        { outcome: 'not-written' },
-      );
-    const brokers = options.brokers.join(', ');
-    if (metadata.firstDenial !== undefined) {
-      const { address, error: cause } = metadata.firstDenial;
-      const told = { cause, outcome: 'not-written', facts: { brokers } } as const;
-      throw new HighwaterError(
-        cause.code,
-        `${address} refuses this client: ${cause.message}`,
-        told,
-      );
-    }
-    const cause = metadata.lastError;
     const { hasCertificate = false } = machine;
-    const certificate = certificateTrouble(cause?.message ?? '');
-    // Without a cause the first attempt was still under way: the time may be what is wrong.
-    const why =
-      cause === undefined
-        ? ` within ${connectTimeoutMs} ms`
-        : `: ${probableCause(cause.message, hasCertificate)}`;
-    throw new HighwaterError(
-      cause?.retriable === false ? cause.code : 'CONNECTION_LOST',
-      `none of ${brokers} answered${why}`,
-      {
-        cause,
-        outcome: 'not-written',
-        facts: {
-          brokers,
-          ...(hasCertificate && { hasCertificate }),
-          ...(certificate && { certificate }),
-        },
-      },
-    );
+    const brokers = options.brokers.join(', ');
+    throw notConnected(metadata, { brokers, connectTimeoutMs, hasCertificate });
   }
 
   /** While no broker answers: why the last one did not. The client goes on trying. */
@@ -176,7 +142,7 @@ export class Client implements AsyncDisposable {
         const brokers = [...this.#parts.metadata.view.brokers.values()];
         return brokers.find((broker) => !broker.fenced && hostPort(broker) === address);
       },
-      warn: (text) => warn(text, 'HIGHWATER_BROKER_UNREACHED'),
+      warn: (text) => warn(text, { code: 'HIGHWATER_BROKER_UNREACHED' }),
     });
     return watchedConnector(connector, (address, purpose) => unreached.watcherOf(address, purpose));
   }

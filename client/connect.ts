@@ -6,6 +6,7 @@ import { nodeRandom } from '../proto/ports/node/node-random.ts';
 import type { RpcConnector } from '../proto/ports/rpc.ts';
 import { type ClientTls, GrpcConnector } from '../proto/rpc/grpc/connector.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
+import type { ClientMachine } from './connection/broker-channels.ts';
 import { checkedOptions, checkNames, invalidRequest } from './connection/checked-input.ts';
 import { withExpiry } from './connection/foreign-answer.ts';
 import { watchedConnector } from './connection/watched-connector.ts';
@@ -30,6 +31,8 @@ const tlsNames: Readonly<Record<keyof ClientTls, true>> = {
   serverName: true,
 };
 
+const warn: NonNullable<ClientMachine['warn']> = (text, about) => process.emitWarning(text, about);
+
 /** Connects to a cluster. Rejects with CONNECTION_LOST if no broker answers in time. */
 export async function connect(options: ConnectOptions): Promise<Client> {
   const { tls } = checkedOptions(options, 'connect');
@@ -47,7 +50,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     clock: nodeClock,
     random: nodeRandom,
     hasCertificate: certificate !== undefined,
-    warn: (text: string, code: string) => process.emitWarning(text, { code }),
+    warn,
   };
   return openClient(
     { ...machine, connector: isTokenPlain ? warningOfToken(connector) : connector },
@@ -72,7 +75,7 @@ function warningOfToken(connector: RpcConnector): RpcConnector {
       const host = parseHostPort(address)?.host ?? address;
       if (!hasWarned && !isLoopback(host)) {
         hasWarned = true;
-        process.emitWarning(
+        warn(
           `The token is sent to ${address} without TLS: whoever sees that network can read and use it. Give tls (on the command line: --tls-ca).`,
           { code: 'HIGHWATER_PLAIN_TOKEN' },
         );

@@ -27,7 +27,7 @@ export interface ClientMachine {
   /** The connector shows brokers a certificate, which they may refuse. */
   readonly hasCertificate?: boolean;
   /** Where to say what no call fails with. */
-  readonly warn?: (text: string, code: string) => void;
+  readonly warn?: (text: string, about: { code: string; detail?: string }) => void;
 }
 
 /** `control` for questions and changes, `produce` for bulk to a broker, `fetch` for bulk from it. */

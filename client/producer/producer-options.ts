@@ -31,7 +31,7 @@ export interface ProducerOptions {
   readonly session?: Session;
   /**
    * Told each time that records were refused and are sent again, or cannot be sent: why a send takes long.
-   * What it throws, or rejects with, becomes a warning of the process, the first time.
+   * What it throws, or rejects with, becomes a warning of the process (`HIGHWATER_ON_RETRY_FAILED`), the first time.
    */
   readonly onRetry?: (retry: ProducerRetry) => unknown;
 }

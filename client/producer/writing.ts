@@ -6,6 +6,7 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import { findCodec } from '../../proto/wire/compression/codecs.ts';
 import { compressionId } from '../../proto/wire/compression-id.ts';
 import type { ClientParts } from '../client-parts.ts';
+import type { ClientMachine } from '../connection/broker-channels.ts';
 import { BatchMemory } from './batch-memory.ts';
 import { LeaderSender } from './leader-sender.ts';
 import { Leaders, type LeadersOptions } from './leaders.ts';
@@ -49,7 +50,7 @@ export function createWriting(
 ): Writing {
   const settings = producerSettings(options);
   const { machine, metadata } = parts;
-  const tellRetry = retryTeller(options);
+  const tellRetry = retryTeller(machine, options);
   const identities = new ProducerIdentities(parts);
   const line = new WaitingLine();
   const { batchBytesTarget, bufferBytesMax } = settings;
@@ -117,7 +118,10 @@ export function createWriting(
  * What the user's function throws is no reason to fail a send, nor to end the process in the middle of a failover. One
  * warning is enough: it is called for each partition.
  */
-function retryTeller({ onRetry }: ProducerOptions): (retry: ProducerRetry) => Promise<void> {
+function retryTeller(
+  { warn }: ClientMachine,
+  { onRetry }: ProducerOptions,
+): (retry: ProducerRetry) => Promise<void> {
   let isWarned = false;
   return async (retry) => {
     try {
@@ -126,18 +130,19 @@ function retryTeller({ onRetry }: ProducerOptions): (retry: ProducerRetry) => Pr
       if (isWarned) return;
       isWarned = true;
       const detail = caught instanceof Error ? (caught.stack ?? '') : '';
-      process.emitWarning(`onRetry of a producer failed: ${String(caught)}`, { detail });
+      const code = 'HIGHWATER_ON_RETRY_FAILED';
+      warn?.(`onRetry of a producer failed: ${String(caught)}`, { code, detail });
     }
   };
 }
 
 /** A send at level `none` has resolved before it is refused, and without a role or a token all that follow are lost as well. */
-function denialTeller(): (answer: ProduceResponse | HighwaterError) => void {
+function denialTeller(machine: ClientMachine): (answer: ProduceResponse | HighwaterError) => void {
   const warnedOf = new Set<TopicId | 'stream'>();
   const warn = (of: TopicId | 'stream', why: string): void => {
     if (warnedOf.has(of)) return;
     warnedOf.add(of);
-    process.emitWarning(`Records sent at acks none are not written: ${why}`, {
+    machine.warn?.(`Records sent at acks none are not written: ${why}`, {
       code: 'HIGHWATER_WRITE_DENIED',
     });
   };
@@ -161,7 +166,7 @@ function createLeaders(
   }: WritingHooks & Pick<LeadersOptions, 'calm' | 'dropped'> & { readonly line: WaitingLine },
 ): Leaders {
   const { requestTimeoutMs, silenceMs, compression } = settings;
-  const unawaited = denialTeller();
+  const unawaited = denialTeller(machine);
   const leaders: Leaders = new Leaders({
     clock: machine.clock,
     metadata,

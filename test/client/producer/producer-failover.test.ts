@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ProducerRetry } from '../../../client/index.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -71,12 +70,13 @@ describe('when the leader', () => {
     const topic = cluster.createTopic('orders');
     cluster.elect(topic, 0, undefined);
     const hw = await cluster.connect();
-    const warned = once(process, 'warning');
     const sent = hw.producer({ onRetry }).send({ topic: 'orders', value: 'v' });
     await cluster.time.advance(1_000);
     cluster.elect(topic, 0, 2);
     expect(await cluster.run(sent)).toMatchObject({ offset: 0n });
-    expect(String(await warned)).toContain('onRetry of a producer failed: Error: of the listener');
+    expect(cluster.warnings).toEqual([
+      'HIGHWATER_ON_RETRY_FAILED: onRetry of a producer failed: Error: of the listener',
+    ]);
   });
 
   it('stands still, records without a key go past it', async () => {

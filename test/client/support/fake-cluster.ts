@@ -55,6 +55,8 @@ export class FakeCluster {
   readonly listed = new Map<number, readonly string[]>();
   /** Of each request to create a topic, in order. */
   readonly requestIds: string[] = [];
+  /** What its clients have warned of, each behind its code. */
+  readonly warnings: string[] = [];
   /** What the active controller has recorded. */
   events: readonly JournalEvent[] = [];
   /** The broker that coordinates every group. */
@@ -259,6 +261,7 @@ export class FakeCluster {
       clock: this.clientClock,
       random: this.random.fork(`client ${this.#machines++}`),
       connector: this.network.host('client', this.clientClock).connector,
+      warn: (text, { code }) => this.warnings.push(`${code}: ${text}`),
     };
   }
 
