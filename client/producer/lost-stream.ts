@@ -22,7 +22,9 @@ export function lostWith(reason: HighwaterError | undefined, address: string): H
   if (reason !== undefined && isRefusal(reason)) return reason;
   const isUnheard =
     reason === undefined || (reason.code === 'CONNECTION_LOST' && !reason.mayHaveBeenApplied);
-  const why = reason?.message ?? 'the broker ended the stream';
+  // Another producer of this client has dropped the channel that they share.
+  const told = reason?.code === 'CLOSED' ? 'the connection was given up' : reason?.message;
+  const why = told ?? 'the broker ended the stream';
   return new HighwaterError(
     'CONNECTION_LOST',
     why.startsWith(`${address}: `) ? why : `${address}: ${why}`,

@@ -26,7 +26,11 @@ export function deadlineError(batch: QueuedBatch<unknown>): HighwaterError {
   );
 }
 
-export function sequenceLostError(batch: QueuedBatch<unknown>): HighwaterError {
-  const reason = 'records before it were lost';
-  return withOutcome(batch.failure ?? new HighwaterError('LEADERSHIP_LOST', reason), true);
+/** Of a batch that may be written. What the broker has said of sequence numbers does not tell a sender what became of it. */
+export function sequenceLostError({ failure }: QueuedBatch<unknown>): HighwaterError {
+  return new HighwaterError(
+    failure?.code ?? 'LEADERSHIP_LOST',
+    'an attempt may be written, and the leader no longer knows what came before it: it is not sent again, since it could be there twice',
+    { outcome: 'maybe-written', ...(failure && { facts: failure.facts, cause: failure }) },
+  );
 }

@@ -250,9 +250,12 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
         continue;
       }
       this.#remove(batch);
-      if (!batch.isTold && failure !== undefined)
-        failed.push({ batch, error: withOutcome(failure, batch.mayBeWritten) });
-      const isGap = verdict === 'sequence-lost' || !batch.mayBeWritten;
+      const isLost = verdict === 'sequence-lost';
+      if (!batch.isTold && failure !== undefined) {
+        const error = isLost ? sequenceLostError(batch) : withOutcome(failure, batch.mayBeWritten);
+        failed.push({ batch, error });
+      }
+      const isGap = isLost || !batch.mayBeWritten;
       if (batch.sequence !== undefined && isGap) this.#leaveSequence(failed);
     }
     return failed;

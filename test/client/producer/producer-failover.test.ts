@@ -44,6 +44,25 @@ describe('when the leader', () => {
     expect(retries[0]).toMatchObject({ topic: 'orders', partition: 0, error: why });
   });
 
+  it('falls silent, a producer says that another has given their connection up', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    const hw = await cluster.connect();
+    const told = new Set<string>();
+    const onRetry = ({ error }: ProducerRetry) => told.add(error.message);
+    const options = { onRetry, deliveryTimeoutMs: 5_000 };
+    const [first, second] = [hw.producer(options), hw.producer(options)];
+    await cluster.run(Promise.all([...sendAll(first, 0, 1), ...sendAll(second, 0, 1)]));
+    cluster.network.hold('b1', 'client');
+    const sends = sendAll(first, 1, 2);
+    await cluster.time.advance(500);
+    await cluster.run(Promise.allSettled([...sends, ...sendAll(second, 1, 2)]));
+    expect([...told]).toEqual([
+      'b1:9092: it does not answer',
+      'b1:9092: the connection was given up',
+    ]);
+  });
+
   it('was gone before anything was sent, those who wait are told that, and the error says it', async () => {
     cluster = new FakeCluster();
     cluster.elect(cluster.createTopic('orders'), 0, undefined);
@@ -214,6 +233,7 @@ describe('when the leader', () => {
     cluster.elect(topic, 0, 2, 2);
     const errors = await cluster.run(Promise.all(lost), 5_000);
     for (const error of errors) expect(error.outcome).toBe('maybe-written');
+    for (const error of errors) expect(error.message).toContain('it is not sent again');
     await cluster.run(Promise.all(sendAll(producer, 4, 6)), 5_000);
     expect(values(topic)).toEqual(['4', '5']);
   });
