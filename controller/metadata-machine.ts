@@ -5,10 +5,9 @@
 import type { MetadataRecord } from '../proto/generated/highwater/metadata/v1/records.ts';
 import { emptyImage, type MetadataImage } from '../proto/metadata/image.ts';
 import { eachRecord, encodeRecords } from '../proto/metadata/records.ts';
-import { replay, replaySnapshot } from '../proto/metadata/replay.ts';
+import { type Replayed, replay, replaySnapshot, whyUnreadable } from '../proto/metadata/replay.ts';
 import { snapshotRecords } from '../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { featureLevels } from '../proto/model/feature-levels.ts';
 import { type LogIndex, type Revision, revision } from '../proto/model/offset.ts';
 import type { Logger } from '../proto/ports/logger.ts';
 import type { LogEntry } from './raft/core/entry.ts';
@@ -85,20 +84,8 @@ export class MetadataMachine implements QuorumStateMachine {
 
 const recordsAtOnce = 256;
 
-/**
- * A record of a later version ends this node: it cannot know what it would mean to skip it. So does a feature level
- * that it does not speak, before there is such a record: until then it would vote, and decide as before.
- */
-function readable({ image, refused }: ReturnType<typeof replay>): MetadataImage {
-  const { featureMax } = featureLevels;
-  if (image.featureLevel > featureMax)
-    throw new HighwaterError(
-      'UNSUPPORTED_VERSION',
-      `the cluster is at feature level ${image.featureLevel}; this version speaks up to ${featureMax}: start a later one`,
-    );
-  if (refused?.isUnreadable !== true) return image;
-  throw new HighwaterError(
-    'UNSUPPORTED_VERSION',
-    `the metadata has a record that this version cannot read: ${refused.reason}`,
-  );
+function readable(replayed: Replayed): MetadataImage {
+  const why = whyUnreadable(replayed);
+  if (why !== undefined) throw new HighwaterError('UNSUPPORTED_VERSION', why);
+  return replayed.image;
 }

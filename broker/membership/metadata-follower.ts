@@ -9,7 +9,12 @@ import {
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { eachRecord, type MetadataRecord } from '../../proto/metadata/records.ts';
-import { type Replayed, replay, replaySnapshot } from '../../proto/metadata/replay.ts';
+import {
+  type Replayed,
+  replay,
+  replaySnapshot,
+  whyUnreadable,
+} from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { lengthOf } from '../../proto/model/length-of.ts';
 import type { Revision } from '../../proto/model/offset.ts';
@@ -30,7 +35,7 @@ export interface MetadataFollowerOptions {
   readonly logger: Logger;
   /** Called for each new image, in order. */
   onImage(image: MetadataImage, by: ImageChange): void;
-  /** A record of a later version: this node cannot follow any further. */
+  /** A record or a feature level of a later version: this node cannot follow any further. */
   onUnreadable(reason: string): void;
 }
 
@@ -168,8 +173,10 @@ export class MetadataFollower {
     this.#apply(replayed, { bytes, isSnapshot });
   }
 
-  #apply({ image, refused }: Replayed, by: ImageChange): void {
-    if (refused?.isUnreadable === true) return this.#options.onUnreadable(refused.reason);
+  #apply(replayed: Replayed, by: ImageChange): void {
+    const why = whyUnreadable(replayed);
+    if (why !== undefined) return this.#options.onUnreadable(why);
+    const { image, refused } = replayed;
     if (refused !== undefined) {
       this.#options.logger.error(
         'metadata-change-refused',

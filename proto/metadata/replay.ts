@@ -6,6 +6,7 @@
  * (3) the image before is untouched.
  */
 import type { MetadataRecord } from '../generated/highwater/metadata/v1/records.ts';
+import { featureLevels } from '../model/feature-levels.ts';
 import { invariant } from '../model/invariant.ts';
 import type { Revision } from '../model/offset.ts';
 import { type ImageDraft, openDraft, sealDraft } from './draft.ts';
@@ -58,6 +59,19 @@ export function replaySnapshot(revision: Revision, records: Iterable<MetadataRec
   return refused === undefined
     ? { image: sealDraft(draft), refused }
     : { image: emptyImage, refused: { ...refused, isUnreadable: true } };
+}
+
+/**
+ * Why this node has to end, or undefined. A record of a later version ends it: it cannot know what it would mean to
+ * skip it. So does a feature level that it does not speak, before there is such a record: until then a controller
+ * would vote and decide as before, and a broker ask in vain to be registered.
+ */
+export function whyUnreadable({ image, refused }: Replayed): string | undefined {
+  const { featureMax } = featureLevels;
+  if (image.featureLevel > featureMax)
+    return `the cluster is at feature level ${image.featureLevel}; this version speaks up to ${featureMax}: start a later one`;
+  if (refused?.isUnreadable !== true) return undefined;
+  return `the metadata has a record that this version cannot read: ${refused.reason}`;
 }
 
 /** Folds records into the draft until one is refused. */

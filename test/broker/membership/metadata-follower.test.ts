@@ -3,8 +3,9 @@ import { expect, it } from 'vitest';
 import { MetadataFollower } from '../../../broker/membership/metadata-follower.ts';
 import { MetadataFrame } from '../../../proto/generated/highwater/peer/v1/metadata.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { encodeRecords, type MetadataRecord } from '../../../proto/metadata/records.ts';
+import { encodeRecords, type MetadataRecord, record } from '../../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import type { LinkStream } from '../../../proto/ports/link.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
@@ -33,6 +34,17 @@ it('a snapshot with a record that this version refuses does not take all topics 
   await world.until(() => images.length + faults.length > 0);
   expect(images).toEqual([]);
   expect(faults).toEqual([expect.stringContaining('replica 9 is not a registered broker')]);
+  follower.close();
+  await world.close();
+});
+
+it('a broker follows no further where the cluster has a feature level that it does not speak', async () => {
+  const level = featureLevels.featureMax + 1;
+  const records = [...snapshotRecords(image), record('featureLevelFinalised', { level })];
+  const { world, follower, images, faults } = await following(records, 1);
+  await world.until(() => images.length + faults.length > 0);
+  expect(faults).toEqual([expect.stringContaining(`the cluster is at feature level ${level}`)]);
+  expect(images).toEqual([]);
   follower.close();
   await world.close();
 });
