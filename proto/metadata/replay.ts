@@ -94,7 +94,12 @@ function replayOne(
 ): RefusedChange | undefined {
   const { body, version } = one;
   if (body === undefined || version !== recordVersion) {
-    const reason = `a record of format ${version}; expected ${recordVersion}`;
+    const what =
+      version === recordVersion
+        ? 'one of a kind that only a later version knows'
+        : `one of format ${version}, not ${recordVersion}`;
+    // Of a refused snapshot there is no image that would tell the level.
+    const reason = `${what}, at feature level ${draft.featureLevel}`;
     return { isUnreadable: true, index, kind: body?.kind ?? 'unknown', reason };
   }
   const reason = replayBody(draft, body);

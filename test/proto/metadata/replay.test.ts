@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import { emptyImage, partitionsOn, topicNamed } from '../../../proto/metadata/image.ts';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
-import { replay, replaySnapshot } from '../../../proto/metadata/replay.ts';
+import { replay, replaySnapshot, whyUnreadable } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { nodeId, partitionNumber, producerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -62,6 +62,16 @@ describe('replay', () => {
     expect(replay(three, at, [{ version: 1, body: undefined }]).refused).toMatchObject({
       isUnreadable: true,
     });
+  });
+
+  it('names the feature level of a snapshot that has a kind of record that is not known', () => {
+    const later = [
+      ...snapshotRecords({ ...three, featureLevel: 7 }),
+      { version: 1, body: undefined },
+    ];
+    expect(whyUnreadable(replaySnapshot(three.revision, later))).toContain(
+      'one of a kind that only a later version knows, at feature level 7',
+    );
   });
 
   it.each<[string, object]>([
