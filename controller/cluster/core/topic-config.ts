@@ -30,6 +30,7 @@ export function decideAlterTopic(image: MetadataImage, request: AlterTopic): Out
     if (request.set.has(name)) {
       return refused('INVALID_CONFIG', `setting ${name} is both set and reset`, { setting: name });
     }
+    if (topic.config.has(name)) continue;
     // Any value will do to ask whether the name is known.
     const refusal = refusedTopicSetting(name, '');
     if (refusal?.accepted.startsWith('a known setting') === true) {
@@ -38,7 +39,11 @@ export function decideAlterTopic(image: MetadataImage, request: AlterTopic): Out
   }
   const config = new Map([...topic.config, ...request.set]);
   for (const name of request.reset) config.delete(name);
-  const fault = configFault(config, leastReplicas(topic));
+  // What a later version has set is kept as it is: it has no effect here, and nobody asks for it now.
+  const judged = [...config].filter(
+    ([name, value]) => request.set.has(name) || refusedTopicSetting(name, value) === undefined,
+  );
+  const fault = configFault(new Map(judged), leastReplicas(topic));
   if (fault !== undefined) return fault;
   if (isSame(config, topic.config)) return decided(undefined);
   const { topicId } = topic;

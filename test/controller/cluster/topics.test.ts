@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { decided } from '../../../controller/cluster/core/decision.ts';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
 import { decideAlterTopic } from '../../../controller/cluster/core/topic-config.ts';
@@ -9,6 +10,7 @@ import {
   decideDeleteTopic,
 } from '../../../controller/cluster/core/topics.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
+import { record } from '../../../proto/metadata/records.ts';
 import { type NodeId, nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import { DecisionWorld, refusal } from './decision-world.ts';
@@ -207,6 +209,23 @@ describe('changing a topic', () => {
     world.commit(decideAlterTopic(world.image, { name: 't', set: other, reset: [] }));
     expect(world.partition('t').partitionEpoch).toBe(3);
   });
+});
+
+it('what a later version has set stands in the way of no change, and can be reset', () => {
+  const world = new DecisionWorld();
+  const later = { 'later.ms': '9', 'semi.sync.replicas': 'all' };
+  const changed = {
+    topicId: world.createTopic('t').topicId,
+    config: new Map(Object.entries(later)),
+  };
+  world.commit(decided(undefined, [record('topicConfigChanged', changed)]));
+  const alter = (set: [string, string][], reset: string[] = []) =>
+    decideAlterTopic(world.image, { name: 't', set: new Map(set), reset });
+  world.commit(alter([['flush', 'os']]));
+  expect(Object.fromEntries(world.topic('t').config)).toEqual({ ...later, flush: 'os' });
+  expect(refusal(alter([['later.ms', '10']])).code).toBe('INVALID_CONFIG');
+  world.commit(alter([], Object.keys(later)));
+  expect(Object.fromEntries(world.topic('t').config)).toEqual({ flush: 'os' });
 });
 
 it('an internal topic that was made on one broker gets three replicas once there are as many', () => {
