@@ -87,15 +87,21 @@ export function statusOf(thrown: unknown): RpcStatus {
  */
 export function errorOf(status: RpcStatus, wasSent: boolean): HighwaterError {
   const info = status.details === undefined ? undefined : decodeErrorDetails(status.details);
-  if (info !== undefined && info.domain === domain && isErrorCode(info.reason)) {
+  const code = foreignCodes.get(status.code) ?? 'INTERNAL';
+  if (info !== undefined && info.domain === domain) {
     const facts = Object.fromEntries([...info.metadata].filter(([key]) => key !== outcomeKey));
     const outcome = readOutcome(info.metadata.get(outcomeKey));
-    return new HighwaterError(info.reason, status.message, {
-      facts,
-      ...(outcome === undefined ? {} : { outcome }),
+    if (isErrorCode(info.reason))
+      return new HighwaterError(info.reason, status.message, {
+        facts,
+        ...(outcome === undefined ? {} : { outcome }),
+      });
+    // A code of a later version: the status says which of ours is nearest, the sender what became of a write.
+    return new HighwaterError(code, status.message, {
+      facts: { ...facts, code: info.reason },
+      outcome: outcome ?? foreignOutcome(code, wasSent),
     });
   }
-  const code = foreignCodes.get(status.code) ?? 'INTERNAL';
   return new HighwaterError(code, status.message, {
     facts: { grpcStatus: status.code },
     outcome: foreignOutcome(code, wasSent),

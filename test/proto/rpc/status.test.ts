@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, errorTable, HighwaterError } from '../../../proto/model/errors.ts';
-import { decodeErrorDetails } from '../../../proto/rpc/error-details.ts';
+import { decodeErrorDetails, encodeErrorDetails } from '../../../proto/rpc/error-details.ts';
 import { errorOf, statusOf } from '../../../proto/rpc/status.ts';
 
 const codes = Object.keys(errorTable) as ErrorCode[];
@@ -51,6 +51,26 @@ describe('the status of an error', () => {
     expect(errorOf({ code: 14, message: '' }, true).outcome).toBe('maybe-written');
     expect(errorOf({ code: 8, message: '' }, true).outcome).toBe('maybe-written');
   });
+
+  it.each([
+    [8, 'OVERLOADED', 'not-written'],
+    [3, 'INVALID_REQUEST', 'maybe-written'],
+  ])(
+    'keeps name, facts and outcome of a code of a later version, at status %i',
+    (code, known, outcome) => {
+      const metadata = new Map(Object.entries({ quota: '7', outcome }));
+      const details = encodeErrorDetails(code, 'm', {
+        reason: 'LATER',
+        domain: 'highwater',
+        metadata,
+      });
+      expect(errorOf({ code, message: 'm', details }, true)).toMatchObject({
+        code: known,
+        outcome,
+        facts: { code: 'LATER', quota: '7' },
+      });
+    },
+  );
 
   it('fits into the 8 KiB of headers that clients in other languages take, whatever the letters', () => {
     const text = '日'.repeat(2_000);
