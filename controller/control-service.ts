@@ -28,7 +28,7 @@ import { decideAlterPartitions } from './cluster/core/alter-partitions.ts';
 import { decideProducerIds } from './cluster/core/cluster-facts.ts';
 import { decideHeartbeat } from './cluster/core/heartbeat.ts';
 import { decideRegistration } from './cluster/core/registration.ts';
-import { isLive, takeStampTurn } from './cluster/core/sessions.ts';
+import { presenceOf, takeStampTurn } from './cluster/core/sessions.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
 import type { EventJournal } from './event-journal.ts';
@@ -103,7 +103,7 @@ async function register({ queue, watch }: ControlServiceOptions, request: Regist
     return decideRegistration(
       image,
       request,
-      before !== undefined && isLive(watch.upkeep.sessions, before),
+      before === undefined ? 'gone' : presenceOf(watch.upkeep.sessions, before),
     );
   });
   const epoch = response.brokerEpoch === 'revision' ? brokerEpoch(revision) : response.brokerEpoch;

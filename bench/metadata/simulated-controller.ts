@@ -63,7 +63,7 @@ export class SimulatedController {
       featureMax: 1,
       damaged: [],
     };
-    this.#commit(decideRegistration(this.image, request, false));
+    this.#commit(decideRegistration(this.image, request, 'gone'));
     const brokerEpoch = this.image.brokers.get(node)?.brokerEpoch;
     if (brokerEpoch === undefined) throw new Error('a registration gives an epoch');
     const { revision: at } = this.image;

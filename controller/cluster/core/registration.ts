@@ -11,6 +11,7 @@ import {
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
+import { hostPort } from '../../../proto/model/host-port.ts';
 import type {
   IncarnationId,
   NodeId,
@@ -23,6 +24,7 @@ import { type BrokerEpoch, brokerEpoch } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { releasePartitions } from './fencing.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
+import type { Presence } from './sessions.ts';
 
 /** What a starting broker says about itself. */
 export interface Registration {
@@ -51,17 +53,17 @@ export interface RegistrationAnswer {
   readonly brokerEpoch: BrokerEpoch | 'revision';
 }
 
-/** Decides a registration. `isLive`: the registered incarnation was heard of within its session. */
+/** Decides a registration. `presence` is that of the incarnation that is registered. */
 export function decideRegistration(
   image: MetadataImage,
   request: Registration,
-  isLive: boolean,
+  presence: Presence,
   rules: ClusterRules = everyClusterRule,
 ): Outcome<RegistrationAnswer> {
   const { nodeId, incarnationId } = request;
   const before = image.brokers.get(nodeId);
   if (before?.incarnationId === incarnationId) return decided({ brokerEpoch: before.brokerEpoch });
-  const fault = requestFault(image, request) ?? duplicateFault(before, request, isLive);
+  const fault = requestFault(image, request) ?? duplicateFault(before, request, presence);
   if (fault !== undefined) return fault;
 
   const storage = before === undefined ? 'known' : judgeStorage(before, request);
@@ -189,20 +191,31 @@ function requestFault(image: MetadataImage, request: Registration): Refused | un
 }
 
 /**
- * Another directory under the node id of a live process is a second node that was given the same id.
- * The same directory is a restart: its lock says that the earlier process is gone.
+ * Another directory under the node id of a live process is a second node that was given the same id. So is a copy
+ * of its directory, which has its storage id and a lock of its own: it would end the original and lead without what
+ * that has taken since. A copy shows by being older or, until the next stamp, only by its other address. A restart
+ * may have another address too, and is not to wait for a process of which a new controller has heard nothing.
  */
 function duplicateFault(
   before: BrokerImage | undefined,
   request: Registration,
-  isLive: boolean,
+  presence: Presence,
 ): Refused | undefined {
-  if (before === undefined || !isLive) return undefined;
-  if (before.storageId === request.storageId || hasEnded(before)) return undefined;
+  if (before === undefined || presence === 'gone' || hasEnded(before)) return undefined;
+  const storage = judgeStorage(before, request);
+  const isElsewhere = before.peerHost !== request.peerHost || before.peerPort !== request.peerPort;
+  if (storage === 'known' && !(isElsewhere && presence === 'heard')) return undefined;
+  const address = hostPort(before);
+  // Either may be the original: nobody is told to empty this one.
+  const why =
+    storage === 'new'
+      ? 'with another data directory'
+      : 'and one of the two data directories is a copy';
   return refused(
     'DUPLICATE_BROKER',
-    `node id ${request.nodeId} belongs to a live broker with another data directory`,
-    { nodeId: request.nodeId, storageId: before.storageId },
+    `node id ${request.nodeId} belongs to a live broker at ${address}, ${why}: ` +
+      'unless that broker has just died, stop the wrong one; a new node needs an id of its own and an empty directory',
+    { nodeId: request.nodeId, storageId: before.storageId, address },
   );
 }
 

@@ -13,6 +13,9 @@ import type { BrokerImage, MetadataImage } from '../../../proto/metadata/image.t
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 
+/** Of a registered incarnation. `presumed`: its session runs, and this controller has had no word of it yet. */
+export type Presence = 'heard' | 'presumed' | 'gone';
+
 /** Lives in memory. */
 export interface SessionsState {
   readonly sessionMs: number;
@@ -27,6 +30,8 @@ interface Contact {
   readonly brokerEpoch: BrokerEpoch;
   /** Listening time of the last word. */
   heardMs: number;
+  /** False while the session counts from the first look. */
+  isHeard: boolean;
   /** Listening time at which the connection broke; undefined: it stands, or a word came since. */
   brokenMs: number | undefined;
   /** A new connection was refused: nobody listens there any more. */
@@ -56,10 +61,11 @@ export function heard(sessions: SessionsState, nodeId: NodeId, brokerEpoch: Brok
   const contact = sessions.contacts.get(nodeId);
   if (contact?.brokerEpoch === brokerEpoch) {
     contact.heardMs = sessions.listenedMs;
+    contact.isHeard = true;
     contact.brokenMs = undefined;
     contact.isRefused = false;
   } else if (contact === undefined || contact.brokerEpoch < brokerEpoch) {
-    begin(sessions, nodeId, brokerEpoch);
+    begin(sessions, nodeId, brokerEpoch).isHeard = true;
   }
 }
 
@@ -71,12 +77,12 @@ export function linkBroke(sessions: SessionsState, nodeId: NodeId, isRefused: bo
   contact.isRefused ||= isRefused;
 }
 
-/** True if the registered incarnation was heard of within its session and nothing hints at its end. */
-export function isLive(sessions: SessionsState, broker: BrokerImage): boolean {
+/** Gone unless the session of the registered incarnation runs and nothing hints at its end. */
+export function presenceOf(sessions: SessionsState, broker: BrokerImage): Presence {
   const contact = sessions.contacts.get(broker.nodeId);
-  return contact?.brokerEpoch === broker.brokerEpoch && contact.brokenMs === undefined
-    ? sessions.listenedMs - contact.heardMs <= sessions.sessionMs
-    : false;
+  if (contact?.brokerEpoch !== broker.brokerEpoch || contact.brokenMs !== undefined) return 'gone';
+  if (sessions.listenedMs - contact.heardMs > sessions.sessionMs) return 'gone';
+  return contact.isHeard ? 'heard' : 'presumed';
 }
 
 /** True if it is time for the next storage stamp; counted from here on. */
@@ -150,6 +156,7 @@ function begin(sessions: SessionsState, nodeId: NodeId, brokerEpoch: BrokerEpoch
   const contact: Contact = {
     brokerEpoch,
     heardMs: listenedMs,
+    isHeard: false,
     brokenMs: undefined,
     isRefused: false,
     stampedMs: listenedMs,

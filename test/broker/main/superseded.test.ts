@@ -3,32 +3,60 @@ import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { disturbedMachine } from '../../../broker/main/disturbance/disturbed-machine.ts';
+import { startNode } from '../../../broker/main/node.ts';
 import type { RunningNode } from '../../../broker/main/running-node.ts';
-import { startLoneNode } from './lone-node.ts';
+import { loneNodeSettings, startLoneNode } from './lone-node.ts';
 
-it('the earlier one fails and says why, and the later one serves', async () => {
+const readinessOf = (node: RunningNode) =>
+  expect.poll(() => node.broker?.readiness(), { timeout: 20_000 });
+
+/** Broker 2 serves, and an earlier copy of its directory is there to be started. */
+async function originalAndCopy(sessionMs: number) {
   const folder = await mkdtemp(join(tmpdir(), 'highwater-superseded-'));
-  const controller = await startLoneNode(join(folder, 'controller'), { roles: 'controller' });
+  const timing = { 'session-ms': String(sessionMs), 'heartbeat-ms': '50' };
+  const controller = await startLoneNode(join(folder, 'controller'), {
+    ...timing,
+    roles: 'controller',
+  });
   const running = new Set([controller]);
   onTestFinished(async () => {
     await Promise.all([...running].map((node) => node.abandon()));
     await rm(folder, { recursive: true });
   });
-  const broker = async (name: string): Promise<RunningNode> => {
-    const settings = { 'node-id': '2', roles: 'broker', quorum: `1@${controller.addresses.peer}` };
-    const node = await startLoneNode(join(folder, name), { ...settings, 'heartbeat-ms': '50' });
+  const start = async (name: string) => {
+    const own = { 'node-id': '2', roles: 'broker', quorum: `1@${controller.addresses.peer}` };
+    const settings = loneNodeSettings(join(folder, name), { ...own, ...timing });
+    const { machine, disturbance } = disturbedMachine(settings);
+    const node = await startNode(settings, machine, new AbortController().signal);
     running.add(node);
-    await expect.poll(() => node.broker?.readiness(), { timeout: 20_000 }).toEqual([]);
-    return node;
+    return { node, disturbance };
   };
-  await (await broker('original')).stop();
+  const first = await start('original');
+  await readinessOf(first.node).toEqual([]);
+  await first.node.stop();
   await cp(join(folder, 'original'), join(folder, 'copy'), { recursive: true });
+  const original = await start('original');
+  await readinessOf(original.node).toEqual([]);
+  return { original, startCopy: async () => (await start('copy')).node };
+}
 
-  const earlier = await broker('original');
-  const later = await broker('copy');
-  expect(await earlier.failed).toMatchObject({
+it('beside one that lives the copy is refused and says why, and the original serves', async () => {
+  const { original, startCopy } = await originalAndCopy(60_000);
+  const why = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
+  await readinessOf(await startCopy()).toEqual([expect.stringContaining(why)]);
+  expect(original.node.broker?.readiness()).toEqual([]);
+});
+
+it('in the place of one that hung the copy serves, and the earlier one fails and says why', async () => {
+  const { original, startCopy } = await originalAndCopy(500);
+  original.disturbance.pause();
+  const copy = await startCopy();
+  await readinessOf(copy).toEqual([]);
+  original.disturbance.resume();
+  expect(await original.node.failed).toMatchObject({
     code: 'STALE_BROKER_EPOCH',
     message: expect.stringContaining('a later incarnation of this node') as string,
   });
-  expect(later.broker?.readiness()).toEqual([]);
+  await readinessOf(copy).toEqual([]);
 });

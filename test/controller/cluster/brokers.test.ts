@@ -127,26 +127,6 @@ describe('a registration', () => {
     });
   });
 
-  it('is refused where a live broker has the node id and another directory', () => {
-    const world = new DecisionWorld();
-    const other = { storageId: storageId(uuid(999)) };
-    expect(refusal(world.register(2, 2, other, true)).code).toBe('DUPLICATE_BROKER');
-    expect(world.register(2, 2, other, false).kind).toBe('decided');
-    expect(world.register(2, 2, {}, true).kind).toBe('decided');
-  });
-
-  it('is refused where two nodes of one id start at once, and not after the first has stopped', () => {
-    const world = worldWithTopic();
-    const other = { storageId: storageId(uuid(999)) };
-    world.commit(world.register(2, 2));
-    expect(refusal(world.register(2, 3, other, true)).code).toBe('DUPLICATE_BROKER');
-    world.heartbeat(2);
-    expect(refusal(world.register(2, 3, other, true)).code).toBe('DUPLICATE_BROKER');
-    world.heartbeat(2, { wantsShutdown: true });
-    expect(world.broker(2).state).toBe('fenced');
-    expect(world.register(2, 3, other, true).kind).toBe('decided');
-  });
-
   it.each([
     ['UNSUPPORTED_VERSION', { featureMin: 2, featureMax: 3 }],
     ['INVALID_REQUEST', { port: 0 }],

@@ -148,8 +148,8 @@ export class DecisionWorld {
     );
   }
 
-  register(id: number, incarnation: number, change: Partial<Registration> = {}, isLive = false) {
-    return decideRegistration(this.image, this.registration(id, incarnation, change), isLive);
+  register(id: number, incarnation: number, change: Partial<Registration> = {}) {
+    return decideRegistration(this.image, this.registration(id, incarnation, change), 'gone');
   }
 
   /** A restart whose storage is as it was. */

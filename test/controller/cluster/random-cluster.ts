@@ -74,7 +74,7 @@ export function decideDraw(
       const older = b === 1 ? { lastBrokerEpoch: brokerEpoch(0) } : {};
       const crash = { kernelChanged: b === 2, cleanStop: c === 0 };
       const request = world.registration(id, step + 10, { ...storage, ...older, ...crash });
-      return decideRegistration(image, request, c % 2 === 0, rules);
+      return decideRegistration(image, request, c % 2 === 0 ? 'heard' : 'gone', rules);
     }
     case 1:
     case 2:

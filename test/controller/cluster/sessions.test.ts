@@ -3,9 +3,9 @@ import {
   createSessions,
   expiredSessions,
   heard,
-  isLive,
   linkBroke,
   listen,
+  presenceOf,
   soonestEndMs,
   takeStampTurn,
 } from '../../../controller/cluster/core/sessions.ts';
@@ -78,24 +78,33 @@ describe('a session', () => {
     const { sessions, expired, world } = listening();
     const old = world.broker(2).brokerEpoch;
     world.restart(2, 2);
-    expect(isLive(sessions, world.broker(2))).toBe(false);
+    expect(presenceOf(sessions, world.broker(2))).toBe('gone');
     heard(sessions, nodeId(2), world.broker(2).brokerEpoch);
     listen(sessions, 2101);
     heard(sessions, nodeId(2), old);
     expect(expired()).toContain(2);
     heard(sessions, nodeId(2), brokerEpoch(old));
-    expect(isLive(sessions, world.broker(2))).toBe(false);
+    expect(presenceOf(sessions, world.broker(2))).toBe('gone');
   });
 
   it('is live, so that its id is taken, until it is silent or its connection breaks', () => {
     const { sessions, all, world } = listening();
-    const live = () => [1, 2, 3].filter((id) => isLive(sessions, world.broker(id)));
+    const live = () => [1, 2, 3].filter((id) => presenceOf(sessions, world.broker(id)) !== 'gone');
     listen(sessions, 5000);
     expect(live()).toEqual([]);
     all();
     listen(sessions, 1999);
     linkBroke(sessions, nodeId(2), false);
     expect(live()).toEqual([1, 3]);
+  });
+
+  it('that began with the first look is only presumed, until a word comes', () => {
+    const { sessions, all, expired, world } = listening();
+    world.restart(2, 2);
+    expired();
+    expect(presenceOf(sessions, world.broker(2))).toBe('presumed');
+    all();
+    expect(presenceOf(sessions, world.broker(2))).toBe('heard');
   });
 
   it('of a new incarnation does not end by what became of the one before', () => {

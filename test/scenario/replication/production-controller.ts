@@ -105,7 +105,7 @@ export class ProductionController {
       featureMax: 1,
       damaged: [],
     };
-    this.#commit(decideRegistration(this.image, request, false, this.#rules));
+    this.#commit(decideRegistration(this.image, request, 'gone', this.#rules));
   }
 
   propose(from: NodeId, asked: IsrProposal): ProposalAnswer {

@@ -1,0 +1,54 @@
+/** A second process under the id of a broker that is registered. */
+import { describe, expect, it } from 'vitest';
+import {
+  decideRegistration,
+  type Registration,
+} from '../../../controller/cluster/core/registration.ts';
+import type { Presence } from '../../../controller/cluster/core/sessions.ts';
+import { storageId } from '../../../proto/model/ids.ts';
+import { uuid } from '../../proto/metadata/metadata-builders.ts';
+import { DecisionWorld, refusal } from './decision-world.ts';
+
+function register(
+  world: DecisionWorld,
+  incarnation: number,
+  change: Partial<Registration>,
+  presence: Presence,
+) {
+  return decideRegistration(world.image, world.registration(2, incarnation, change), presence);
+}
+
+describe('a registration', () => {
+  it('is refused where a live broker has the node id and another directory', () => {
+    const world = new DecisionWorld();
+    const other = { storageId: storageId(uuid(999)) };
+    expect(refusal(register(world, 2, other, 'heard')).code).toBe('DUPLICATE_BROKER');
+    expect(register(world, 2, other, 'gone').kind).toBe('decided');
+    expect(register(world, 2, {}, 'heard').kind).toBe('decided');
+  });
+
+  it.each([
+    ['an older copy', { lastBrokerEpoch: undefined }, ['heard', 'presumed']],
+    ['the same directory on another host', { peerHost: 'clone' }, ['heard']],
+    ['the same directory at another port', { peerPort: 1 }, ['heard']],
+    ['the same directory at the same address', {}, []],
+  ])('of %s (%o) is refused where the registered process is one of %o', (_, change, expected) => {
+    const world = new DecisionWorld();
+    const refusing = (['heard', 'presumed', 'gone'] as const).filter(
+      (presence) => register(world, 2, change, presence).kind !== 'decided',
+    );
+    expect(refusing).toEqual(expected);
+  });
+
+  it('is refused where two nodes of one id start at once, and not after the first has stopped', () => {
+    const world = new DecisionWorld();
+    const other = { storageId: storageId(uuid(999)) };
+    world.commit(world.register(2, 2));
+    expect(refusal(register(world, 3, other, 'heard')).code).toBe('DUPLICATE_BROKER');
+    world.heartbeat(2);
+    expect(refusal(register(world, 3, other, 'heard')).code).toBe('DUPLICATE_BROKER');
+    world.heartbeat(2, { wantsShutdown: true });
+    expect(world.broker(2).state).toBe('fenced');
+    expect(register(world, 3, other, 'heard').kind).toBe('decided');
+  });
+});
