@@ -162,7 +162,8 @@ export class DataDirectory {
     if (own.nodeId !== node) {
       throw new HighwaterError(
         'NODE_MISMATCH',
-        `${this.path} belongs to node ${own.nodeId}, not ${node}.`,
+        `${this.path} belongs to node ${own.nodeId}, not ${node}: see to the settings data and node-id. ` +
+          'A new node needs an empty directory, not a copy.',
       );
     }
     if (cluster !== undefined && own.clusterId !== cluster) {

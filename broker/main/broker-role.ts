@@ -16,6 +16,7 @@ import type { LogDirectory } from '../log/log-directory.ts';
 import { ControllerLinks } from '../membership/controller-links.ts';
 import { FollowedVoters, ownFirst, withVoters } from '../membership/followed-voters.ts';
 import { MembershipDriver } from '../membership/membership-driver.ts';
+import { superseded } from '../membership/membership-log.ts';
 import { type ImageChange, MetadataFollower } from '../membership/metadata-follower.ts';
 import { Traffic } from '../metrics/traffic.ts';
 import { PartitionTable } from '../partitions/partition-table.ts';
@@ -239,10 +240,7 @@ export class BrokerRole {
               this.#options.onFailure(error),
             );
         },
-        onSuperseded: () => {
-          const why = 'a later incarnation of this node is registered: this process ends';
-          this.#options.onFailure(new HighwaterError('STALE_BROKER_EPOCH', why));
-        },
+        onSuperseded: () => this.#options.onFailure(superseded(nodeId)),
       },
     });
   }

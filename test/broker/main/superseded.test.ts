@@ -56,7 +56,9 @@ it('in the place of one that hung the copy serves, and the earlier one fails and
   original.disturbance.resume();
   expect(await original.node.failed).toMatchObject({
     code: 'STALE_BROKER_EPOCH',
-    message: expect.stringContaining('a later incarnation of this node') as string,
+    message: expect.stringMatching(
+      /a later incarnation .* another process was started as node 2/,
+    ) as string,
   });
   await readinessOf(copy).toEqual([]);
 });
