@@ -4,7 +4,9 @@
  *
  * A stream that closed is a hint that the process is gone: a member that does not come back within a
  * short grace is taken as dead. A static member has its whole session, since it may be restarting.
+ * So has one that was silent before: this node closes such a connection itself, which says no more than the silence.
  */
+import { limits } from '../../../proto/model/limits.ts';
 import type { GroupState, Member } from './group-state.ts';
 
 export interface Session {
@@ -16,11 +18,14 @@ export interface Session {
 
 /** How long a member whose stream closed may take to come back. */
 export const returnGraceMs = 1_200;
+/** The keepalive closes no connection after less; a last word may have crossed its ping. */
+const silentMsMin = limits.rpcKeepaliveTimeoutMs - 1_000;
 
 /** When the session of a member ends unless something is heard of it. */
 export function sessionEndsAt(member: Member, session: Session): number {
   const end = session.heardMs + member.sessionTimeoutMs;
   if (session.lostMs === undefined || member.instance !== '') return end;
+  if (session.lostMs - session.heardMs >= silentMsMin) return end;
   return Math.min(end, session.lostMs + returnGraceMs);
 }
 
