@@ -12,6 +12,7 @@ import { ViewWatch } from '../../proto/model/view-watch.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { laneOfKey } from './core/key-lane.ts';
 import type { Delivery } from './record-source.ts';
+import type { Turns } from './turns.ts';
 import { bytesOf, keepOwnBytes, keepTogether, viewsOf } from './waiting-record.ts';
 
 type Waiting = Delivery<ReadRecord>;
@@ -20,6 +21,8 @@ export interface HandlerLanesOptions {
   readonly lanes: number;
   /** What may wait in front of lanes that are busy for long. */
   readonly waitingBytesMax: number;
+  /** Those of the source: what waits here has had none since it was handed out. */
+  readonly turns: Turns;
   /** Handles one record; what it throws ends the run. What is over is not to be tried again. */
   readonly handle: (delivery: Waiting, isOver: () => boolean) => Promise<void>;
   /** What is at work may be over. */
@@ -185,9 +188,11 @@ export class HandlerLanes {
         owned.abandon(tracker, offset);
         this.#options.onFailure(error, next);
       }
+      lane.atWork = undefined;
+      const turn = lane.waiting.length > 0 ? this.#options.turns.taken() : undefined;
+      if (turn !== undefined) await turn;
     }
     lane.isRunning = false;
-    lane.atWork = undefined;
     wake(this.#onRoom);
     this.#running--;
     if (this.#running === 0) wake(this.#onIdle);

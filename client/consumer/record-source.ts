@@ -52,8 +52,8 @@ interface Failure {
 }
 
 export class RecordSource {
+  readonly turns: Turns;
   readonly #options: RecordSourceOptions;
-  readonly #turns: Turns;
   #chunk: ChunkAtHand | undefined;
   #batch:
     | { readonly batch: ReadBatch; readonly cursor: RecordCursor; readonly epoch: LeaderEpoch }
@@ -68,7 +68,7 @@ export class RecordSource {
 
   constructor(options: RecordSourceOptions) {
     this.#options = options;
-    this.#turns = new Turns(options.clock);
+    this.turns = new Turns(options.clock);
   }
 
   /** The failure of one partition, which is tried again after it was thrown, or of the user's listener. */
@@ -104,7 +104,7 @@ export class RecordSource {
     if (this.#batch === undefined || this.#isInterrupted) return undefined;
     if (this.#end !== undefined || this.#failures.length > 0) return undefined;
     const nowMs = this.#options.clock.now();
-    if (this.#turns.owed(nowMs) !== undefined) return undefined;
+    if (this.turns.owed(nowMs) !== undefined) return undefined;
     this.#options.checkSession(nowMs);
     return this.#recordAtHand(nowMs);
   }
@@ -116,7 +116,7 @@ export class RecordSource {
       this.#options.checkSession(nowMs);
       this.#throwFailure();
       if (this.#isOver()) return undefined;
-      const turn = this.#turns.owed(nowMs);
+      const turn = this.turns.owed(nowMs);
       if (turn !== undefined) {
         await turn;
         continue;
@@ -132,7 +132,7 @@ export class RecordSource {
   /** The next whole batch; undefined at the end. */
   async nextBatch(): Promise<Delivery<ReadBatch> | undefined> {
     this.#batch = undefined;
-    await this.#turns.owed(this.#options.clock.now());
+    await this.turns.taken();
     for (;;) {
       this.#throwFailure();
       if (this.#isOver()) return undefined;

@@ -64,6 +64,7 @@ export function runHandlers(
   const lanes = new HandlerLanes({
     lanes: Math.min(lanesMax, lanesWanted),
     waitingBytesMax: parts.settings.prefetchBytesMax,
+    turns: parts.source.turns,
     handle: (delivery, isOver) => attempts.handle(delivery, isOver),
     onRearranged: () => attempts.endPauses(),
     onFailure: (error, delivery) => {

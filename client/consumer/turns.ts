@@ -2,17 +2,25 @@
  * Records that are at hand are handed out without waiting for anything, and a handler may wait for nothing either.
  * No timer fires meanwhile: without a turn for the rest of the process no heartbeat and no commit would be sent,
  * the session would end, and the member begin with the same records again, for ever.
+ *
+ * One turn is not enough behind a record that kept the process busy for long: a heartbeat takes several to leave and
+ * be answered, and would take as many records. So there is a rest, a small part of that time.
  */
 import type { Clock } from '../../proto/ports/clock.ts';
 
 /** The process has a turn after twice as long at the latest, once the record in hand is handled. */
 const turnMs = 10;
+/** A timer of so long that is late by as much again shows that the process was busy. */
+const lookMs = 100;
+const rest = { part: 1 / 50, msMax: 200 };
 
 export class Turns {
   readonly #clock: Clock;
   #askedMs = Number.NEGATIVE_INFINITY;
   /** The turn that was asked for then, until it has come. */
   #asked: Promise<void> | undefined;
+  /** Until its timer has fired, and the rest is over where that was late. */
+  #look: { readonly sinceMs: number; readonly over: Promise<void> } | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -20,6 +28,8 @@ export class Turns {
 
   /** What to wait for before the next record; nothing where the process has had its turns anyway. */
   owed(nowMs: number): Promise<void> | undefined {
+    this.#look ??= { sinceMs: nowMs, over: this.#restIfLate(nowMs) };
+    if (nowMs - this.#look.sinceMs >= 2 * lookMs) return this.#look.over;
     if (nowMs - this.#askedMs < turnMs) return undefined;
     if (this.#asked !== undefined) return this.#asked;
     this.#askedMs = nowMs;
@@ -30,5 +40,24 @@ export class Turns {
       });
     });
     return undefined;
+  }
+
+  /** The same for who has nothing else to look at meanwhile. */
+  taken(): Promise<void> | undefined {
+    return this.owed(this.#clock.now())?.then(() => this.taken());
+  }
+
+  #restIfLate(sinceMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const goOn = (): void => {
+        this.#look = undefined;
+        resolve();
+      };
+      this.#clock.after(lookMs, () => {
+        const tookMs = this.#clock.now() - sinceMs;
+        if (tookMs < 2 * lookMs) goOn();
+        else this.#clock.after(Math.min(tookMs * rest.part, rest.msMax), goOn);
+      });
+    });
   }
 }

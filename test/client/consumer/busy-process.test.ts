@@ -3,6 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import type { Consumer } from '../../../client/consumer/consumer.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
+import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;
@@ -12,12 +13,13 @@ afterEach(async () => {
   await cluster.close();
 });
 
-/** A member with a session of 2 s; `compute` takes so long without waiting for anything. */
-async function busyMember() {
+/** `compute` takes so long without waiting for anything. */
+async function busyMember(sessionTimeoutMs = 2_000) {
   cluster = new FakeCluster(1);
   cluster.createTopic('orders');
   const machine = cluster.clientMachine();
-  const world = machine.clock;
+  const world = machine.clock as VirtualClock;
+  const outside = cluster.time.clockFor('outside');
   let busyUntilMs = 0;
   const now = (): number => Math.max(world.now(), busyUntilMs);
   const after: Clock['after'] = (ms, callback) => world.after(now() - world.now() + ms, callback);
@@ -29,7 +31,7 @@ async function busyMember() {
     topics: ['orders'],
     from: 'earliest',
     autoCommit: true,
-    sessionTimeoutMs: 2_000,
+    sessionTimeoutMs,
     onEvent: ({ kind }) => events.push(kind),
   });
   const producer = (await cluster.connect()).producer();
@@ -39,7 +41,12 @@ async function busyMember() {
     events,
     compute: (ms: number): void => {
       busyUntilMs = now() + ms;
+      world.pause();
+      outside.after(busyUntilMs - world.now(), () => {
+        if (world.now() >= busyUntilMs) world.resume();
+      });
     },
+    wait: () => new Promise<void>((resolve) => after(0, resolve)),
     write: (count: number) => {
       const records = Array.from({ length: count }, () => ({ topic: 'orders', value: 'v' }));
       return cluster.run(producer.sendBatch(records, { atomic: true }));
@@ -67,6 +74,24 @@ it.each([
     await cluster.time.advance(10_000);
     expect({ events, handled }).toEqual({ events: ['assigned'], handled: 60 });
     expect(cluster.commits.at(-1)).toBe(60);
+  },
+);
+
+it.each([
+  ['at once', false],
+  ['behind a short wait, with records waiting in its lane', true],
+])(
+  'a run that computes for more than half a session over each record stays: %s',
+  async (_, waits) => {
+    const { consumer, events, compute, wait, write } = await busyMember(8_000);
+    void consumer.run(async () => {
+      if (waits) await wait();
+      compute(4_500);
+    });
+    await write(6);
+    await cluster.time.advance(30_000);
+    expect(events).toEqual(['assigned']);
+    expect(cluster.commits.at(-1)).toBe(6);
   },
 );
 

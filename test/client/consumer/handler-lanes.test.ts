@@ -3,10 +3,12 @@ import { laneOfKey } from '../../../client/consumer/core/key-lane.ts';
 import { HandlerLanes, type HandlerLanesOptions } from '../../../client/consumer/handler-lanes.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { Delivery } from '../../../client/consumer/record-source.ts';
+import { Turns } from '../../../client/consumer/turns.ts';
 import { keepTogether } from '../../../client/consumer/waiting-record.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { memoryOf } from '../../../proto/model/own-copy.ts';
+import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import { orders } from '../support/orders-topic.ts';
 
 function partition(number: number): OwnedPartition {
@@ -27,7 +29,11 @@ function delivery(
 
 function lanesOf(lanes: number, handle: HandlerLanesOptions['handle']): HandlerLanes {
   const nothing = (): void => undefined;
-  const others = { onRearranged: nothing, onFailure: nothing };
+  const others = {
+    turns: new Turns(new VirtualTime().clockFor('member')),
+    onRearranged: nothing,
+    onFailure: nothing,
+  };
   return new HandlerLanes({ lanes, waitingBytesMax: 1e6, handle, ...others });
 }
 
