@@ -177,7 +177,7 @@ export class GroupMembership {
       );
       open.stream.send(this.#hello());
       if (this.#generation > 0) this.tellHeld();
-      this.#beat(open);
+      this.#beat(open, helloMs);
     });
   }
 
@@ -199,13 +199,14 @@ export class GroupMembership {
   }
 
   /** Sends a heartbeat and arms the next; a coordinator that does not answer is left. */
-  #beat(open: MemberLine): void {
+  #beat(open: MemberLine, dueMs: number): void {
     if (this.#open !== open || this.#isEnding) return;
     const { clock } = this.#parts.machine;
     const nowMs = clock.now();
     if (this.checkSession(nowMs)) return;
     const oldest = this.#unanswered[0];
-    if (oldest !== undefined && nowMs - oldest > this.#answerMs) {
+    // A beat that is late comes before what was received while this process stood still.
+    if (oldest !== undefined && dueMs - oldest > this.#answerMs) {
       this.#answerMs = Math.min(2 * this.#answerMs, answerMs.max);
       this.#line.lost(open.channel);
       return;
@@ -213,7 +214,7 @@ export class GroupMembership {
     this.#unanswered.push(nowMs);
     open.stream?.send({ message: { kind: 'heartbeat', value: {} } });
     const everyMs = Math.min(heartbeatMsMax, this.#settings.sessionTimeoutMs / 4);
-    this.#heartbeat = clock.after(everyMs, () => this.#beat(open));
+    this.#heartbeat = clock.after(everyMs, () => this.#beat(open, nowMs + everyMs));
   }
 
   #onMessage({ message }: CoordinatorMessage): void {

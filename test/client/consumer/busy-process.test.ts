@@ -95,6 +95,20 @@ it.each([
   },
 );
 
+it('a coordinator is not left for an answer that the member was too busy to read', async () => {
+  const { consumer, events, compute } = await busyMember(15_000);
+  void consumer.run(() => undefined);
+  await cluster.time.advance(100);
+  // Overdue timers come before what was received, as in Node.
+  cluster.network.hold('b1', 'client');
+  await cluster.time.advance(1_100);
+  compute(3_000);
+  await cluster.time.advance(3_010);
+  cluster.network.release('b1', 'client');
+  await cluster.time.advance(5_000);
+  expect(events).toEqual(['assigned']);
+});
+
 it('a batch that comes when the session is over is handed out only once the member has joined again', async () => {
   const { consumer, events, compute, write } = await busyMember();
   void loopOver(consumer.batches(), () => events.push('batch'));
