@@ -73,6 +73,7 @@ export type ConsumerEvent =
   | { readonly kind: 'released'; readonly partitions: readonly TopicPartition[] }
   /** The session ended: others may have them already. */
   | { readonly kind: 'lost'; readonly partitions: readonly TopicPartition[] }
+  /** The oldest record of a partition is not handled after so long; in a run that includes its wait behind others. */
   | ({ readonly kind: 'slow-handler'; readonly elapsedMs: number } & TopicPartition)
   /** The coordinator is not reached, or moved; the consumer looks for it. Told again where the reason changes. */
   | { readonly kind: 'coordinator-lost'; readonly error: HighwaterError | undefined }

@@ -152,7 +152,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(ms, () => {
         this.#waiting.delete(callId);
-        reject(new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${ms} ms`));
+        reject(new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${Math.round(ms)} ms`));
       });
       this.#waiting.set(callId, { timer, resolve, reject });
       this.#send({ kind: envelopeKind.call, method, callId, deadlineMs: ms }, message);

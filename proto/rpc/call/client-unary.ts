@@ -54,7 +54,9 @@ export class ClientUnary<Request, Response> implements ClientTransportListener {
     const { headers, deadlineMs, signal } = options.call;
     this.#transport = options.open({ path: method.path, headers: headers ?? {}, deadlineMs }, this);
     this.#timer = options.clock.after(deadlineMs, () =>
-      this.cancel(new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${deadlineMs} ms`)),
+      this.cancel(
+        new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${Math.round(deadlineMs)} ms`),
+      ),
     );
     if (signal !== undefined) listenForAbort(signal, this.#onAbort);
     this.#transport.read();
