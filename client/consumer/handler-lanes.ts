@@ -172,7 +172,14 @@ export class HandlerLanes {
   async #run(lane: Lane): Promise<void> {
     lane.isRunning = true;
     this.#running++;
-    for (let next = this.#take(lane); next !== undefined; next = this.#take(lane)) {
+    while (lane.waiting.length > 0) {
+      // Asked anew behind each wait: of the lanes that have waited together, the first may have computed since.
+      const turn = this.#options.turns.owed();
+      if (turn !== undefined) {
+        await turn;
+        continue;
+      }
+      const next = this.#take(lane) as Waiting;
       wake(this.#onRoom);
       const { owned, tracker, offset } = next;
       // A partition that has just gone on elsewhere is not worked on where it was.
@@ -189,8 +196,6 @@ export class HandlerLanes {
         this.#options.onFailure(error, next);
       }
       lane.atWork = undefined;
-      const turn = lane.waiting.length > 0 ? this.#options.turns.taken() : undefined;
-      if (turn !== undefined) await turn;
     }
     lane.isRunning = false;
     wake(this.#onRoom);

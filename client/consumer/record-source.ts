@@ -132,7 +132,7 @@ export class RecordSource {
   /** The next whole batch; undefined at the end. */
   async nextBatch(): Promise<Delivery<ReadBatch> | undefined> {
     this.#batch = undefined;
-    await this.turns.taken();
+    for (let turn = this.turns.owed(); turn !== undefined; turn = this.turns.owed()) await turn;
     for (;;) {
       this.#throwFailure();
       if (this.#isOver()) return undefined;

@@ -26,8 +26,8 @@ export class Turns {
     this.#clock = clock;
   }
 
-  /** What to wait for before the next record; nothing where the process has had its turns anyway. */
-  owed(nowMs: number): Promise<void> | undefined {
+  /** What to wait for before asking again; nothing where the process has had its turns, and the next record may begin. */
+  owed(nowMs = this.#clock.now()): Promise<void> | undefined {
     this.#look ??= { sinceMs: nowMs, over: this.#restIfLate(nowMs) };
     if (nowMs - this.#look.sinceMs >= 2 * lookMs) return this.#look.over;
     if (nowMs - this.#askedMs < turnMs) return undefined;
@@ -40,11 +40,6 @@ export class Turns {
       });
     });
     return undefined;
-  }
-
-  /** The same for who has nothing else to look at meanwhile. */
-  taken(): Promise<void> | undefined {
-    return this.owed(this.#clock.now())?.then(() => this.taken());
   }
 
   #restIfLate(sinceMs: number): Promise<void> {

@@ -46,9 +46,13 @@ async function busyMember(sessionTimeoutMs = 2_000) {
         if (world.now() >= busyUntilMs) world.resume();
       });
     },
-    wait: () => new Promise<void>((resolve) => after(0, resolve)),
+    wait: (ms = 0) => new Promise<void>((resolve) => after(ms, resolve)),
     write: (count: number) => {
-      const records = Array.from({ length: count }, () => ({ topic: 'orders', value: 'v' }));
+      const records = Array.from({ length: count }, (_, at) => ({
+        topic: 'orders',
+        key: `key ${Math.floor(at / 4)}`,
+        value: 'v',
+      }));
       return cluster.run(producer.sendBatch(records, { atomic: true }));
     },
   };
@@ -94,6 +98,19 @@ it.each([
     expect(cluster.commits.at(-1)).toBe(6);
   },
 );
+
+it('lanes that have rested together do not compute one behind the other', async () => {
+  const { consumer, events, compute, wait, write } = await busyMember(8_000);
+  const handle = (): Promise<void> => {
+    compute(4_500);
+    return wait(200);
+  };
+  void consumer.run(handle, { concurrency: { byKey: 16 } });
+  await write(16);
+  await cluster.time.advance(80_000);
+  expect(events.filter((kind) => kind !== 'slow-handler')).toEqual(['assigned']);
+  expect(cluster.commits.at(-1)).toBe(16);
+});
 
 it('a coordinator is not left for an answer that the member was too busy to read', async () => {
   const { consumer, events, compute } = await busyMember(15_000);
