@@ -77,11 +77,11 @@ export function linkBroke(sessions: SessionsState, nodeId: NodeId, isRefused: bo
   contact.isRefused ||= isRefused;
 }
 
-/** Gone unless the session of the registered incarnation runs and nothing hints at its end. */
+/** Gone once its session has ended. A broken connection is not enough: who was refused asks again before it is mended. */
 export function presenceOf(sessions: SessionsState, broker: BrokerImage): Presence {
   const contact = sessions.contacts.get(broker.nodeId);
-  if (contact?.brokerEpoch !== broker.brokerEpoch || contact.brokenMs !== undefined) return 'gone';
-  if (sessions.listenedMs - contact.heardMs > sessions.sessionMs) return 'gone';
+  if (contact?.brokerEpoch !== broker.brokerEpoch) return 'gone';
+  if (endOf(sessions, contact) !== undefined) return 'gone';
   return contact.isHeard ? 'heard' : 'presumed';
 }
 

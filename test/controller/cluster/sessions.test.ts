@@ -87,15 +87,18 @@ describe('a session', () => {
     expect(presenceOf(sessions, world.broker(2))).toBe('gone');
   });
 
-  it('is live, so that its id is taken, until it is silent or its connection breaks', () => {
+  it('is live, so that its id is taken, until it has ended: not as soon as its connection breaks', () => {
     const { sessions, all, world } = listening();
     const live = () => [1, 2, 3].filter((id) => presenceOf(sessions, world.broker(id)) !== 'gone');
     listen(sessions, 5000);
     expect(live()).toEqual([]);
     all();
-    listen(sessions, 1999);
     linkBroke(sessions, nodeId(2), false);
-    expect(live()).toEqual([1, 3]);
+    expect(live()).toEqual([1, 2, 3]);
+    linkBroke(sessions, nodeId(3), true);
+    expect(live()).toEqual([1, 2]);
+    listen(sessions, 1999);
+    expect(live()).toEqual([1]);
   });
 
   it('that began with the first look is only presumed, until a word comes', () => {
