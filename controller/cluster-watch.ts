@@ -18,6 +18,7 @@ import type { Logger } from '../proto/ports/logger.ts';
 import type { ProbeResult } from './broker-probe.ts';
 import type { RoundRules } from './cluster/core/election-round.ts';
 import { decideElections } from './cluster/core/elections.ts';
+import { hasEnded } from './cluster/core/registration.ts';
 import { type PromiseAnswer, takeAnswers } from './cluster/core/rounds.ts';
 import { heard, linkBroke, listen, soonestEndMs } from './cluster/core/sessions.ts';
 import {
@@ -110,7 +111,7 @@ export class ClusterWatch implements MetadataWatcher {
    */
   linkDown({ nodeId, incarnationId }: PeerProcess, isSilent = false): void {
     const broker = this.#image.brokers.get(nodeId);
-    if (broker?.incarnationId !== incarnationId || broker.state === 'fenced') return;
+    if (broker?.incarnationId !== incarnationId || hasEnded(broker)) return;
     if (this.#isClosed) return;
     this.#listen();
     if (!isSilent) linkBroke(this.upkeep.sessions, nodeId, false);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { linkBroke } from '../../controller/cluster/core/sessions.ts';
+import { linkBroke, presenceOf } from '../../controller/cluster/core/sessions.ts';
 import { ClusterWatch } from '../../controller/cluster-watch.ts';
 import { DecisionQueue, notActive } from '../../controller/decision-queue.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
@@ -68,6 +68,17 @@ it('the end of a process that only goes by the node id of a broker does not fenc
   expect(isFenced()).toBe(false);
   await time.advance(3);
   expect(isFenced()).toBe(true);
+});
+
+it('a broker that dies before it was let serve does not keep its id for a whole session', async () => {
+  const { time, watch, machine, ground } = watched(2_000);
+  await ground.propose(encodeRecords([registered(2)]));
+  const starting = machine.image.brokers.get(nodeId(2));
+  if (starting === undefined) throw new Error('not registered');
+  watch.heard(starting.nodeId, starting.brokerEpoch);
+  watch.linkDown(starting);
+  await time.advance(400);
+  expect(presenceOf(watch.upkeep.sessions, starting)).toBe('gone');
 });
 
 it('a word under an epoch that was never given out does not make the broker unheard', async () => {

@@ -220,6 +220,6 @@ function duplicateFault(
 }
 
 /** Fenced after it had served. One that was never let serve has only begun: two may start at once. */
-function hasEnded({ state, storedEpoch, brokerEpoch }: BrokerImage): boolean {
+export function hasEnded({ state, storedEpoch, brokerEpoch }: BrokerImage): boolean {
   return state === 'fenced' && storedEpoch === brokerEpoch;
 }
