@@ -23,6 +23,7 @@ function encodeKind(answer: OpenAnswer): WireAnswer['answer'] {
           epochStart: answer.epochStart,
           highWatermark: answer.watermark,
           from: answer.from,
+          logStart: answer.logStart,
         },
       };
     case 'diverged':
@@ -39,8 +40,8 @@ export function decodeOpenAnswer(wire: WireAnswer): OpenAnswer | undefined {
   const { answer } = wire;
   switch (answer?.kind) {
     case 'start': {
-      const { from, epochStart, highWatermark } = answer.value;
-      return { kind: 'start', from, epochStart, watermark: highWatermark };
+      const { from, epochStart, highWatermark, logStart } = answer.value;
+      return { kind: 'start', from, epochStart, watermark: highWatermark, logStart };
     }
     case 'diverging':
       return { kind: 'diverged', epoch: answer.value.epoch, endOffset: answer.value.endOffset };

@@ -123,6 +123,8 @@ export type OpenAnswer =
       readonly from: Offset;
       readonly epochStart: Offset;
       readonly watermark: Offset;
+      /** Of the leader; one of an earlier version does not tell it. */
+      readonly logStart?: Offset | undefined;
     }
   | {
       readonly kind: 'diverged';

@@ -68,6 +68,8 @@ export function onStreamAnswered(
     case 'start':
       if (answer.from !== state.log.end) return;
       if (mayDiffer(state)) return cutTo(state, role, state.log.start, effects);
+      if (answer.logStart !== undefined && beginsTooLate(state, role, answer.logStart))
+        return beginAnew(state, role, answer.logStart, effects);
       state.copiesSince = state.metadata?.uncleanEpoch;
       role.phase = 'started';
       role.epochStart = answer.epochStart;
@@ -92,6 +94,15 @@ function mayDiffer({ metadata, log, verifiedEpoch, copiesSince }: PartitionState
   if (unclean === undefined || metadata?.settings.isCompacted !== true) return false;
   const latest = Math.max(verifiedEpoch, lastEpoch(log) ?? -1, copiesSince ?? -1);
   return log.end > log.start && latest < unclean;
+}
+
+/**
+ * A log without records agrees with any other, but its start may be one of the lost history: the leader has given
+ * offsets below it to new records. In sync without them, this replica would have them deleted everywhere once it leads.
+ */
+function beginsTooLate(state: PartitionState, role: Follower, leaderStart: Offset): boolean {
+  const { start, end } = state.log;
+  return start === end && start > leaderStart && mayHaveMissedLoss(state, role);
 }
 
 /** Takes batches that follow on the log's end; anything else closes the stream (rule B2.9). */

@@ -182,5 +182,5 @@ function openAnswer(state: PartitionState, leader: Leader, opened: FollowerOpene
     return { kind: 'diverged', epoch, endOffset };
   }
   const { epochStart } = leader;
-  return { kind: 'start', from: offset(opened.logEnd), epochStart, watermark };
+  return { kind: 'start', from: offset(opened.logEnd), epochStart, watermark, logStart: log.start };
 }

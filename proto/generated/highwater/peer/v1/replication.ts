@@ -279,6 +279,8 @@ export interface StreamStart {
   readonly highWatermark: Offset;
   /** Where the batches begin: the follower's end. */
   readonly from: Offset;
+  /** Where the leader's log begins; absent from earlier versions. */
+  readonly logStart?: Offset | undefined;
 }
 
 export const StreamStart = {
@@ -286,6 +288,7 @@ export const StreamStart = {
     if (message.epochStart !== 0) writeWhole(writer.uint32(8), 'uint64', message.epochStart);
     if (message.highWatermark !== 0) writeWhole(writer.uint32(16), 'uint64', message.highWatermark);
     if (message.from !== 0) writeWhole(writer.uint32(32), 'uint64', message.from);
+    if (message.logStart !== undefined) writeWhole(writer.uint32(40), 'uint64', message.logStart);
     return writer;
   },
   encode(message: StreamStart): readonly Uint8Array[] {
@@ -295,17 +298,19 @@ export const StreamStart = {
     let epochStart_: Offset = 0 as Offset;
     let highWatermark_: Offset = 0 as Offset;
     let from_: Offset = 0 as Offset;
+    let logStart_: Offset | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: epochStart_ = branded(makeOffset, whole(reader, 'uint64', 'epoch_start'), 'epoch_start'); break;
         case 16: highWatermark_ = branded(makeOffset, whole(reader, 'uint64', 'high_watermark'), 'high_watermark'); break;
         case 32: from_ = branded(makeOffset, whole(reader, 'uint64', 'from'), 'from'); break;
+        case 40: logStart_ = branded(makeOffset, whole(reader, 'uint64', 'log_start'), 'log_start'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { epochStart: epochStart_, highWatermark: highWatermark_, from: from_ };
+    return { epochStart: epochStart_, highWatermark: highWatermark_, from: from_, logStart: logStart_ };
   },
   decode(bytes: Uint8Array): StreamStart {
     return guarded('StreamStart', bytes, (reader) => StreamStart.read(reader, reader.len));

@@ -1,0 +1,54 @@
+/** A leader that comes back after an operator has gone on without it, and with less than it had. */
+import { expect, it } from 'vitest';
+import { runningCluster } from './calm-cluster.ts';
+
+/** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */
+async function aheadOfSurvivor(settings: Readonly<Record<string, string>> = {}) {
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker'],
+    2_000,
+  );
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  const [former, survivor] = cluster.brokers;
+  if (former === undefined || survivor === undefined) throw new Error('there are two brokers');
+  const write = async (records: number): Promise<void> => {
+    const producer = client.producer({ acks: 'all' });
+    for (let sent = 0; sent < records; sent++)
+      await run(producer.send({ topic: 't', key: `${sent}`, value: 'v' }));
+  };
+  const config = { 'min.insync.replicas': '1', ...settings };
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]], config }));
+  await write(5);
+  survivor.kill();
+  await write(10);
+  /** The survivor is elected and takes so many records; then the former leader, which is down, comes back. */
+  const goOn = async (records: number): Promise<void> => {
+    survivor.start();
+    await time.advance(3_000);
+    await run(client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }));
+    await write(records);
+    former.start();
+    await time.advance(5_000);
+  };
+  return { world, client, run, former, write, goOn };
+}
+
+it.each([3, 8])(
+  'one whose log began behind the end of the survivor copies the %i records that were written since',
+  async (records) => {
+    const { world, client, run, former, goOn } = await aheadOfSurvivor();
+    await run(client.admin.deleteRecords({ topic: 't', partition: 0, before: 10n }));
+    former.kill();
+    await goOn(records);
+    await run(client.admin.elect({ topic: 't', partition: 0 }, { leader: former.id }));
+    await world.time.advance(1_000);
+    const count = async (): Promise<number> => {
+      let read = 0;
+      const reader = client.reader({ topic: 't', from: 'earliest', follow: false, level: 'any' });
+      for await (const { offset } of reader) if (offset >= 5n) read++;
+      return read;
+    };
+    expect(await run(count())).toBe(records);
+  },
+);
