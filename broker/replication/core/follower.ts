@@ -207,13 +207,15 @@ function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effec
     const event = to < watermark ? 'committed-records-cut' : 'truncated';
     effects.push({ kind: 'event', event: { event, ...ends } });
   }
+  // What an unclean election loses was written last, and a watermark that was read from the disk is seconds old.
+  const isKeptAside = to < watermark || (to < log.end && mayHaveMissedLoss(state, role));
   log.end = to > log.start ? to : log.start;
   log.stored = log.stored < log.end ? log.stored : log.end;
   log.history = [...truncateEpochs(log.history, log.end)];
   if (watermark > log.end) state.watermark = log.end;
   role.phase = 'cutting';
   beginCut(state);
-  effects.push({ kind: 'truncate', to: log.end, cuts: log.cuts, isKeptAside: to < watermark });
+  effects.push({ kind: 'truncate', to: log.end, cuts: log.cuts, isKeptAside });
 }
 
 /** Retention at the leader has passed this log, or a log without records begins where no batch does. */

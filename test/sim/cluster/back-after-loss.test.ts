@@ -1,5 +1,6 @@
 /** A leader that comes back after an operator has gone on without it, and with less than it had. */
 import { expect, it } from 'vitest';
+import { decodeBatches } from '../../broker/log/compaction/keyed-batches.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 /** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */
@@ -31,7 +32,13 @@ async function aheadOfSurvivor(settings: Readonly<Record<string, string>> = {}) 
     former.start();
     await time.advance(5_000);
   };
-  return { world, client, run, former, write, goOn };
+  const keptOffsets = async (): Promise<number[]> => {
+    const files = former.disk.mount(time.clockFor('hand'));
+    const names = await run(files.list('/data/kept').catch(() => []));
+    const bytes = names.map((name) => former.disk.file(`/data/kept/${name}`).content());
+    return decodeBatches(Buffer.concat(bytes)).map(({ baseOffset }) => baseOffset);
+  };
+  return { world, client, run, former, write, goOn, keptOffsets };
 }
 
 it.each([3, 8])(
@@ -52,3 +59,10 @@ it.each([3, 8])(
     expect(await run(count())).toBe(records);
   },
 );
+
+it('one that died before its watermark was on its disk keeps aside what it had acknowledged', async () => {
+  const { former, goOn, keptOffsets } = await aheadOfSurvivor();
+  former.kill();
+  await goOn(1);
+  expect(await keptOffsets()).toEqual([5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
+});
