@@ -12,6 +12,7 @@
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { latestEpoch } from '../log/core/epoch-history.ts';
 import { logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 
@@ -39,7 +40,7 @@ export class ReplicaRepair {
     if (this.#refilling.has(logName(log.key))) return 'host';
     const hasBadBytes = holdsDamage(log);
     const hasOldRecords = replica.isCompacted && this.#isSuspect(replica) && !isEmpty(log);
-    if (!hasBadBytes && !hasOldRecords) return 'host';
+    if (!hasBadBytes && (!hasOldRecords || isFromBeforeLoss(replica))) return 'host';
     if (this.#isDispensable(partition)) return 'cut';
     const isAsked = partition.leader === undefined || this.#isChosen(partition);
     return hasBadBytes && !isAsked ? 'wait' : 'host';
@@ -99,6 +100,15 @@ export class ReplicaRepair {
 /** Bad bytes that were not cut yet. */
 function holdsDamage({ damage, logEndOffset }: PartitionLog): boolean {
   return damage !== undefined && damage.at < logEndOffset;
+}
+
+/**
+ * It may have the only copy of what an unclean election has lost. As a follower of a compacted topic it cuts all
+ * of its log anyway, and keeps that aside.
+ */
+function isFromBeforeLoss({ log, partition: { uncleanEpoch } }: RepairedReplica): boolean {
+  const latest = Math.max(log.verifiedEpoch ?? 0, latestEpoch(log.epochs) ?? 0);
+  return uncleanEpoch !== undefined && latest < uncleanEpoch;
 }
 
 function isEmpty({ logStartOffset, logEndOffset }: PartitionLog): boolean {

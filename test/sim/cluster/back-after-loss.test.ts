@@ -66,3 +66,14 @@ it('one that died before its watermark was on its disk keeps aside what it had a
   await goOn(1);
   expect(await keptOffsets()).toEqual([5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
 });
+
+it('so does one of a compacted topic that is suspect after a power failure', async () => {
+  const settings = { 'cleanup.policy': 'compact', flush: 'os' };
+  const { world, client, run, former, write, goOn, keptOffsets } = await aheadOfSurvivor(settings);
+  await world.time.advance(15_000);
+  await write(1);
+  former.losePower();
+  await goOn(0);
+  expect(await keptOffsets()).toEqual(expect.arrayContaining([0, 5, 14]));
+  expect((await run(client.admin.describeTopic('t'))).partitions[0]?.isr).toContain(former.id);
+});
