@@ -21,7 +21,7 @@ import type { ControllerLinks } from '../membership/controller-links.ts';
 import type { Effect, IsrProposal } from './core/effects.ts';
 import type { ProposalAnswer } from './core/inputs.ts';
 import { proposalReason } from './core/proposal-reason.ts';
-import { goodPartOf } from './good-part.ts';
+import { goodPartOf, tailOf } from './good-part.ts';
 import { LagBytes } from './lag-bytes.ts';
 import { takeNamedOnce } from './named-once.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -119,11 +119,13 @@ export class ControllerConversation {
     const { leaderEpoch, isSuspect } = answer;
     const { topicId, partition } = driver;
     const isRepeated = this.#openRounds.get(driver) === leaderEpoch;
+    const good = goodPartOf(driver.log, answer);
     (isRepeated ? this.#repeated : this.#answers).push({
       topicId,
       partition,
       leaderEpoch,
-      ...goodPartOf(driver.log, answer),
+      ...good,
+      ...tailOf(driver.log, good.storedEnd),
       suspect: isSuspect,
     });
     this.#openRounds.set(driver, leaderEpoch);

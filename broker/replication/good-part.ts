@@ -1,4 +1,5 @@
 /** What a replica may claim in an election round: a suspect no more than its log still has (rules 6.5, 6.6). */
+import type { PromiseAnswer } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
 import type { ReplicaLog } from './replica-log.ts';
@@ -16,4 +17,9 @@ export function goodPartOf(log: ReplicaLog, claim: Claim & { readonly isSuspect:
   // An epoch is verified no longer whose start is lost, or what is left of this log would win over a longer one.
   const reached = epochAt(log.history, end) ?? leaderEpoch(0);
   return { verifiedEpoch: reached < verifiedEpoch ? reached : verifiedEpoch, storedEnd: end };
+}
+
+/** What only an unclean election looks at: whose records a log ends with, if it has any below `end`. */
+export function tailOf(log: ReplicaLog, end: Offset): Pick<PromiseAnswer, 'lastEpoch'> {
+  return { lastEpoch: log.history.findLast(({ startOffset }) => startOffset < end)?.epoch };
 }

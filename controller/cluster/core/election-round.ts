@@ -48,6 +48,8 @@ export interface RoundAnswer {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly isSuspect: boolean;
+  /** Of its last record; undefined without one, and from a broker of an earlier version. */
+  readonly lastEpoch?: LeaderEpoch | undefined;
 }
 
 /**
@@ -135,6 +137,15 @@ export function compareAnswers(
   return byEpoch === 0 ? a.storedEnd - b.storedEnd : byEpoch;
 }
 
+/**
+ * An answer as an unclean election counts it. A replica that is still catching up has verified none of the epochs
+ * whose records it has copied: it would lose to one that has been away for long, and be cut to what that has.
+ */
+export function withCopiedEpochs(answer: RoundAnswer): RoundAnswer {
+  const { verifiedEpoch, lastEpoch = verifiedEpoch } = answer;
+  return lastEpoch > verifiedEpoch ? { ...answer, verifiedEpoch: lastEpoch } : answer;
+}
+
 /** The greatest answer; among equal ones the most preferred replica. */
 function greatest(
   round: ElectionRound,
@@ -184,7 +195,8 @@ function uncleanVerdict(round: ElectionRound, rules: RoundRules): RoundVerdict |
   const haveAll = round.replicas.every((node) =>
     round.answers.some(({ nodeId }) => nodeId === node),
   );
-  return haveAll ? elect(round, greatest(round, round.answers, rules), true) : undefined;
+  if (!haveAll) return undefined;
+  return elect(round, greatest(round, round.answers.map(withCopiedEpochs), rules), true);
 }
 
 function isSuspect(round: ElectionRound, answer: RoundAnswer): boolean {

@@ -7,7 +7,7 @@ import type { HostedPartition, MetadataImage } from '../../../proto/metadata/ima
 import { type PartitionState, record } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import { decided, type Outcome, refused } from './decision.ts';
-import { compareAnswers, type RoundAnswer } from './election-round.ts';
+import { compareAnswers, type RoundAnswer, withCopiedEpochs } from './election-round.ts';
 import { electedState } from './elections.ts';
 import { findPartition } from './lookup.ts';
 import { askHandOver } from './moves.ts';
@@ -63,7 +63,8 @@ export function decideElectLeader(
   }
   if (partition.leader !== undefined) return planned(image, hosted, request);
   const round = roundOf(rounds, topic.topicId, partition.partition);
-  const answers = round === undefined ? [] : electionOf(rounds, image, round, hosted).answers;
+  const election = round === undefined ? undefined : electionOf(rounds, image, round, hosted);
+  const answers = election?.answers.map(withCopiedEpochs) ?? [];
   const preview = previewOf(hosted, answers);
   if (request.dryRun) return decided({ candidates: preview });
   const subject = subjectOf(hosted);

@@ -79,6 +79,7 @@ export interface PromiseAnswer {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly suspect: boolean;
+  readonly lastEpoch?: LeaderEpoch | undefined;
 }
 
 export function createRounds(
@@ -142,8 +143,15 @@ export function takeAnswers(
   for (const answer of answers) {
     const round = rounds.open.get(keyOf(answer.topicId, answer.partition));
     if (round === undefined || round.leaderEpoch !== answer.leaderEpoch) continue;
-    const { verifiedEpoch, storedEnd, suspect: isSuspect } = answer;
-    round.answers.set(nodeId, { nodeId, brokerEpoch, verifiedEpoch, storedEnd, isSuspect });
+    const { verifiedEpoch, storedEnd, suspect: isSuspect, lastEpoch } = answer;
+    round.answers.set(nodeId, {
+      nodeId,
+      brokerEpoch,
+      verifiedEpoch,
+      storedEnd,
+      isSuspect,
+      lastEpoch,
+    });
     touched.add(round);
   }
   return [...touched];

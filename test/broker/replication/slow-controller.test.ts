@@ -52,7 +52,7 @@ it('answers to rounds are not repeated to a controller that has not taken those 
     ...{ topicId: topicId(uuid(1)), partition: partitionNumber(0) },
     state: { role: { kind: 'promised' }, metadata: { leader: undefined, leaderEpoch: round } },
     // It was damaged once, and is trusted again.
-    log: { goodEnd: 5 },
+    log: { goodEnd: 5, history: [] },
     step: promise,
   } as unknown as PartitionDriver;
 

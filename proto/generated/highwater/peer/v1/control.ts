@@ -579,6 +579,8 @@ export interface PromiseAnswer {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly suspect: boolean;
+  /** Epoch of the last record below the stored end; absent without one, and from earlier versions. */
+  readonly lastEpoch?: LeaderEpoch | undefined;
 }
 
 export const PromiseAnswer = {
@@ -589,6 +591,7 @@ export const PromiseAnswer = {
     if (message.verifiedEpoch !== 0) writeWhole(writer.uint32(32), 'uint64', message.verifiedEpoch);
     if (message.storedEnd !== 0) writeWhole(writer.uint32(40), 'uint64', message.storedEnd);
     if (message.suspect) writer.uint32(48).bool(message.suspect);
+    if (message.lastEpoch !== undefined) writeWhole(writer.uint32(56), 'uint64', message.lastEpoch);
     return writer;
   },
   encode(message: PromiseAnswer): readonly Uint8Array[] {
@@ -601,6 +604,7 @@ export const PromiseAnswer = {
     let verifiedEpoch_: LeaderEpoch = 0 as LeaderEpoch;
     let storedEnd_: Offset = 0 as Offset;
     let suspect_: boolean = false;
+    let lastEpoch_: LeaderEpoch | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -610,11 +614,12 @@ export const PromiseAnswer = {
         case 32: verifiedEpoch_ = branded(makeLeaderEpoch, whole(reader, 'uint64', 'verified_epoch'), 'verified_epoch'); break;
         case 40: storedEnd_ = branded(makeOffset, whole(reader, 'uint64', 'stored_end'), 'stored_end'); break;
         case 48: suspect_ = reader.bool(); break;
+        case 56: lastEpoch_ = branded(makeLeaderEpoch, whole(reader, 'uint64', 'last_epoch'), 'last_epoch'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_ };
   },
   decode(bytes: Uint8Array): PromiseAnswer {
     return guarded('PromiseAnswer', bytes, (reader) => PromiseAnswer.read(reader, reader.len));

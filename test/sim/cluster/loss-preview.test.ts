@@ -1,0 +1,73 @@
+/** What `cluster elect` says of a partition without a leader, and whom it takes, against what the replicas hold. */
+import { expect, it } from 'vitest';
+import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { runTyped } from '../../client/support/run-typed.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+const partition = { topic: 't', partition: 0 };
+
+/** Brokers 2, 3 and 4 with two records each; the first leads. */
+async function threeReplicas(config: Readonly<Record<string, string>>) {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
+  const [first, second, third] = cluster.brokers;
+  if (first === undefined || second === undefined || third === undefined)
+    throw new Error('there are three brokers');
+  const write = async (records: number, acks: 'all' | 'leader' | 'semi-sync', bytes = 1) => {
+    const producer = client.producer({ acks });
+    for (let sent = 0; sent < records; sent++)
+      await run(producer.send({ topic: 't', value: Buffer.alloc(bytes) }));
+  };
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
+  await write(2, 'all');
+  const place = {
+    addresses: [...cluster.addresses],
+    clientMachine: () => cluster.clientMachine('operator'),
+    run,
+  };
+  const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
+  return {
+    ...{ time, first, second, third, write },
+    storedAt: (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0,
+    preview: async () => (await run(client.admin.elect(partition, { dryRun: true }))).candidates,
+    type: (line: string) => runTyped(place, clusterElectVerb, line),
+  };
+}
+
+/** The second has copied a part of the log onto a new disk when the first is lost; the third has long been away. */
+async function halfCopied(recovery: string) {
+  const made = await threeReplicas({ 'min.insync.replicas': '1', 'unclean.recovery': recovery });
+  const { time, first, second, third, write, storedAt } = made;
+  third.kill();
+  await write(30, 'all', 500_000);
+  second.loseDisk();
+  await time.advance(2_000);
+  first.restart();
+  await time.advance(4_000);
+  second.start();
+  await time.runUntil(() => storedAt(second.id) > 2, 20_000);
+  first.loseDisk();
+  third.start();
+  await time.advance(4_000);
+  const copied = storedAt(second.id);
+  expect(copied).toBeLessThan(32);
+  return { ...made, copied };
+}
+
+it('a copy that was under way counts with the records that it has', async () => {
+  const { copied, preview, type } = await halfCopied('wait');
+  expect(await preview()).toMatchObject([
+    { node: 3, recordsLostAtLeast: 0 },
+    { node: 4, recordsLostAtLeast: copied - 2 },
+  ]);
+  expect((await type('t/0 --unclean')).out).toContain('node 3 leads t/0 now');
+});
+
+it('also where the topic goes on with the longest log by itself', async () => {
+  const { time, first, copied, storedAt } = await halfCopied('longest');
+  first.start();
+  await time.advance(5_000);
+  expect([2, 3, 4].map(storedAt)).toEqual([copied, copied, copied]);
+});
