@@ -20,6 +20,10 @@ export function goodPartOf(log: ReplicaLog, claim: Claim & { readonly isSuspect:
 }
 
 /** What only an unclean election looks at: whose records a log ends with, if it has any below `end`. */
-export function tailOf(log: ReplicaLog, end: Offset): Pick<PromiseAnswer, 'lastEpoch'> {
-  return { lastEpoch: log.history.findLast(({ startOffset }) => startOffset < end)?.epoch };
+export function tailOf(
+  log: ReplicaLog,
+  end: Offset,
+): Pick<PromiseAnswer, 'lastEpoch' | 'lastEpochStart'> {
+  const last = log.history.findLast(({ startOffset }) => startOffset < end);
+  return { lastEpoch: last?.epoch, lastEpochStart: last?.startOffset };
 }

@@ -50,6 +50,8 @@ export interface RoundAnswer {
   readonly isSuspect: boolean;
   /** Of its last record; undefined without one, and from a broker of an earlier version. */
   readonly lastEpoch?: LeaderEpoch | undefined;
+  /** Where the records of that epoch begin. */
+  readonly lastEpochStart?: Offset | undefined;
 }
 
 /**

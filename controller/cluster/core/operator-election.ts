@@ -168,10 +168,11 @@ function unclean(
 function previewOf(hosted: HostedPartition, answers: readonly RoundAnswer[]): LossPreview[] {
   const { partition } = hosted;
   const best = greatest(answers);
-  return answers.map(({ nodeId, verifiedEpoch, storedEnd, isSuspect }) => {
+  return answers.map((answer) => {
+    const { nodeId, verifiedEpoch, storedEnd, isSuspect } = answer;
     const suspect = isSuspect || partition.suspects.includes(nodeId);
     const why = suspect ? 'its storage may lack what it had' : standingOf(partition, nodeId);
-    const recordsLostAtLeast = Math.max(0, (best?.storedEnd ?? 0) - storedEnd);
+    const recordsLostAtLeast = lackedBy(answer, best ?? answer);
     return { nodeId, verifiedEpoch, storedEnd, recordsLostAtLeast, suspect, why };
   });
 }
@@ -188,4 +189,11 @@ function greatest(answers: readonly RoundAnswer[]): RoundAnswer | undefined {
     (best, answer) => (best === undefined || compareAnswers(answer, best) > 0 ? answer : best),
     undefined,
   );
+}
+
+/** Who has not reached an epoch has none of its records, however long its log is. */
+function lackedBy({ verifiedEpoch, storedEnd }: RoundAnswer, best: RoundAnswer): number {
+  const { lastEpoch = verifiedEpoch, lastEpochStart = storedEnd } = best;
+  const sharedEnd = lastEpoch > verifiedEpoch ? Math.min(storedEnd, lastEpochStart) : storedEnd;
+  return Math.max(0, best.storedEnd - sharedEnd);
 }

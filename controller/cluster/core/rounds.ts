@@ -80,6 +80,7 @@ export interface PromiseAnswer {
   readonly storedEnd: Offset;
   readonly suspect: boolean;
   readonly lastEpoch?: LeaderEpoch | undefined;
+  readonly lastEpochStart?: Offset | undefined;
 }
 
 export function createRounds(
@@ -143,7 +144,7 @@ export function takeAnswers(
   for (const answer of answers) {
     const round = rounds.open.get(keyOf(answer.topicId, answer.partition));
     if (round === undefined || round.leaderEpoch !== answer.leaderEpoch) continue;
-    const { verifiedEpoch, storedEnd, suspect: isSuspect, lastEpoch } = answer;
+    const { verifiedEpoch, storedEnd, suspect: isSuspect, lastEpoch, lastEpochStart } = answer;
     round.answers.set(nodeId, {
       nodeId,
       brokerEpoch,
@@ -151,6 +152,7 @@ export function takeAnswers(
       storedEnd,
       isSuspect,
       lastEpoch,
+      lastEpochStart,
     });
     touched.add(round);
   }

@@ -71,3 +71,25 @@ it('also where the topic goes on with the longest log by itself', async () => {
   await time.advance(5_000);
   expect([2, 3, 4].map(storedAt)).toEqual([copied, copied, copied]);
 });
+
+it('a longer log of an earlier epoch lacks all that was written in the later one', async () => {
+  const { time, first, second, third, write, preview } = await threeReplicas({
+    'min.insync.replicas': '1',
+  });
+  for (const node of [second, third]) node.pause();
+  await write(10, 'leader');
+  await time.advance(50);
+  for (const node of [first, second, third]) node.kill();
+  for (const node of [second, third]) node.start();
+  await time.advance(4_000);
+  await write(3, 'all');
+  third.kill();
+  await write(1, 'all');
+  second.kill();
+  for (const node of [first, third]) node.start();
+  await time.advance(4_000);
+  expect(await preview()).toMatchObject([
+    { node: 2, storedEnd: 12n, recordsLostAtLeast: 3 },
+    { node: 4, storedEnd: 5n, recordsLostAtLeast: 0 },
+  ]);
+});

@@ -581,6 +581,8 @@ export interface PromiseAnswer {
   readonly suspect: boolean;
   /** Epoch of the last record below the stored end; absent without one, and from earlier versions. */
   readonly lastEpoch?: LeaderEpoch | undefined;
+  /** Where the records of that epoch begin in this log. */
+  readonly lastEpochStart?: Offset | undefined;
 }
 
 export const PromiseAnswer = {
@@ -592,6 +594,7 @@ export const PromiseAnswer = {
     if (message.storedEnd !== 0) writeWhole(writer.uint32(40), 'uint64', message.storedEnd);
     if (message.suspect) writer.uint32(48).bool(message.suspect);
     if (message.lastEpoch !== undefined) writeWhole(writer.uint32(56), 'uint64', message.lastEpoch);
+    if (message.lastEpochStart !== undefined) writeWhole(writer.uint32(64), 'uint64', message.lastEpochStart);
     return writer;
   },
   encode(message: PromiseAnswer): readonly Uint8Array[] {
@@ -605,6 +608,7 @@ export const PromiseAnswer = {
     let storedEnd_: Offset = 0 as Offset;
     let suspect_: boolean = false;
     let lastEpoch_: LeaderEpoch | undefined = undefined;
+    let lastEpochStart_: Offset | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -615,11 +619,12 @@ export const PromiseAnswer = {
         case 40: storedEnd_ = branded(makeOffset, whole(reader, 'uint64', 'stored_end'), 'stored_end'); break;
         case 48: suspect_ = reader.bool(); break;
         case 56: lastEpoch_ = branded(makeLeaderEpoch, whole(reader, 'uint64', 'last_epoch'), 'last_epoch'); break;
+        case 64: lastEpochStart_ = branded(makeOffset, whole(reader, 'uint64', 'last_epoch_start'), 'last_epoch_start'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_, lastEpochStart: lastEpochStart_ };
   },
   decode(bytes: Uint8Array): PromiseAnswer {
     return guarded('PromiseAnswer', bytes, (reader) => PromiseAnswer.read(reader, reader.len));
