@@ -177,11 +177,14 @@ function previewOf(hosted: HostedPartition, answers: readonly RoundAnswer[]): Lo
   });
 }
 
-function standingOf({ isr, elr, roundPurpose }: PartitionState, node: NodeId): string {
+function standingOf(partition: PartitionState, node: NodeId): string {
+  const { isr, elr, roundPurpose, semiSyncMembers } = partition;
   // The sets of a recovered quorum may be outdated either way, and its round does not believe them.
   if (roundPurpose === 'operator') return 'whether it was in sync is lost with the quorum';
-  const isMember = isr.includes(node) || elr.includes(node);
-  return isMember ? 'has everything acknowledged at all' : 'was not in sync';
+  if (!isr.includes(node) && !elr.includes(node)) return 'was not in sync';
+  // Where a member has answered, those are what a round still waits for.
+  const but = semiSyncMembers.length > 0 ? ', but may lack writes at semi-sync' : '';
+  return `has what was acknowledged at acks=all${but}`;
 }
 
 function greatest(answers: readonly RoundAnswer[]): RoundAnswer | undefined {

@@ -111,8 +111,8 @@ describe('an operator’s election', () => {
     for (const id of [2, 3, 4, 5])
       world.answerWith('orders', id, { verified: 1, end: 10, suspect: id === 4 });
     expect(world.commit(asked(world, { dryRun: true })).candidates).toMatchObject([
-      { nodeId: 2, suspect: false, why: 'has everything acknowledged at all' },
-      { nodeId: 3, suspect: false, why: 'has everything acknowledged at all' },
+      { nodeId: 2, suspect: false, why: 'has what was acknowledged at acks=all' },
+      { nodeId: 3, suspect: false, why: 'has what was acknowledged at acks=all' },
       { nodeId: 4, suspect: true, why: 'its storage may lack what it had' },
       { nodeId: 5, suspect: false, why: 'was not in sync' },
     ]);

@@ -93,3 +93,16 @@ it('a longer log of an earlier epoch lacks all that was written in the later one
     { node: 4, storedEnd: 5n, recordsLostAtLeast: 0 },
   ]);
 });
+
+it('a replica that has all that was written at all is not said to lack nothing of semi-sync', async () => {
+  const { time, first, second, third, write, preview } = await threeReplicas({});
+  await write(1, 'semi-sync');
+  third.pause();
+  await write(5, 'semi-sync');
+  for (const node of [first, second, third]) node.kill();
+  third.start();
+  await time.advance(4_000);
+  expect(await preview()).toMatchObject([
+    { node: 4, why: 'has what was acknowledged at acks=all, but may lack writes at semi-sync' },
+  ]);
+});
