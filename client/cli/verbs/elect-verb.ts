@@ -36,14 +36,17 @@ export const clusterElectVerb: Verb = {
         signal: input.signal,
         ...(leader === undefined ? {} : { leader }),
       });
-      const wanted = leader ?? before?.replicas[0];
+      const takesAny = leader === undefined && input.has('unclean');
+      const wanted = leader ?? (takesAny ? before?.leader : before?.replicas[0]);
       const isPreview = input.has('dry-run') && before?.leader === undefined;
       if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
       else if (input.has('dry-run')) tellHandOver(input, target, before, { wanted, hindrance });
+      else if (takesAny) await tellLeader(client, target, input, 'already');
       else if (wanted !== before?.leader) return awaitHandOver(client, target, wanted, input);
       else input.output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
       // The table is that of the dry run: by itself it does not say that the loss was accepted.
-      if (candidates.length > 0 && !input.has('dry-run')) await tellLeader(client, target, input);
+      if (candidates.length > 0 && !input.has('dry-run'))
+        await tellLeader(client, target, input, 'now');
       return exitCodes.done;
     }),
 };
@@ -79,10 +82,18 @@ function checkElection(
     input.output.note(`node ${wanted} is not in sync; waiting until it is`);
 }
 
-async function tellLeader(client: Client, target: PartitionRef, input: VerbInput): Promise<void> {
+async function tellLeader(
+  client: Client,
+  target: PartitionRef,
+  input: VerbInput,
+  since: 'now' | 'already',
+): Promise<void> {
   const leader = (await partitionOf(client, target, input))?.leader;
   if (leader === undefined) return;
-  input.output.say(`\nnode ${leader} leads ${target.topic}/${target.partition} now`);
+  const belowTable = since === 'now' ? '\n' : '';
+  input.output.say(
+    `${belowTable}node ${leader} leads ${target.topic}/${target.partition} ${since}`,
+  );
 }
 
 /** What each would lack is counted among those that have answered: the others may have more than all of them. */

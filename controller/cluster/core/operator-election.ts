@@ -84,7 +84,8 @@ function planned(
   request: ElectLeader,
 ): Outcome<ElectionAnswer> {
   const { partition } = hosted;
-  const wanted = request.leader ?? partition.replicas[0];
+  // Who accepts a loss wants any leader: one came back since the dry run, and the preferred one may be gone for good.
+  const wanted = request.leader ?? (request.unclean ? partition.leader : partition.replicas[0]);
   if (wanted === undefined || wanted === partition.leader) return decided(noLoss);
   const hindrance = hindranceOf(image, hosted, wanted);
   if (request.dryRun) return decided({ ...noLoss, hindrance });

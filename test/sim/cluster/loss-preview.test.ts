@@ -106,3 +106,22 @@ it('a replica that has all that was written at all is not said to lack nothing o
     { node: 4, why: 'has what was acknowledged at acks=all, but may lack writes at semi-sync' },
   ]);
 });
+
+it('an unclean election that is needed no more says so, and moves nothing', async () => {
+  const { time, first, second, third, write, type } = await threeReplicas({
+    'min.insync.replicas': '1',
+  });
+  for (const node of [third, first]) node.kill();
+  await write(3, 'all');
+  second.kill();
+  third.start();
+  await time.advance(3_000);
+  expect((await type('t/0 --dry-run')).out).toContain('was not in sync');
+  second.start();
+  await time.advance(3_000);
+  for (const line of ['t/0 --unclean', 't/0 --unclean --dry-run'])
+    expect(await type(line)).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('node 3 leads t/0 already') as string,
+    });
+});
