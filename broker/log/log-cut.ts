@@ -9,6 +9,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { FileSystemError } from '../../proto/ports/file-system.ts';
 import { trimEpochs, truncateEpochs } from './core/epoch-history.ts';
+import { noProducers } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import { bytesAbove, checkpointLog } from './log-checkpoint.ts';
 import { keepAside, type LogBounds, trimFiles } from './log-files.ts';
@@ -99,7 +100,7 @@ export async function restartAt(life: LogLifecycle, start: Offset): Promise<void
 }
 
 function nobody(endOffset: Offset): ProducerSnapshot {
-  return { endOffset, largestTimestamp: -1, entries: [] };
+  return { endOffset, largestTimestamp: -1, producers: noProducers };
 }
 
 /** What the decision rests on is durable before it. */

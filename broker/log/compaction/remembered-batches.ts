@@ -1,5 +1,6 @@
 /** The batches that keep their own heads in a pass, so that a replay of the log ends in the same state (rule B6.4). */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { unpackProducers } from '../core/packed-producers.ts';
 import { ProducerState } from '../core/producer-state.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
 import { producerSettings, replayProducers } from '../producer-replay.ts';
@@ -23,6 +24,6 @@ export async function rememberedBatches(
       : await life.operation(() =>
           replayProducers(context, { key, segments, config, end: offset(end), needsAll: true }),
         );
-  const { entries } = producers.snapshot(end);
+  const entries = [...unpackProducers(producers.snapshot(end).producers)];
   return new Set(entries.flatMap((entry) => entry.batches.map((batch) => batch.baseOffset)));
 }

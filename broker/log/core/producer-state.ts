@@ -12,11 +12,21 @@
  *
  * Invariant: per producer the remembered batches are those last appended, oldest first, of one epoch.
  */
+import { EarlierProducers } from './earlier-producers.ts';
 import { KnownProducer, type RememberedBatch } from './known-producer.ts';
+import {
+  noProducers,
+  type PackedProducers,
+  type ProducerEntry,
+  packProducers,
+} from './packed-producers.ts';
 import { everyRule, type LogRules } from './rules.ts';
 
 /** Sequences go from 0 to 2^31 - 1 and begin again at 0. */
 const sequenceModulus = 2 ** 31;
+
+/** Producers of one log that are objects; with one more all are packed. */
+const recentMax = 4_096;
 
 /** What of a batch matters for idempotence; `producerId` -1 for a producer without. */
 export interface ProducerBatch {
@@ -29,23 +39,13 @@ export interface ProducerBatch {
   readonly maxTimestamp: number;
 }
 
-/** One producer as the log knows it. */
-export interface ProducerEntry {
-  readonly producerId: number;
-  readonly epoch: number;
-  /** The time in the log behind its last batch; when that was taken, if the records are older. */
-  readonly lastTimestamp: number;
-  /** One to `limits.producerBatchesRemembered`, oldest first. */
-  readonly batches: readonly RememberedBatch[];
-}
-
 /** The whole state at one offset, as plain data for a snapshot. */
 export interface ProducerSnapshot {
   /** The state covers exactly the batches below this offset. */
   readonly endOffset: number;
   readonly largestTimestamp: number;
   /** In the order of their last batch, which is the order in which they may be forgotten. */
-  readonly entries: readonly ProducerEntry[];
+  readonly producers: PackedProducers;
 }
 
 /** What the leader does with a batch that a producer sent. */
@@ -74,22 +74,18 @@ const append: SequenceVerdict = { kind: 'append' };
 export class ProducerState {
   readonly #settings: ProducerStateSettings;
   readonly #rules: LogRules;
-  readonly #producers = new Map<number, KnownProducer>();
+  /** Each producer is in one of the two, and the last batches of the earlier ones came first. */
+  #earlier: EarlierProducers;
+  readonly #recent = new Map<number, KnownProducer>();
   /** Whose batch was the last, unless it is forgotten: mostly the next one is its too. */
   #latest: KnownProducer | undefined;
-  #largestTimestamp = -1;
+  #largestTimestamp: number;
 
   constructor(settings: ProducerStateSettings, snapshot?: ProducerSnapshot) {
     this.#settings = settings;
     this.#rules = settings.rules ?? everyRule;
-    if (snapshot === undefined) return;
-    this.#largestTimestamp = snapshot.largestTimestamp;
-    for (const { producerId, epoch, lastTimestamp, batches } of snapshot.entries) {
-      const producer = new KnownProducer(producerId, epoch);
-      producer.lastTimestamp = lastTimestamp;
-      for (const batch of batches) producer.remember(batch);
-      this.#producers.set(producerId, producer);
-    }
+    this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
+    this.#earlier = new EarlierProducers(snapshot?.producers ?? noProducers);
   }
 
   /** Decides about a batch before it is appended. Its own base offset does not matter yet. */
@@ -129,19 +125,35 @@ export class ProducerState {
     if (producer === this.#latest) return;
     this.#latest = producer;
     // Removed first, so that the map's order is the order of last batches.
-    this.#producers.delete(batch.producerId);
-    this.#producers.set(batch.producerId, producer);
-    if (this.#producers.size > this.#settings.producersMax) this.#forgetOldest();
+    if (!this.#recent.delete(batch.producerId)) this.#earlier.forget(batch.producerId);
+    this.#recent.set(batch.producerId, producer);
+    if (this.#count > this.#settings.producersMax) this.#forgetOldest();
+    if (this.#recent.size > recentMax) this.#packRecent();
   }
 
   /** The state as plain data; `endOffset` is the log end that it covers. */
   snapshot(endOffset: number): ProducerSnapshot {
-    for (const [id] of this.#producers) if (this.#live(id) === undefined) this.#forget(id);
-    return {
-      endOffset,
-      largestTimestamp: this.#largestTimestamp,
-      entries: [...this.#producers.values()].map(entryOf),
-    };
+    for (const [id] of this.#recent) if (this.#live(id) === undefined) this.#forget(id);
+    const sinceMs = this.#largestTimestamp - this.#settings.expiryMs;
+    const producers = this.#packed(sinceMs);
+    // Those that have expired leave the memory too.
+    if (producers.count < this.#count)
+      this.#earlier = new EarlierProducers(this.#earlier.packWith(noProducers, sinceMs));
+    return { endOffset, largestTimestamp: this.#largestTimestamp, producers };
+  }
+
+  get #count(): number {
+    return this.#earlier.count + this.#recent.size;
+  }
+
+  #packed(sinceMs: number): PackedProducers {
+    return this.#earlier.packWith(packProducers([...this.#recent.values()].map(entryOf)), sinceMs);
+  }
+
+  #packRecent(): void {
+    this.#earlier = new EarlierProducers(this.#packed(Number.NEGATIVE_INFINITY));
+    this.#recent.clear();
+    this.#latest = undefined;
   }
 
   /** The entry of a producer that log time has not expired. */
@@ -153,18 +165,31 @@ export class ProducerState {
   }
 
   #known(producerId: number): KnownProducer | undefined {
-    return this.#latest?.producerId === producerId ? this.#latest : this.#producers.get(producerId);
+    if (this.#latest?.producerId === producerId) return this.#latest;
+    return this.#recent.get(producerId) ?? knownOf(this.#earlier.find(producerId));
   }
 
   #forgetOldest(): void {
-    const [oldest] = this.#producers.keys();
+    if (this.#earlier.count > 0) {
+      this.#earlier.forgetOldest();
+      return;
+    }
+    const [oldest] = this.#recent.keys();
     if (oldest !== undefined) this.#forget(oldest);
   }
 
   #forget(producerId: number): void {
-    this.#producers.delete(producerId);
+    this.#recent.delete(producerId);
     if (this.#latest?.producerId === producerId) this.#latest = undefined;
   }
+}
+
+function knownOf(entry: ProducerEntry | undefined): KnownProducer | undefined {
+  if (entry === undefined) return undefined;
+  const producer = new KnownProducer(entry.producerId, entry.epoch);
+  producer.lastTimestamp = entry.lastTimestamp;
+  for (const batch of entry.batches) producer.remember(batch);
+  return producer;
 }
 
 function entryOf(producer: KnownProducer): ProducerEntry {

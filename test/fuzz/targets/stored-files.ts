@@ -1,5 +1,7 @@
 /** What a log keeps beside its segments. */
+
 import { type CheckedContent, parseCheckedFile, textOf } from '../../../broker/log/checked-file.ts';
+import { packProducers } from '../../../broker/log/core/packed-producers.ts';
 import {
   decodeBlock,
   encodeBlock,
@@ -38,9 +40,14 @@ export const producerSnapshotTarget: FuzzTarget = {
     const entry = { producerId: 5, epoch: 0, lastTimestamp: 1_700_000_000_000 };
     const head = { endOffset: 200, largestTimestamp: 1_700_000_000_000 };
     return [
-      { ...head, entries: [] },
-      { ...head, entries: [{ ...entry, batches: [batch] }] },
-      { ...head, entries: [1, 2, 3].map(() => ({ ...entry, batches: [batch, batch, batch] })) },
+      { ...head, producers: packProducers([]) },
+      { ...head, producers: packProducers([{ ...entry, batches: [batch] }]) },
+      {
+        ...head,
+        producers: packProducers(
+          [1, 2, 3].map(() => ({ ...entry, batches: [batch, batch, batch] })),
+        ),
+      },
     ].map(encodeProducers);
   },
   repair: sealAtEnd,
