@@ -37,6 +37,17 @@ export function failLog(life: LogLifecycle, caught: unknown, end: Offset): void 
   life.listener?.onFailure({ code, logEndOffset: end, cause: caught });
 }
 
+/**
+ * What a reader is told. Files that this user may not open end the node, as they do at the next write: it would
+ * stay ready and lead, and every reader would fail here while other replicas have the records.
+ */
+export function readFailure({ context }: LogLifecycle, caught: unknown): unknown {
+  if (!(caught instanceof FileSystemError && caught.isDenied)) return caught;
+  const failure = new HighwaterError('STORAGE_ERROR', caught.message, { cause: caught });
+  context.onFatal(failure);
+  return failure;
+}
+
 function failureCode(caught: unknown): LogFailure['code'] {
   if (caught instanceof FileSystemError && caught.isFull) return 'DISK_FULL';
   if (caught instanceof HighwaterError && caught.code === 'DAMAGED_LOG') return 'DAMAGED_LOG';

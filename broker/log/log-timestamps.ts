@@ -5,6 +5,7 @@
 import type { FileSystem } from '../../proto/ports/file-system.ts';
 import type { HandlePool } from './handle-pool.ts';
 import type { LogBatch } from './log-batch.ts';
+import { readFailure } from './log-failure.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import type { Segment } from './segment.ts';
 import { scanFile, unreadable } from './segment-scan.ts';
@@ -22,7 +23,9 @@ export async function findTimestamp(
   const { state, writer, tail, context } = life;
   // What is not written yet is in memory. It is not waited for: a full disk may have no room for it.
   const unwritten = tail.firstSince(timestamp, writer.written);
-  const segments = await life.lookAt();
+  const segments = await life.lookAt().catch((caught: unknown) => {
+    throw readFailure(life, caught);
+  });
   for (;;) {
     const wanted = { timestamp, from: state.logStartOffset };
     try {
@@ -30,7 +33,7 @@ export async function findTimestamp(
       return (await segments.consistently(look)) ?? unwritten;
     } catch (caught) {
       // A file may have gone with records that were deleted meanwhile: then the rest is looked through.
-      if (state.logStartOffset <= wanted.from) throw caught;
+      if (state.logStartOffset <= wanted.from) throw readFailure(life, caught);
     }
   }
 }

@@ -18,6 +18,7 @@ import { bytesBetween } from './log-bytes.ts';
 import type { LogConfig } from './log-config.ts';
 import type { ByteBudget, LogContext } from './log-context.ts';
 import { deleteBelow } from './log-cut.ts';
+import { readFailure } from './log-failure.ts';
 import type { LogKey } from './log-key.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import { type LogRead, noBatches, outOfRange, type ReadRequest, readOf } from './log-reader.ts';
@@ -168,7 +169,9 @@ export class PartitionLog {
     if (!tail.holds(from)) {
       return this.#life.readFiles(request).catch((caught: unknown) => {
         // The file went with the records, which were deleted meanwhile.
-        throw from < state.logStartOffset ? outOfRange(from, state) : caught;
+        throw from < state.logStartOffset
+          ? outOfRange(from, state)
+          : readFailure(this.#life, caught);
       });
     }
     return readOf(tail.take(from, request.maxBytes, request.upTo), from);

@@ -92,6 +92,11 @@ export class FileSystemError extends Error {
     return this.errno === 'ENOENT';
   }
 
+  /** This user may not; that does not pass by itself. */
+  get isDenied(): boolean {
+    return this.errno === 'EACCES' || this.errno === 'EPERM';
+  }
+
   /** The disk has lost what is at the place. */
   get isUnreadable(): boolean {
     return this.errno === 'EIO' && this.operation === 'read';
