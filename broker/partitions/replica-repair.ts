@@ -28,7 +28,7 @@ export interface RepairedReplica {
 
 export class ReplicaRepair {
   readonly #self: NodeId;
-  /** Cut by this process, and not in the in-sync set since. */
+  /** Cut by this process or left to its follower for that, and not in the in-sync set since. */
   readonly #refilling = new Set<string>();
 
   constructor(self: NodeId) {
@@ -40,8 +40,13 @@ export class ReplicaRepair {
     if (this.#refilling.has(logName(log.key))) return 'host';
     const hasBadBytes = holdsDamage(log);
     const hasOldRecords = replica.isCompacted && this.#isSuspect(replica) && !isEmpty(log);
-    if (!hasBadBytes && (!hasOldRecords || isFromBeforeLoss(replica))) return 'host';
-    if (this.#isDispensable(partition)) return 'cut';
+    if (!hasBadBytes && !hasOldRecords) return 'host';
+    if (this.#isDispensable(partition)) {
+      if (hasBadBytes || !isFromBeforeLoss(replica)) return 'cut';
+      // What it copies from here on is not to be cut: the leader may have proposed it for the in-sync set by then.
+      this.#refilling.add(logName(log.key));
+      return 'host';
+    }
     const isAsked = partition.leader === undefined || this.#isChosen(partition);
     return hasBadBytes && !isAsked ? 'wait' : 'host';
   }

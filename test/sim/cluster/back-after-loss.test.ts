@@ -77,3 +77,28 @@ it('so does one of a compacted topic that is suspect after a power failure', asy
   expect(await keptOffsets()).toEqual(expect.arrayContaining([0, 5, 14]));
   expect((await run(client.admin.describeTopic('t'))).partitions[0]?.isr).toContain(former.id);
 });
+
+it('a suspect compacted replica that was copied anew is not emptied again while it joins', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  const config = { 'cleanup.policy': 'compact', flush: 'os' };
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
+  const producer = client.producer({ acks: 'all' });
+  await run(producer.send({ topic: 't', key: 'flushed', value: 'v' }));
+  await time.advance(15_000);
+  await run(producer.send({ topic: 't', key: 'recent', value: 'v' }));
+  for (const broker of cluster.brokers) broker.losePower();
+  await time.advance(2_000);
+  for (const broker of cluster.brokers) broker.start();
+  await time.advance(4_000);
+  const elected = client.admin.elect({ topic: 't', partition: 0 }, { unclean: true, leader: 2 });
+  await time.runUntil(() => cluster.partitions()[0]?.state.isr.length === 3, 10_000);
+  for (const id of [2, 3]) cluster.node(id)?.pause();
+  await time.advance(4_000);
+  const { topic, state } = cluster.partitions()[0] ?? {};
+  expect(state?.leader).toBe(4);
+  expect(cluster.replica(4, topic?.topicId ?? '', 0)?.log.storedEnd).toBeGreaterThan(0);
+  await run(elected);
+});
