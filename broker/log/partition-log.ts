@@ -215,8 +215,8 @@ export class PartitionLog {
   }
 
   /** Drops everything and begins anew at `start` (rule B2.11). */
-  resetTo(start: Offset): Promise<void> {
-    return this.#life.resetTo(start);
+  resetTo(start: Offset, options = { keepsVerified: true }): Promise<void> {
+    return this.#life.resetTo(start, options);
   }
 
   /** Records below `to` are gone; durable when it resolves. Not above the watermark. */

@@ -58,7 +58,8 @@ export class ReplicaRepair {
     const logStartOffset = await log.deleteRecords(log.logStartOffset);
     const { damage } = log;
     if (isCompacted || damage === undefined || damage.at <= logStartOffset) {
-      await log.resetTo(logStartOffset);
+      // With the epoch that it had, the little that is copied so far would win an unclean election over a whole log.
+      await log.resetTo(logStartOffset, { keepsVerified: false });
       return;
     }
     // All below the leader's watermark is at the leader, which is not suspect.

@@ -125,3 +125,28 @@ it('an unclean election that is needed no more says so, and moves nothing', asyn
       out: expect.stringContaining('node 3 leads t/0 already') as string,
     });
 });
+
+it('a compacted log that was emptied to be copied anew does not count with the epoch that it had', async () => {
+  const { time, first, second, third, write, storedAt, preview, type } = await threeReplicas({
+    'min.insync.replicas': '1',
+    'cleanup.policy': 'compact',
+    flush: 'os',
+  });
+  await write(30, 'all', 500_000);
+  third.kill();
+  first.restart();
+  await time.advance(15_000);
+  await write(1, 'all');
+  second.losePower();
+  await time.advance(2_000);
+  second.start();
+  await time.runUntil(() => storedAt(second.id) > 0, 20_000);
+  first.loseDisk();
+  third.start();
+  await time.advance(4_000);
+  expect(await preview()).toMatchObject([
+    { node: 3, recordsLostAtLeast: 32 - storedAt(second.id) },
+    { node: 4, recordsLostAtLeast: 0 },
+  ]);
+  expect((await type('t/0 --unclean')).out).toContain('node 4 leads t/0 now');
+});
