@@ -56,5 +56,5 @@ export class ReplicaNews {
 
 /** Replicas come and go, and cut what nobody was promised: only a loss needs an operator. */
 function levelOf(event: string): 'info' | 'warn' {
-  return event === 'committed-records-cut' ? 'warn' : 'info';
+  return event === 'committed-records-cut' || event === 'dropped-after-loss' ? 'warn' : 'info';
 }

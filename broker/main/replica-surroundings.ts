@@ -133,6 +133,8 @@ const sentences: Readonly<Record<PartitionEvent['event'], string>> = {
   truncated: 'The log is cut to where it agrees with the leader.',
   'committed-records-cut':
     'Records that were committed are lost to an unclean election: the log is cut below its watermark. A copy of what is cut goes to kept in the data directory.',
+  'dropped-after-loss':
+    'Acknowledged records of this log may be lost to an unclean election. The leader has deleted all of its offsets since, so which cannot be told: it is dropped, and no copy is kept.',
   'isr-shrink-proposed': 'Followers lag: the leader proposes a smaller in-sync set.',
   'lead-offered': 'Its followers do not reach this node: it offers the lead to one of them.',
   'isr-expand-proposed': 'Followers have caught up: the leader proposes a larger in-sync set.',

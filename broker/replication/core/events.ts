@@ -39,6 +39,14 @@ export type PartitionEvent =
       readonly watermark: Offset;
     }
   | {
+      /** A log from before an unclean election ends below the start of its leader's. */
+      readonly event: 'dropped-after-loss';
+      readonly leaderEpoch: LeaderEpoch;
+      readonly logEnd: Offset;
+      readonly leaderStart: Offset;
+      readonly watermark: Offset;
+    }
+  | {
       readonly event: 'isr-shrink-proposed';
       readonly removed: readonly NodeId[];
       readonly logEnd: Offset;

@@ -89,11 +89,16 @@ export function onStreamAnswered(
  * Compacted logs with the same epochs may hold different keys after an unclean election: a copy of either may
  * lack a record that only a lost one had replaced. So what is from before it goes, even if it agrees.
  */
-function mayDiffer({ metadata, log, verifiedEpoch, copiesSince }: PartitionState): boolean {
+function mayDiffer(state: PartitionState): boolean {
+  const { metadata, log } = state;
   const unclean = metadata?.uncleanEpoch;
   if (unclean === undefined || metadata?.settings.isCompacted !== true) return false;
-  const latest = Math.max(verifiedEpoch, lastEpoch(log) ?? -1, copiesSince ?? -1);
-  return log.end > log.start && latest < unclean;
+  return log.end > log.start && agreedEpoch(state) < unclean;
+}
+
+/** The latest epoch of whose history this log is known to be a part. */
+function agreedEpoch({ log, verifiedEpoch, copiesSince }: PartitionState): number {
+  return Math.max(verifiedEpoch, lastEpoch(log) ?? -1, copiesSince ?? -1);
 }
 
 /**
@@ -177,7 +182,10 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
   const to = isCompacted && point < watermark ? log.start : point;
   // The leader has deleted what both may have had: nothing that it still has agrees with this log.
   const isPassed = at.epoch === undefined && at.endOffset > log.start;
-  if (isPassed && at.endOffset >= watermark) return beginAnew(state, role, at.endOffset, effects);
+  // What reaches beyond the leader's start was not deleted but lost: it is cut, and so kept aside.
+  const hasLost = log.end > at.endOffset && mayHoldLost(state, role);
+  if (isPassed && at.endOffset >= watermark && !hasLost)
+    return beginAnew(state, role, at.endOffset, effects);
   if (to < watermark && !mayHaveMissedLoss(state, role) && state.rules.haltsBelowWatermark) {
     state.role = { kind: 'stopped', why: 'halted' };
     effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: to } });
@@ -193,10 +201,16 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
 function mayHaveMissedLoss(
   { metadata, verifiedEpoch }: PartitionState,
   { epoch }: Follower,
+  since: number = verifiedEpoch,
 ): boolean {
   const unclean = metadata?.uncleanEpoch;
-  if (unclean !== undefined && unclean <= epoch && verifiedEpoch < unclean) return true;
-  return hasForgottenEpochs(verifiedEpoch, epoch);
+  if (unclean !== undefined && unclean <= epoch && since < unclean) return true;
+  return hasForgottenEpochs(since, epoch);
+}
+
+/** It has records from before such an election. A copy that began after it has verified nothing, and has none. */
+function mayHoldLost(state: PartitionState, role: Follower): boolean {
+  return state.log.end > state.log.start && mayHaveMissedLoss(state, role, agreedEpoch(state));
 }
 
 function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
@@ -227,7 +241,12 @@ function reset(state: PartitionState, role: Follower, start: Offset, effects: Ef
 
 /** Nothing of this log is left to agree on, or nothing was in it: it begins where the leader says (rule B2.11). */
 function beginAnew(state: PartitionState, role: Follower, start: Offset, effects: Effect[]): void {
-  const { log } = state;
+  const { log, watermark } = state;
+  // The leader no longer knows where the logs part. No copy is kept: as a rule it is all that retention let go.
+  if (mayHoldLost(state, role)) {
+    const ends = { leaderEpoch: role.epoch, logEnd: log.end, leaderStart: start, watermark };
+    effects.push({ kind: 'event', event: { event: 'dropped-after-loss', ...ends } });
+  }
   log.start = start;
   log.end = start;
   // Until that is on the disk the log is what it was: a promise must not claim more.

@@ -24,11 +24,13 @@ async function aheadOfSurvivor(settings: Readonly<Record<string, string>> = {}) 
   survivor.kill();
   await write(10);
   /** The survivor is elected and takes so many records; then the former leader, which is down, comes back. */
-  const goOn = async (records: number): Promise<void> => {
+  const goOn = async (records: number, deletedBefore?: bigint): Promise<void> => {
     survivor.start();
     await time.advance(3_000);
     await run(client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }));
     await write(records);
+    if (deletedBefore !== undefined)
+      await run(client.admin.deleteRecords({ topic: 't', partition: 0, before: deletedBefore }));
     former.start();
     await time.advance(5_000);
   };
@@ -67,7 +69,21 @@ it('one that died before its watermark was on its disk keeps aside what it had a
   expect(await keptOffsets()).toEqual([5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
 });
 
-it('so does one of a compacted topic that is suspect after a power failure', async () => {
+it('so does one whose successor has deleted all that both had', async () => {
+  const { former, goOn, keptOffsets } = await aheadOfSurvivor();
+  former.kill();
+  await goOn(8, 12n);
+  expect(await keptOffsets()).toEqual(expect.arrayContaining([5, 12, 14]));
+});
+
+it.each([15n, 18n])('one that ends below a start of %i warns of what it drops', async (start) => {
+  const { world, former, goOn } = await aheadOfSurvivor();
+  former.kill();
+  await goOn(15, start);
+  expect(world.reached.get('dropped-after-loss')).toBe(1);
+});
+
+it('one of a compacted topic that is suspect after a power failure keeps its log aside', async () => {
   const settings = { 'cleanup.policy': 'compact', flush: 'os' };
   const { world, client, run, former, write, goOn, keptOffsets } = await aheadOfSurvivor(settings);
   await world.time.advance(15_000);

@@ -53,6 +53,20 @@ describe('opening', () => {
     expect(only(diverged(halted, undefined, 3), 'halt')).toHaveLength(1);
   });
 
+  test('a log that retention has passed warns only if it is from before an unclean election', () => {
+    const told = (state: ReturnType<typeof follower>) =>
+      only(diverged(state, undefined, 9), 'event');
+    expect(told(follower(5, 4, 2))).toMatchObject([{ event: { event: 'dropped-after-loss' } }]);
+    expect(told(follower(5, 4))).toEqual([]);
+    const copy = follower(0, 0, 2);
+    started(copy, 0);
+    replicated(copy, 0, 1);
+    take(copy, { kind: 'stream-closed', stream: copy.streams });
+    take(copy, { kind: 'leader-reachable', node: nodeId(2) });
+    expect(told(copy)).toEqual([]);
+    expect(copy.log.start).toBe(9);
+  });
+
   test('after a committed unclean election it cuts there, and keeps the bytes aside', () => {
     const state = follower(5, 4, 2);
     expect(only(diverged(state, 1, 3), 'truncate')).toMatchObject([{ to: 3, isKeptAside: true }]);
