@@ -41,12 +41,12 @@ export const clusterElectVerb: Verb = {
       const isPreview = input.has('dry-run') && before?.leader === undefined;
       if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
       else if (input.has('dry-run')) tellHandOver(input, target, before, { wanted, hindrance });
-      else if (takesAny) await tellLeader(client, target, input, 'already');
+      else if (takesAny) await tellLeader(client, target, input, candidates);
       else if (wanted !== before?.leader) return awaitHandOver(client, target, wanted, input);
       else input.output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
       // The table is that of the dry run: by itself it does not say that the loss was accepted.
       if (candidates.length > 0 && !input.has('dry-run'))
-        await tellLeader(client, target, input, 'now');
+        await tellLeader(client, target, input, candidates);
       return exitCodes.done;
     }),
 };
@@ -82,17 +82,26 @@ function checkElection(
     input.output.note(`node ${wanted} is not in sync; waiting until it is`);
 }
 
+/** Without candidates there was a leader already. */
 async function tellLeader(
   client: Client,
-  target: PartitionRef,
-  input: VerbInput,
-  since: 'now' | 'already',
+  { topic, partition }: PartitionRef,
+  { output, signal }: VerbInput,
+  candidates: readonly LossPreviewInfo[],
 ): Promise<void> {
-  const leader = (await partitionOf(client, target, input))?.leader;
-  if (leader === undefined) return;
-  const belowTable = since === 'now' ? '\n' : '';
-  input.output.say(
-    `${belowTable}node ${leader} leads ${target.topic}/${target.partition} ${since}`,
+  const { partitions, settings } = await client.admin.describeTopic(topic, { signal });
+  const state = partitions.find((one) => one.partition === partition);
+  if (state?.leader === undefined) return;
+  const leads = `node ${state.leader} leads ${topic}/${partition}`;
+  if (candidates.length === 0) return output.say(`${leads} already`);
+  output.say(`\n${leads} now`);
+  const asked = Number(settings.find(({ name }) => name === 'min.insync.replicas')?.value ?? 1);
+  const minimum = Math.min(asked, state.replicas.length);
+  // Those that have answered join by themselves.
+  const left = Math.max(candidates.length, state.isr.length);
+  if (left >= minimum) return;
+  output.note(
+    `${topic}/${partition} has ${left} of its replicas, fewer than min.insync.replicas (${minimum}): writes at acks=all are refused, and readers may not get all that is there, until more are in sync. Start a missing node, be it with an empty disk, or move a replica to another with highwater cluster reassign; highwater topic alter ${topic} --config min.insync.replicas=${left} goes on at once, with fewer copies of what is acknowledged.`,
   );
 }
 

@@ -60,7 +60,8 @@ it('an election without a leader says what it waits for, and an unclean one who 
   expect(careful.code).toBe(1);
   expect((await type(clusterElectVerb, 't/0 --unclean --dry-run')).out).not.toContain('leads');
   const unclean = await type(clusterElectVerb, 't/0 --unclean');
-  expect(unclean).toMatchObject({ code: 0, err: '' });
+  expect(unclean.code).toBe(0);
+  expect(unclean.err).toMatch(/^t\/0 has 1 of its replicas[^\n]*\n$/);
   expect(unclean.out).toContain('node 3 leads t/0 now');
 });
 

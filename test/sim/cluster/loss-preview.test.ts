@@ -1,6 +1,7 @@
 /** What `cluster elect` says of a partition without a leader, and whom it takes, against what the replicas hold. */
 import { expect, it } from 'vitest';
 import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { topicAlterVerb } from '../../../client/cli/verbs/topic-verbs.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -22,9 +23,11 @@ async function threeReplicas(config: Readonly<Record<string, string>>) {
   };
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
   await write(2, 'all');
+  let commands = 0;
   const place = {
     addresses: [...cluster.addresses],
-    clientMachine: () => cluster.clientMachine('operator'),
+    // Machines of one name draw the same request ids: a second change would be answered as the first.
+    clientMachine: () => cluster.clientMachine(`operator-${commands++}`),
     run,
   };
   const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
@@ -32,7 +35,7 @@ async function threeReplicas(config: Readonly<Record<string, string>>) {
     ...{ time, first, second, third, write },
     storedAt: (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0,
     preview: async () => (await run(client.admin.elect(partition, { dryRun: true }))).candidates,
-    type: (line: string) => runTyped(place, clusterElectVerb, line),
+    type: (line: string, verb = clusterElectVerb) => runTyped(place, verb, line),
   };
 }
 
@@ -149,4 +152,28 @@ it('a compacted log that was emptied to be copied anew does not count with the e
     { node: 4, recordsLostAtLeast: 0 },
   ]);
   expect((await type('t/0 --unclean')).out).toContain('node 4 leads t/0 now');
+});
+
+it('a lone survivor is said to be below the minimum, and what is advised ends that', async () => {
+  const { time, first, second, third, write, type } = await threeReplicas({});
+  third.kill();
+  await write(1, 'all');
+  for (const node of [first, second]) node.loseDisk();
+  third.start();
+  await time.advance(4_000);
+  const { out, err } = await type('t/0 --unclean');
+  expect(out).toContain('node 4 leads t/0 now');
+  const advice = /fewer than min.insync.replicas \(2\).* highwater topic alter (t \S+ \S+) /.exec(
+    err,
+  );
+  expect(await type(advice?.[1] ?? err, topicAlterVerb)).toMatchObject({ code: 0 });
+  await write(1, 'all');
+});
+
+it('not so where another that has answered is about to follow', async () => {
+  const { time, first, second, third, type } = await threeReplicas({});
+  for (const node of [first, second, third]) node.loseDisk();
+  for (const node of [second, third]) node.start();
+  await time.advance(4_000);
+  expect(await type('t/0 --unclean')).toMatchObject({ code: 0, err: '' });
 });
