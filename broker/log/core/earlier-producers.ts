@@ -2,6 +2,7 @@
  * The producers of a log that have not written since they were packed. They are found in their bytes, and only
  * ever leave: by writing again, or by being forgotten.
  */
+import { memoryBeside, ownCopy } from '../../../proto/model/own-copy.ts';
 import {
   entryAt,
   entryEnd,
@@ -22,7 +23,8 @@ export class EarlierProducers {
   #slots: Uint32Array | undefined;
 
   constructor({ count, bytes }: PackedProducers) {
-    this.#bytes = bytes;
+    // A few producers lie in Node's pool, and each of thousands of logs would keep a whole piece of it.
+    this.#bytes = memoryBeside([bytes]) > bytes.length ? ownCopy(bytes) : bytes;
     this.#count = count;
   }
 

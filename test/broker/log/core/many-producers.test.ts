@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { ProducerState } from '../../../../broker/log/core/producer-state.ts';
 import { decodeProducers, encodeProducers } from '../../../../broker/log/producer-snapshot.ts';
-import { liveHeapBytes } from '../../../support/live-heap.ts';
+import { liveBufferBytes, liveHeapBytes } from '../../../support/live-heap.ts';
 
 const settings = { expiryMs: 1_000, producersMax: 50_000 };
 
@@ -64,4 +64,20 @@ test('those that have expired are in no snapshot', () => {
   expect(woken(state).check(sent(8)).kind).toBe('duplicate');
   for (const known of [state, alone]) known.apply(sent(-1, 0, 1_001), 0);
   expect(encodeProducers(state.snapshot(0))).toEqual(encodeProducers(alone.snapshot(0)));
+});
+
+test("the few that are left where one has expired keep no piece of Node's pool", () => {
+  const before = liveBufferBytes();
+  const states = Array.from({ length: 1_000 }, () => {
+    const first = new ProducerState(settings);
+    for (const batch of [sent(1), sent(2, 0, 1_000)]) first.apply(batch, 0);
+    const state = woken(first);
+    state.apply(sent(3, 0, 1_001), 0);
+    state.snapshot(0);
+    // What else a node does between two logs uses the piece up.
+    for (let part = 0; part < 4; part++) Buffer.allocUnsafe(Buffer.poolSize / 4);
+    return state;
+  });
+  expect((liveBufferBytes() - before) / states.length).toBeLessThan(500);
+  for (const state of states) expect(state.check(sent(2)).kind).toBe('duplicate');
 });
