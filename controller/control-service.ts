@@ -120,7 +120,8 @@ async function heartbeat(
   const { nodeId } = request;
   watch.heard(nodeId, request.brokerEpoch);
   const { isActive, term } = quorum.status;
-  const head = { sessionMs, revision: machine.image.revision, term };
+  const wallMs = Math.max(0, clock.wall());
+  const head = { sessionMs, revision: machine.image.revision, term, wallMs };
   if (!isActive) {
     return {
       ...head,

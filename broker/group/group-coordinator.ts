@@ -28,6 +28,8 @@ export interface GroupCoordinatorOptions {
   readonly createTopic: () => Promise<void>;
   /** How long the offsets of a group without members are kept; negative: for ever. */
   readonly offsetsRetentionMs: number;
+  /** What is taken for now when offsets expire, in milliseconds since 1970. */
+  readonly expiryTime: () => number;
   /** Of the journal of each shard. */
   readonly busyBytes?: number | undefined;
 }
@@ -267,12 +269,13 @@ export class GroupCoordinator {
   }
 
   #maybeExpire(): void {
-    const { clock, offsetsRetentionMs } = this.#options;
+    const { clock, expiryTime, offsetsRetentionMs } = this.#options;
     if (offsetsRetentionMs < 0) return;
     const nowMs = clock.now();
     if (nowMs - this.#expiredMs < Math.min(expiryCheckMs, offsetsRetentionMs / 4)) return;
     this.#expiredMs = nowMs;
-    for (const { shard } of this.#led.values()) shard.expire(offsetsRetentionMs);
+    const times = { nowMs: expiryTime(), retentionMs: offsetsRetentionMs };
+    for (const { shard } of this.#led.values()) shard.expire(times);
   }
 }
 

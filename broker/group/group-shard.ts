@@ -10,7 +10,7 @@
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { ErrorCode } from '../../proto/model/errors.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { decideExpiry } from './core/expiry.ts';
+import { decideExpiry, type ExpiryClock } from './core/expiry.ts';
 import {
   emptyGroup,
   type GroupRecord,
@@ -154,9 +154,8 @@ export class GroupShard {
   }
 
   /** Lets go of offsets that nobody came back for. */
-  expire(retentionMs: number): void {
+  expire(times: ExpiryClock): void {
     if (!this.isReady) return;
-    const times = { nowMs: this.#options.clock.wall(), retentionMs };
     for (const state of this.#groups.values()) {
       if (!this.#journal.isTaking) return;
       const records = decideExpiry(state, this.#options.image().topics, times);

@@ -22,6 +22,8 @@ import type { WaitingViews } from './waiting-views.ts';
 export interface LogContext {
   readonly fs: FileSystem;
   readonly clock: Clock;
+  /** What retention and compaction take for now, in milliseconds since 1970. */
+  readonly expiryTime: () => number;
   readonly logger: Logger;
   readonly limits: LogLimits;
   readonly handles: HandlePool;

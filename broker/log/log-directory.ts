@@ -160,11 +160,11 @@ export class LogDirectory {
 
   /** Whether retention may have something to do: so an idle log is not opened for it. */
   mayExpire(key: LogKey): boolean {
-    const { store, clock } = this.#context;
+    const { store, expiryTime } = this.#context;
     const open = this.#logs.get(logName(key));
     const record = open?.life.retentionHint ?? store.record(key);
     if (record === undefined || record === 'damaged') return false;
-    return mayExpire(open?.life.config ?? this.#options.configOf(key), record, clock.wall());
+    return mayExpire(open?.life.config ?? this.#options.configOf(key), record, expiryTime());
   }
 
   /** Bounds, and how fast and how often work in the background goes on. */

@@ -43,6 +43,8 @@ import { WaitingViews } from './waiting-views.ts';
 export interface LogDirectoryOptions {
   readonly directory: DataDirectory;
   readonly clock: Clock;
+  /** The time by which records expire; the clock's if absent. */
+  readonly expiryTime?: () => number;
   readonly logger: Logger;
   /** A `synced` store with the tables `logTables`. */
   readonly meta: KeyValueStore;
@@ -261,6 +263,7 @@ async function buildContext(
   return {
     fs,
     clock,
+    expiryTime: options.expiryTime ?? (() => clock.wall()),
     logger,
     limits,
     rules,

@@ -227,7 +227,7 @@ export class PartitionLog {
   /** Drops what the topic's retention no longer keeps, below the watermark; resolves to the log start. */
   retain(): Promise<Offset> {
     const life = this.#life;
-    return life.operation(() => retainLog(life, this.#context.clock.wall()));
+    return life.operation(() => retainLog(life, this.#context.expiryTime()));
   }
 
   /** The first batch with a record at or above the timestamp. */

@@ -13,6 +13,7 @@ import type { Authorizer } from '../access/authorizer.ts';
 import type { GroupCoordinator } from '../group/group-coordinator.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
+import type { ClusterTime } from '../membership/cluster-time.ts';
 import { ControllerLinks } from '../membership/controller-links.ts';
 import { FollowedVoters, ownFirst, withVoters } from '../membership/followed-voters.ts';
 import { MembershipDriver } from '../membership/membership-driver.ts';
@@ -36,6 +37,7 @@ import { ReplicaSurroundings } from './replica-surroundings.ts';
 
 export interface BrokerRoleOptions {
   readonly machine: Machine;
+  readonly time: ClusterTime;
   readonly nodeId: NodeId;
   readonly incarnationId: IncarnationId;
   readonly storageId: StorageId;
@@ -206,15 +208,13 @@ export class BrokerRole {
   }
 
   #createMembership(): MembershipDriver {
-    const { machine, nodeId, sessionMs, heartbeatMs } = this.#options;
+    const { machine, nodeId, time } = this.#options;
     const { clock, logger, bootId } = machine;
     return new MembershipDriver({
+      ...this.#options,
       links: this.#links,
       clock,
       logger,
-      sessionMs,
-      heartbeatMs,
-      nodeId,
       registration: () => registrationOf(this.#options, this.#memory, this.#told),
       // What is not applied to the replicas yet is not applied.
       appliedRevision: () => (this.#isReady ? this.#metadata.image.revision : revision(0)),
@@ -234,6 +234,7 @@ export class BrokerRole {
           this.#conversation.activeChanged();
         },
         onCommitted: (committed) => this.#metadata.committed(committed),
+        onTime: (told) => time.heard(told),
         onStorageStamp: (stamp) => {
           if (stamp > this.#memory.stamp)
             this.#remember({ ...this.#memory, stamp }).catch((error: unknown) =>

@@ -9,6 +9,7 @@ import { revocableStreams } from '../access/revocable-streams.ts';
 import { GroupCoordinator } from '../group/group-coordinator.ts';
 import { createGroupsTopic } from '../group/internal-topic.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
+import type { ClusterTime } from '../membership/cluster-time.ts';
 import type { ControllerLinks } from '../membership/controller-links.ts';
 import { timedCalls } from '../metrics/timed-calls.ts';
 import type { Traffic } from '../metrics/traffic.ts';
@@ -33,6 +34,7 @@ export interface ClientServicesOptions {
   readonly nodeId: NodeId;
   readonly directory: DataDirectory;
   readonly machine: Machine;
+  readonly time: ClusterTime;
   readonly authorizer: Authorizer;
   readonly source: ImageSource;
   readonly links: ControllerLinks;
@@ -66,6 +68,7 @@ export function serveClients(
     table,
     watchImage: (callback) => source.watch(callback),
     createTopic: () => createGroupsTopic(forward),
+    expiryTime: () => options.time.confirmed(),
     offsetsRetentionMs: options.offsetsRetentionMs,
     busyBytes: machine.groupBusyBytes,
   });

@@ -22,6 +22,7 @@ import type { RpcServer } from '../../proto/ports/rpc.ts';
 import type { Authorizer } from '../access/authorizer.ts';
 import { DataDirectory } from '../log/data-directory.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
+import { ClusterTime } from '../membership/cluster-time.ts';
 import { chooseAuthorizer } from './access-choice.ts';
 import { addressText, advertised, hostAndPort, parseQuorum } from './addresses.ts';
 import { BrokerRole } from './broker-role.ts';
@@ -96,13 +97,15 @@ class NodeStart {
     if (identity === undefined)
       throw new HighwaterError('CANCELLED', 'stopped before a cluster was found');
     const endpoint = this.#createEndpoint(self, identity.storageId, identity.clusterId);
-    await this.#openStores(directory);
+    const time = new ClusterTime(self, this.#machine);
+    await this.#openStores(directory, time);
     if (this.#has('controller')) await this.#openController(self, identity, quorum);
     const clients = this.#has('broker')
       ? await this.#openBroker({
           nodeId: self,
           storageId: identity.storageId,
           directory,
+          time,
           controllers: quorum,
           authorizer,
           readiness,
@@ -212,9 +215,10 @@ class NodeStart {
     return this.#endpoint;
   }
 
-  async #openStores(directory: DataDirectory): Promise<void> {
+  async #openStores(directory: DataDirectory, time: ClusterTime): Promise<void> {
     const stores = await openStores({
       directory,
+      time,
       machine: this.#machine,
       settings: this.#settings,
       topicOf: (topicId) => this.#broker?.image.topics.get(topicId),
@@ -252,6 +256,7 @@ class NodeStart {
     readonly nodeId: NodeId;
     readonly storageId: StorageId;
     readonly directory: DataDirectory;
+    readonly time: ClusterTime;
     readonly controllers: readonly PeerAddress[];
     readonly authorizer: Authorizer;
     readonly readiness: NodeReadiness;

@@ -9,6 +9,7 @@ import type { DataDirectory } from '../log/data-directory.ts';
 import { openIndex } from '../log/index-store.ts';
 import { LogDirectory } from '../log/log-directory.ts';
 import { logTables } from '../log/log-store.ts';
+import type { ClusterTime } from '../membership/cluster-time.ts';
 import { logConfigOf } from '../partitions/partition-facts.ts';
 import type { Machine } from './machine.ts';
 import { sharesOf } from './memory-shares.ts';
@@ -16,6 +17,7 @@ import { sharesOf } from './memory-shares.ts';
 export interface StoresOptions {
   readonly directory: DataDirectory;
   readonly machine: Machine;
+  readonly time: ClusterTime;
   readonly settings: NodeSettings;
   readonly topicOf: (topicId: TopicId) => TopicImage | undefined;
   onFatal(caught: unknown): void;
@@ -44,6 +46,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   const logs = await LogDirectory.open({
     directory,
     clock,
+    expiryTime: () => options.time.confirmed(),
     logger,
     meta,
     index,

@@ -291,7 +291,8 @@ export class MembershipDriver {
 
   #answered(from: NodeId, sentMs: number, answer: HeartbeatResponse): void {
     const { listener, clock } = this.#options;
-    const { isActive, revision, nextStorageStamp } = answer;
+    const { isActive, revision, nextStorageStamp, wallMs } = answer;
+    if (wallMs !== undefined) listener.onTime({ from, wallMs, askedMs: sentMs });
     if (isActive) listener.onCommitted(revision);
     if (isActive && nextStorageStamp > 0) listener.onStorageStamp(nextStorageStamp);
     this.#step({ kind: 'heartbeat-answered', from, sentMs, nowMs: clock.now(), answer });

@@ -1,5 +1,6 @@
 /** What the rest of a broker is told of its membership. */
 import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
+import type { ToldTime } from './cluster-time.ts';
 
 export interface MembershipListener {
   /** Makes a granted epoch durable, before this broker speaks under it. */
@@ -13,6 +14,8 @@ export interface MembershipListener {
   onActiveController(): void;
   /** The active controller has committed this much. */
   onCommitted(revision: Revision): void;
+  /** Any controller has said what time it is. */
+  onTime(told: ToldTime): void;
   /** The stamp to store before the next heartbeat. */
   onStorageStamp(stamp: number): void;
   /** A later incarnation of this node is registered: this process must end. */

@@ -75,7 +75,7 @@ export function mayCompact(
   const activeBase = life.loadedSegments?.active.baseOffset ?? state.recoveryPoint.segmentBase;
   const dirtyBytes = life.bytes - mark.cleanBytes;
   const marksAreDue =
-    mayDropMarks && mark.nextHorizonMs >= 0 && mark.nextHorizonMs <= context.clock.wall();
+    mayDropMarks && mark.nextHorizonMs >= 0 && mark.nextHorizonMs <= context.expiryTime();
   const mayBeDirty = dirtyBytes >= config.compaction.dirtyRatioMin * life.bytes;
   return marksAreDue || (activeBase > cleanedTo && mayBeDirty);
 }
@@ -147,7 +147,7 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
   const pass: CompactionPass = {
     map,
     mapEnd: Math.max(built.mapEnd, from),
-    nowMs: context.clock.wall(),
+    nowMs: context.expiryTime(),
     marksGoBelow: request.mayDropMarks ? (mark?.cleanedTo ?? 0) : 0,
     deleteRetentionMs: life.config.compaction?.deleteRetentionMs ?? 0,
     remembered: await rememberedBatches(life, segments, planned.end),
@@ -255,7 +255,7 @@ async function plan(
     await life.checkpoint({ unflushedBytesMax: 0 });
   }
   const { cleanedTo, nextHorizonMs } = progressOf(life);
-  const nowMs = context.clock.wall();
+  const nowMs = context.expiryTime();
   const described = [];
   for (const segment of sealed) {
     const look = () => youngestOf(context.fs, segments, { segment, nowMs });

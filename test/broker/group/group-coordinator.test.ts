@@ -44,6 +44,7 @@ function coordinating(table: PartitionTable | undefined, image = emptyImage) {
     },
     createTopic: () => Promise.resolve(void asked.created++),
     offsetsRetentionMs: -1,
+    expiryTime: () => time.clock.wall(),
   });
   return { time, watching, coordinator, asked };
 }
@@ -94,6 +95,7 @@ async function leading(offsetsRetentionMs = -1) {
   let onImage = (): void => {};
   const coordinator = new GroupCoordinator({
     ...{ nodeId: nodeId(1), clock: world.clock, logger: silentLogger, offsetsRetentionMs },
+    expiryTime: () => world.clock.wall(),
     image: () => image,
     table: () => table as unknown as PartitionTable,
     watchImage: (callback) => {

@@ -161,10 +161,10 @@ it.each([
     return reading;
   };
   await time.advance(5_500 - time.now());
-  shard.expire(1_000);
+  shard.expire({ nowMs: time.clock.wall(), retentionMs: 1_000 });
   expect(await offsets()).toBe(1);
   await time.advance(1_000);
-  shard.expire(1_000);
+  shard.expire({ nowMs: time.clock.wall(), retentionMs: 1_000 });
   expect(await offsets()).toBeUndefined();
 });
 

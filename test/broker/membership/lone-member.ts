@@ -48,6 +48,7 @@ export function loneMember(own: Node, controller: Node, given: Given) {
       onFenced: nothing,
       onActiveController: nothing,
       onCommitted: nothing,
+      onTime: () => undefined,
       onStorageStamp: nothing,
       onSuperseded: nothing,
     },

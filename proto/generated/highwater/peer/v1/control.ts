@@ -238,6 +238,8 @@ export interface HeartbeatResponse {
   readonly revision: Revision;
   /** The quorum's, as this controller knows it. */
   readonly term: Term;
+  /** This controller's clock, in milliseconds since 1970; absent from earlier versions. */
+  readonly wallMs?: number | undefined;
 }
 
 export const HeartbeatResponse = {
@@ -250,6 +252,7 @@ export const HeartbeatResponse = {
     if (message.sessionMs !== 0) writer.uint32(56).uint32(message.sessionMs);
     if (message.revision !== 0) writeWhole(writer.uint32(64), 'uint64', message.revision);
     if (message.term !== 0) writeWhole(writer.uint32(72), 'uint64', message.term);
+    if (message.wallMs !== undefined) writeWhole(writer.uint32(80), 'uint64', message.wallMs);
     return writer;
   },
   encode(message: HeartbeatResponse): readonly Uint8Array[] {
@@ -264,6 +267,7 @@ export const HeartbeatResponse = {
     let sessionMs_: number = 0;
     let revision_: Revision = 0 as Revision;
     let term_: Term = 0 as Term;
+    let wallMs_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -275,11 +279,12 @@ export const HeartbeatResponse = {
         case 56: sessionMs_ = reader.uint32(); break;
         case 64: revision_ = branded(makeRevision, whole(reader, 'uint64', 'revision'), 'revision'); break;
         case 72: term_ = branded(makeTerm, whole(reader, 'uint64', 'term'), 'term'); break;
+        case 80: wallMs_ = whole(reader, 'uint64', 'wall_ms'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_ };
+    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_, wallMs: wallMs_ };
   },
   decode(bytes: Uint8Array): HeartbeatResponse {
     return guarded('HeartbeatResponse', bytes, (reader) => HeartbeatResponse.read(reader, reader.len));
