@@ -37,6 +37,8 @@ for (const name of ['SIGINT', 'SIGTERM'] as const)
 process.on('SIGHUP', () => {
   if (process.argv[2] !== 'server') stop.abort('SIGHUP');
 });
+// Other servers reopen their logs at this one. Node would open its debugger, to every user of the machine.
+process.on('SIGUSR1', () => undefined);
 // A node that another process runs goes with it, also where that one was killed and could not say so.
 process.once('disconnect', () => stop.abort('disconnect'));
 process.channel?.unref();

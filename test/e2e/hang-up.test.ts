@@ -1,4 +1,4 @@
-/** Goal: a closed terminal, or a signal that was meant for the certificates, ends nothing abruptly. */
+/** Goal: a closed terminal, or a signal that was meant for certificates or log files, does no harm. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -20,31 +20,36 @@ it('a node without TLS goes on after SIGHUP', async () => {
   }
 });
 
-it('a node goes on after a SIGHUP that comes while its code is loaded', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
-  const atFirstListener = `process.on('newListener', function send(name) {
+const early = ['SIGHUP', 'SIGUSR1'];
+it.each(early)(
+  'a node takes no notice of a %s that comes while its code is loaded',
+  async (signal) => {
+    const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
+    const atFirstListener = `process.on('newListener', function send(name) {
     if (name !== 'SIGHUP') return;
     process.off('newListener', send);
-    process.nextTick(() => process.kill(process.pid, name));
+    process.nextTick(() => process.kill(process.pid, '${signal}'));
   });`;
-  const preload = `--import=data:text/javascript,${encodeURIComponent(atFirstListener)}`;
-  const ports = ['listen', 'peer-listen', 'http-listen'].map((name) => `--${name}=127.0.0.1:0`);
-  const words = [preload, builtCommand, 'server', '--data', data, ...ports];
-  const server = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
-  const ended = once(server, 'close');
-  try {
-    let log = '';
-    for await (const chunk of server.stderr) {
-      log += String(chunk);
-      if (log.includes('lease-held')) break;
+    const preload = `--import=data:text/javascript,${encodeURIComponent(atFirstListener)}`;
+    const ports = ['listen', 'peer-listen', 'http-listen'].map((name) => `--${name}=127.0.0.1:0`);
+    const words = [preload, '--inspect-port=0', builtCommand, 'server', '--data', data, ...ports];
+    const server = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
+    const ended = once(server, 'close');
+    try {
+      let log = '';
+      for await (const chunk of server.stderr) {
+        log += String(chunk);
+        if (log.includes('lease-held')) break;
+      }
+      expect(log).toContain('lease-held');
+      expect(log).not.toContain('Debugger');
+    } finally {
+      server.kill('SIGKILL');
+      await ended;
+      await rm(data, { recursive: true });
     }
-    expect(log).toContain('lease-held');
-  } finally {
-    server.kill('SIGKILL');
-    await ended;
-    await rm(data, { recursive: true });
-  }
-});
+  },
+);
 
 it('a development cluster whose terminal closes stops in order', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
