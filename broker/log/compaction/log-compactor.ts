@@ -95,11 +95,17 @@ export async function compactLog(
   let bounded = { ...request, highWatermark: life.state.highWatermark };
   let kind: Ending = 'nothing-due';
   for (;;) {
+    const { cuts } = life;
     const ending = await onePass(life, bounded, sheet).catch((caught: unknown) =>
       endingOf(life, sheet, caught),
     );
     if (ending === 'nothing-due') break;
     kind = ending;
+    // A file that is cut while it is read ends early too. What is really bad, the next pass meets.
+    if (ending === 'damaged' && (life.isCutting || life.cuts !== cuts)) {
+      kind = 'changed';
+      sheet.damage = undefined;
+    }
     if (ending !== 'done') break;
     // A replica that was added since the request may have copied what this pass removed, and needs the marks.
     bounded = { ...bounded, mayDropMarks: false };

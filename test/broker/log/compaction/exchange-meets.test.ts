@@ -97,6 +97,22 @@ test('a pass does not put its file in the place of equal segments that came afte
   expect(batch?.records[0]).toMatchObject({ offset: 0, key: 'w', value: 'v0' });
 });
 
+test('a pass does not take a segment that is cut while it reads for damaged', async () => {
+  const world = await ofOneKey(20);
+  let reads = 0;
+  const hanging = world.disk.faults.add(
+    ({ kind, path }) => kind === 'read' && path.endsWith('00.log') && reads++ === 0,
+    { kind: 'hang' },
+  );
+  const compacting = compact(world);
+  await world.settle(100);
+  expect(hanging.hitCount).toBe(1);
+
+  await world.run(world.log().truncateTo(offset(0), { keepAside: true }));
+  hanging.remove();
+  expect(await world.run(compacting)).toMatchObject({ kind: 'changed', damage: undefined });
+});
+
 test('a pass whose plan meets a deletion touches nothing above the watermark all the same', async () => {
   const world = await ofOneKey(25);
   // Without the stored indexes the plan reads the segments.
