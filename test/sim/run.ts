@@ -39,6 +39,7 @@ const { values } = toolOptions(usage, {
     deleting: { type: 'boolean', default: false },
     'going-back': { type: 'boolean', default: false },
     forgetting: { type: 'boolean', default: false },
+    unclean: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },
     workers: { type: 'string' },

@@ -32,6 +32,17 @@ it('controllers are recovered from one that is far behind, and nothing acknowled
   );
 }, 600_000);
 
+it('replicas that are behind are elected uncleanly, and only what they lacked is missed', async () => {
+  const reached = await runSeeds(1, 30, { variants: ['unclean'] });
+  expect(reached.get('committed-records-cut')).toBeGreaterThan(0);
+  expect(reached.get('reader POSITION_LOST')).toBeGreaterThan(0);
+}, 600_000);
+
+it('the same while records are deleted: no start of a lost history deletes new ones', async () => {
+  const reached = await runSeeds(1, 15, { variants: ['unclean', 'deleting'] });
+  expect(reached.get('unclean-election')).toBeGreaterThan(0);
+}, 600_000);
+
 /** The defects have tests of their own too: a change of timing gives a seed another story. */
 it.each([
   [2301, 'the answer to the proposal of another partition'],

@@ -5,6 +5,7 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { ReplicaChange, ReplicaChecker, SeenReplica } from '../cluster/replica-watch.ts';
 import { Violation } from '../world.ts';
+import { Losses } from './losses.ts';
 import type { CommittedPartitions } from './maximal-isr.ts';
 
 /** The latest process of a replica, and whether it is the one that the controllers trust. */
@@ -16,12 +17,17 @@ export interface KnownReplicas {
 export class Candidates implements ReplicaChecker {
   readonly #partitions: CommittedPartitions;
   readonly #replicas: KnownReplicas;
+  readonly #losses: Losses;
   /** By place: the highest watermark so far. */
   readonly #watermarks = new Map<string, number>();
 
-  constructor(partitions: CommittedPartitions, replicas: KnownReplicas) {
+  constructor(partitions: CommittedPartitions, replicas: KnownReplicas, losses = new Losses()) {
     this.#partitions = partitions;
     this.#replicas = replicas;
+    this.#losses = losses;
+    losses.onLoss((place, from) => {
+      this.#watermarks.set(place, Math.min(from, this.#watermarks.get(place) ?? 0));
+    });
   }
 
   changed({ replica, earlier }: ReplicaChange): void {
@@ -29,12 +35,13 @@ export class Candidates implements ReplicaChecker {
     const known = this.#watermarks.get(place) ?? 0;
     // A process that makes a replica anew has deleted the log, and nobody suspects it for that.
     const isMadeAnew = earlier?.start === replica.start;
-    if (replica.watermark <= known && !isMadeAnew) return;
-    const watermark = Math.max(known, replica.watermark);
+    const watermark = Math.max(known, this.#losses.kept(replica, replica.watermark));
+    if (watermark === known && !isMadeAnew) return;
     this.#watermarks.set(place, watermark);
     const committed = this.#partitions(place);
     // The round that a recovered quorum begins with asks everybody: its sets are known to be outdated.
     if (committed === undefined || committed.roundPurpose === 'operator') return;
+    if (this.#losses.isImpending(place, committed.uncleanEpoch)) return;
     for (const member of [...committed.isr, ...committed.elr]) {
       const candidate = this.#replicas.latest(place, member);
       if (candidate === undefined) continue;

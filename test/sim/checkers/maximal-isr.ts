@@ -10,7 +10,8 @@ import { Violation } from '../world.ts';
 export type CommittedPartition = Pick<
   PartitionState,
   'leader' | 'leaderEpoch' | 'isr' | 'elr' | 'roundPurpose'
->;
+> &
+  Partial<Pick<PartitionState, 'uncleanEpoch'>>;
 
 export type CommittedPartitions = (place: string) => CommittedPartition | undefined;
 

@@ -5,6 +5,7 @@
  */
 import type { ReplicaChange, ReplicaChecker, SeenReplica } from '../cluster/replica-watch.ts';
 import { Violation, type World } from '../world.ts';
+import { isFromBeforeLoss } from './losses.ts';
 
 /** Whether what a replica had stored is certain to be there after its process has ended. */
 type Survives = (replica: SeenReplica) => boolean;
@@ -20,7 +21,7 @@ export class OwnCuts implements ReplicaChecker {
 
   changed({ replica, before, earlier }: ReplicaChange): void {
     const { node, place, end } = replica;
-    const isUnclean = replica.driver.state.metadata?.uncleanEpoch !== undefined;
+    const isUnclean = isFromBeforeLoss(replica.driver.state);
     if (before !== undefined && end < before.end) this.#world.reach('log cut');
     if (before !== undefined && end < before.end && end < before.watermark && !isUnclean)
       throw new Violation(

@@ -10,6 +10,7 @@ import { World } from '../world.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { Candidates } from './candidates.ts';
 import { CommittedRecords } from './committed-records.ts';
+import { Losses } from './losses.ts';
 import { MaximalIsr } from './maximal-isr.ts';
 import { OneLeader } from './one-leader.ts';
 import { OwnCuts } from './own-cuts.ts';
@@ -36,6 +37,8 @@ function seen(node: number, over: Partial<SeenReplica> = {}): SeenReplica {
     watermark: 0,
     stored: over.end ?? 0,
     end: 0,
+    logStart: 0,
+    verifiedEpoch: state.verifiedEpoch,
     ...over,
   };
 }
@@ -113,7 +116,7 @@ describe('S2: whoever may be elected has all that was committed', () => {
 });
 
 describe('S12 and S24: what a replica had is not cut', () => {
-  const before = { role: replica().role, watermark: 5, stored: 7, end: 7 };
+  const before = { role: replica().role, watermark: 5, stored: 7, end: 7, logStart: 0 };
 
   it('holds for a cut down to the watermark', () => {
     const checker = new OwnCuts(new World(1), () => true);
@@ -172,9 +175,41 @@ describe('S9 and S1: who leads', () => {
   });
 });
 
+describe('what an unclean election loses', () => {
+  /** Begins to lead `epoch` with records of epoch 1 alone; the election of epoch 2 was unclean. */
+  const begins = (epoch: number, end: number, logStart = 0): ReplicaChange => {
+    const state = leader();
+    const { role, metadata } = state;
+    if (role.kind !== 'leader' || metadata === undefined) throw new Error('it leads');
+    state.role = { ...role, epoch: leaderEpoch(epoch), epochStart: offset(end) };
+    state.metadata = { ...metadata, uncleanEpoch: epoch > 1 ? leaderEpoch(2) : undefined };
+    state.verifiedEpoch = leaderEpoch(epoch);
+    state.log.history = [{ epoch: leaderEpoch(1), startOffset: offset(0) }];
+    return change(seen(1, { driver: { ...seen(1).driver, state }, end, logStart }));
+  };
+  /** Offset 9 is promised and lost, then 5 is promised. */
+  const thenLeads = (end: number, logStart: number) => () => {
+    const losses = new Losses();
+    const promised = new PromisedRecords(losses);
+    const tell = (one: ReplicaChange) => [losses, promised].forEach((to) => to.changed(one));
+    tell(begins(1, 0));
+    promised.acknowledged(place, 9);
+    tell(begins(2, 5));
+    expect([1, 2].map((epoch) => losses.lostFrom(place, epoch))).toEqual([5, Infinity]);
+    promised.acknowledged(place, 5);
+    tell(begins(3, end, logStart));
+  };
+
+  it('is forgiven, and nothing that is promised afterwards', () => {
+    expect(thenLeads(6, 0)).not.toThrow();
+    expect(thenLeads(5, 0)).toThrow('leader-has-promised');
+    expect(thenLeads(6, 6)).toThrow('promised-not-deleted');
+  });
+});
+
 describe('S8: the watermark', () => {
   const nobody = new Watermark({ latest: () => undefined });
-  const before = { role: replica().role, watermark: 5, stored: 7, end: 7 };
+  const before = { role: replica().role, watermark: 5, stored: 7, end: 7, logStart: 0 };
 
   it('is found above the log, and going back', () => {
     expect(() => nobody.changed(change(seen(1, { watermark: 8, end: 7 })))).toThrow('above');

@@ -4,6 +4,7 @@ import type { TopicImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Acknowledgements } from '../checkers/acknowledgements.ts';
 import type { CommittedRecords } from '../checkers/committed-records.ts';
+import type { Losses } from '../checkers/losses.ts';
 import type { PromisedRecords } from '../checkers/promised-records.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
 import type { CompactedPlan } from './extra-plans.ts';
@@ -23,6 +24,7 @@ const compactedNumber = 91;
 
 /** Checkers that are told what clients are told. */
 export interface ToldCheckers {
+  readonly losses: Losses;
   readonly committed: CommittedRecords;
   readonly promised: PromisedRecords;
   readonly acknowledgements: Acknowledgements;
@@ -30,6 +32,7 @@ export interface ToldCheckers {
 
 export class ClusterClients {
   readonly ledger: Ledger;
+  readonly losses: Losses;
   readonly seen = new SeenRecords();
   readonly writers: readonly SimWriter[];
   readonly readers: readonly SimReader[];
@@ -47,9 +50,10 @@ export class ClusterClients {
   constructor(cluster: SimCluster, swarm: ClusterSwarm, checkers: ToldCheckers) {
     this.#cluster = cluster;
     this.#swarm = swarm;
-    const onPromised: OnPromised = (place, offset, acks) => {
-      const [topic = '', partition = ''] = place.split('/');
-      const where = `${this.#topicIds.get(topic)}/${partition}`;
+    this.losses = checkers.losses;
+    const onPromised: OnPromised = (place, offset, acks, epoch) => {
+      const where = this.#withTopicId(place);
+      if (offset >= checkers.losses.lostFrom(where, epoch)) return;
       checkers.promised.acknowledged(where, offset);
       const problem = checkers.acknowledgements.acknowledged(where, offset, acks);
       if (problem !== undefined) cluster.world.fail('acknowledgements', problem);
@@ -71,6 +75,7 @@ export class ClusterClients {
         readFrom,
         seen: this.seen,
         watermark,
+        losses: this.losses,
       });
     });
     const topics = swarm.topics.map(({ name }) => name);
@@ -129,6 +134,12 @@ export class ClusterClients {
 
   stop(): void {
     for (const one of this.#all) one.stop();
+  }
+
+  /** `topic/partition` as the checkers call it. */
+  #withTopicId(place: string): string {
+    const [topic = '', partition = ''] = place.split('/');
+    return `${this.#topicIds.get(topic)}/${partition}`;
   }
 
   get #all(): readonly { run(): Promise<void>; stop(): void }[] {

@@ -57,6 +57,12 @@ export interface GroupPlan {
   readonly lifeMs: number;
 }
 
+export interface UncleanPlan {
+  readonly rounds: number;
+  /** Who is away may lose its disk; with `unclean.recovery=longest` that needs no operator. */
+  readonly losesDisks: boolean;
+}
+
 export interface ClusterSwarm extends ExtraPlans {
   readonly roles: readonly ('broker,controller' | 'broker' | 'controller')[];
   readonly faults: readonly ClusterFaultKind[];
@@ -85,6 +91,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly losesQuorum?: boolean;
   /** Amid the faults the controllers are lost, and recovered from what one of them had so long before. */
   readonly forgetsMs?: number;
+  /** Amid the faults replicas that are behind are elected uncleanly. */
+  readonly unclean?: UncleanPlan;
   /** Records are deleted meanwhile: replicas may begin at different offsets. */
   readonly deletesRecords?: boolean;
   /** Page caches are lost, earlier copies of disks put back, and topics change when they flush. */

@@ -39,6 +39,9 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
     if (told === undefined) continue;
     const { ledger } = told;
     const place = `${told.name}/${state.partition}`;
+    const lostFrom = (epoch: number): number =>
+      clients.losses.lostFrom(`${topic.topicId}/${state.partition}`, epoch);
+    ledger.forgive(place, lostFrom);
     const logs: ReadLog[] = [];
     for (const node of state.replicas) {
       const driver = cluster.replica(node, topic.topicId, state.partition);
@@ -69,7 +72,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
     }
     for (const log of logs) {
       judge(place, log, ledger);
-      expectSeen(place, log.found, seen);
+      expectSeen(place, log.found, seen, lostFrom);
     }
     if (!isHalted) expectEqual(place, logs);
   }
@@ -78,11 +81,12 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
 /** Of what no replica has deleted each has the same. */
 function expectEqual(place: string, logs: readonly ReadLog[]): void {
   const from = Math.max(...logs.map(({ start }) => start));
-  const counts = logs.map(({ found }) => found.filter(({ offset: at }) => at >= from).length);
-  if (new Set(counts).size > 1)
+  const shared = logs.map(({ found }) => found.filter(({ offset: at }) => at >= from));
+  const counts = shared.map(({ length }) => length);
+  if (new Set(shared.map((found) => JSON.stringify(found))).size > 1)
     throw new Violation(
       'replicas-agree',
-      `${place}: from ${from} on there are ${counts.join(', ')}`,
+      `${place}: from ${from} on they differ, with ${counts.join(', ')} records`,
     );
 }
 
@@ -167,10 +171,15 @@ function judge(place: string, { node, found, start }: ReadLog, ledger: Ledger): 
 }
 
 /** S16: what was read once is there for ever. */
-function expectSeen(place: string, found: readonly KeyedRecord[], seen: SeenRecords): void {
+function expectSeen(
+  place: string,
+  found: readonly KeyedRecord[],
+  seen: SeenRecords,
+  lostFrom: (epoch: number) => number,
+): void {
   const values = new Map(found.map((record) => [record.offset, record.value]));
-  for (const [at, value] of seen.values.get(place) ?? [])
-    if (values.get(at) !== value)
+  for (const [at, { value, epoch }] of seen.values.get(place) ?? [])
+    if (values.get(at) !== value && at < lostFrom(epoch))
       throw new Violation('reads-are-kept', `${place}: ${name(value)} was read at ${at}`);
 }
 

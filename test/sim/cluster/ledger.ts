@@ -17,6 +17,8 @@ export interface SentRecord {
   readonly acks: Acks;
   fate: Fate;
   offset: number | undefined;
+  /** Of the record at that offset. */
+  epoch?: number | undefined;
   /** Of the topic that its receipt names. */
   topicId: string | undefined;
 }
@@ -27,12 +29,12 @@ export function mayBeAt(record: SentRecord, place: string): boolean {
 }
 
 /** Told of each record that has to survive: `topic/partition`, its offset and the level. */
-export type OnPromised = (place: string, offset: number, acks: Acks) => void;
+export type OnPromised = (place: string, offset: number, acks: Acks, epoch: number) => void;
 
 export class Ledger {
   readonly records = new Map<string, SentRecord>();
   /** Acknowledged at a level that survives faults, in the order of the acknowledgements. */
-  readonly promised: SentRecord[] = [];
+  promised: SentRecord[] = [];
   acknowledged = 0;
   readonly #onPromised: OnPromised;
 
@@ -51,6 +53,23 @@ export class Ledger {
     record.offset = offset;
     if (record.acks === 'leader' || isDegraded) return;
     this.promised.push(record);
-    this.#onPromised(record.place, offset, record.acks);
+    this.#onPromised(record.place, offset, record.acks, record.epoch ?? 0);
+  }
+
+  /**
+   * Takes back the promises that unclean elections have cost. A replica that was being copied may also lack a record of
+   * a key that only a lost one had replaced.
+   */
+  forgive(place: string, lostFrom: (epoch: number) => number): void {
+    const lost = [...this.records.values()].filter(
+      ({ offset = -1, epoch = 0, ...record }) =>
+        record.place === place && offset >= lostFrom(epoch),
+    );
+    const isReplaced = ({ key, number, epoch = 0, ...record }: SentRecord): boolean =>
+      key !== undefined &&
+      record.place === place &&
+      lostFrom(epoch) < Infinity &&
+      lost.some((later) => later.key === key && later.number > number);
+    this.promised = this.promised.filter((record) => !lost.includes(record) && !isReplaced(record));
   }
 }

@@ -29,12 +29,16 @@ export interface SeenReplica {
   watermark: number;
   stored: number;
   end: number;
+  logStart: number;
+  verifiedEpoch: number;
 }
 
 export interface ReplicaChange {
   readonly replica: SeenReplica;
   /** As it was before; undefined: it was not there. */
-  readonly before: Pick<SeenReplica, 'role' | 'watermark' | 'stored' | 'end'> | undefined;
+  readonly before:
+    | Pick<SeenReplica, 'role' | 'watermark' | 'stored' | 'end' | 'logStart'>
+    | undefined;
   /** The replica in the process before, when a new process is seen first and its disk is the same. */
   readonly earlier: SeenReplica | undefined;
 }
@@ -88,14 +92,18 @@ export class ReplicaWatch implements Checker {
       seen.watermark === state.watermark &&
       seen.stored === state.log.stored &&
       seen.end === state.log.end &&
+      seen.logStart === driver.log.startOffset &&
+      seen.verifiedEpoch === state.verifiedEpoch &&
       seen.role === state.role;
     if (isSame) return;
-    const { role, watermark, stored, end } = seen;
-    const before = { role, watermark, stored, end };
+    const { role, watermark, stored, end, logStart } = seen;
+    const before = { role, watermark, stored, end, logStart };
     seen.role = state.role;
     seen.watermark = state.watermark;
     seen.stored = state.log.stored;
     seen.end = state.log.end;
+    seen.logStart = driver.log.startOffset;
+    seen.verifiedEpoch = state.verifiedEpoch;
     for (const checker of this.#checkers)
       checker.changed({ replica: seen, before, earlier: undefined });
   }
@@ -113,6 +121,8 @@ export class ReplicaWatch implements Checker {
       watermark: state.watermark,
       stored: state.log.stored,
       end: state.log.end,
+      logStart: driver.log.startOffset,
+      verifiedEpoch: state.verifiedEpoch,
     };
     const key = `${replica.place}@${id}`;
     const earlier = this.#last.get(key);

@@ -156,6 +156,7 @@ export class SimWriter {
       const receipt = await this.#producer?.send({ topic, partition, key, value }, { acks });
       if (receipt === undefined) throw new HighwaterError('CLOSED', 'no producer');
       record.topicId = receipt.topicId;
+      record.epoch = receipt.leaderEpoch;
       this.#ledger.acknowledge(record, Number(receipt.offset), receipt.isDegraded);
       world.note(`ack ${value.split(' ', 1)[0]} ${acks} ${record.place} ${receipt.offset}`);
       world.reach(`ack ${acks}`);

@@ -15,6 +15,7 @@ import { forgetAndRecover } from './forgetting.ts';
 import { addLostVoters, loseAndRecoverQuorum } from './lost-quorum.ts';
 import { nothingLeftOut, type Reduction, reduceSwarm } from './reduction.ts';
 import { SimCluster } from './sim-cluster.ts';
+import { UncleanOperator } from './unclean.ts';
 import { type Variant, variantNames, variants } from './variants.ts';
 import { watchCluster } from './watched-cluster.ts';
 
@@ -27,6 +28,7 @@ export interface ClusterRunOptions {
 
 const formMs = 40_000;
 const safetyMs = 6_000;
+const uncleanMs = 300_000;
 /** Every fourth seed goes on until nothing moves any more. */
 const calmEvery = 4;
 
@@ -47,15 +49,18 @@ export async function simulateCluster(
     const faults = new ClusterFaults(cluster, reduction.faults);
     void faults.run();
     if (swarm.forgetsMs !== undefined) await forgetAndRecover(cluster, swarm.forgetsMs);
-    await world.time.advance(safetyMs);
+    const unclean = swarm.unclean && new UncleanOperator(cluster, swarm.unclean);
+    if (unclean === undefined) await world.time.advance(safetyMs);
+    else await world.time.complete(unclean.run(), uncleanMs);
     faults.heal();
+    void unclean?.electWhereHalted();
     if (swarm.losesQuorum === true) await loseAndRecoverQuorum(cluster);
     if (world.reached.has('quorum recovered')) await addLostVoters(cluster);
     const mayHalt = (): boolean =>
       swarm.isOverBudget ||
       world.reached.has('log-tail-cut') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
-    await converge(cluster, clients, mayHalt);
+    await converge(cluster, clients, () => unclean === undefined && mayHalt());
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);
   } catch (caught) {

@@ -5,6 +5,7 @@ import type { ClusterSwarm } from './cluster-swarm.ts';
 import { deletingRecords } from './deleting.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
+import { uncleanElections } from './unclean.ts';
 
 interface Reshaping {
   readonly does: string;
@@ -24,6 +25,10 @@ export const variants = {
   forgetting: {
     does: 'the controllers are lost amid the faults, and recovered from one that is far behind',
     reshape: (swarm, random) => forgettingQuorum(swarm, random.fork('forgetting')),
+  },
+  unclean: {
+    does: 'replicas that are behind are elected uncleanly: only what they lacked may be lost',
+    reshape: (swarm, random) => uncleanElections(swarm, random.fork('unclean')),
   },
 } as const satisfies Record<string, Reshaping>;
 

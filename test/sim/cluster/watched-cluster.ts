@@ -6,6 +6,7 @@ import { Candidates } from '../checkers/candidates.ts';
 import { CommittedRecords } from '../checkers/committed-records.ts';
 import { Deletions } from '../checkers/deletions.ts';
 import { Leases } from '../checkers/leases.ts';
+import { Losses } from '../checkers/losses.ts';
 import { MaximalIsr } from '../checkers/maximal-isr.ts';
 import { Metadata } from '../checkers/metadata.ts';
 import { OneLeader } from '../checkers/one-leader.ts';
@@ -21,14 +22,17 @@ import type { SimCluster } from './sim-cluster.ts';
 export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldCheckers {
   const { world } = cluster;
   const metadata = new Metadata(world, cluster);
+  const losses = new Losses();
+  const isRewritten = (place: string): boolean => {
+    if (swarm.deletesRecords === true) return true;
+    const [id = ''] = place.split('/');
+    return cluster.image.topics.get(topicId(id))?.settings.compacts ?? false;
+  };
   const told = {
-    committed: new CommittedRecords(world, (place) => {
-      if (swarm.deletesRecords === true) return true;
-      const [id = ''] = place.split('/');
-      return cluster.image.topics.get(topicId(id))?.settings.compacts ?? false;
-    }),
-    promised: new PromisedRecords(),
-    acknowledgements: new Acknowledgements(swarm.survivesLostDisk ? 2 : 1),
+    losses,
+    committed: new CommittedRecords(world, isRewritten, losses),
+    promised: new PromisedRecords(losses),
+    acknowledgements: new Acknowledgements(swarm.survivesLostDisk ? 2 : 1, losses),
   };
   const partitions = (place: string) => metadata.partition(place);
   // Where topics change between the two, it may have been in the page cache and say so no more.
@@ -55,13 +59,18 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
   const watch = new ReplicaWatch(
     cluster,
     (self) => [
+      ...(swarm.unclean === undefined ? [] : [losses]),
       new OneLeader(world),
-      new Watermark(self, (...replica) => metadata.wasMovedAfter(...replica)),
+      new Watermark(self, (...replica) => metadata.wasMovedAfter(...replica), losses),
       new MaximalIsr(partitions),
-      new Candidates(partitions, {
-        latest: (place, node) => self.latest(place, node),
-        isRegistered,
-      }),
+      new Candidates(
+        partitions,
+        {
+          latest: (place, node) => self.latest(place, node),
+          isRegistered,
+        },
+        losses,
+      ),
       new OwnCuts(world, survives),
       told.acknowledgements,
       told.committed,
