@@ -2,12 +2,13 @@
  * The time by which things expire: this node's clock, as far as that of another node confirms it. One clock that is a
  * week ahead would else delete a week's records, and the other replicas follow it as soon as its node leads (rule B2.11).
  *
- * The others are the controllers, which tell their time with each answer to a heartbeat. Who has heard none, as the only
- * node, believes itself. A clock that is behind only keeps things for longer.
+ * The others are the controllers, which tell their time with each answer to a heartbeat. A clock that is behind only keeps
+ * things for longer.
  */
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import { OtherClocks } from './core/other-clocks.ts';
 
 /** What a controller's clock showed, at some moment since this node has asked. */
 export interface ToldTime {
@@ -24,8 +25,7 @@ export class ClusterTime {
   readonly #self: NodeId;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** Each clock less the monotonic one here: it goes on while its node is not heard, whatever this node's is set to. */
-  readonly #origins = new Map<NodeId, number>();
+  readonly #others = new OtherClocks();
   readonly #apart = new Set<NodeId>();
 
   constructor(self: NodeId, machine: { readonly clock: Clock; readonly logger: Logger }) {
@@ -36,15 +36,13 @@ export class ClusterTime {
 
   /** Milliseconds since 1970. */
   confirmed(): number {
-    const own = this.#clock.wall();
-    if (this.#origins.size === 0) return own;
-    return Math.min(own, Math.floor(this.#clock.now() + Math.max(...this.#origins.values())));
+    return this.#others.confirmed(this.#clock.wall(), this.#clock.now());
   }
 
   heard({ from, wallMs, askedMs }: ToldTime): void {
     if (from === this.#self) return;
     const nowMs = this.#clock.now();
-    this.#origins.set(from, wallMs - nowMs);
+    this.#others.hear(from, wallMs, nowMs);
     const aheadMs = this.#clock.wall() - wallMs;
     // The answer may be as old as the question.
     this.#tell(from, aheadMs, aheadMs < -apartMsMax || aheadMs > apartMsMax + nowMs - askedMs);

@@ -39,6 +39,15 @@ it('goes on while nobody is heard, and does not jump with the own clock', async 
   expect(heldBackMs()).toBe(hourMs);
 });
 
+it('is not confirmed by a clock that was ahead when its node went down', async () => {
+  const { time, clock, hear, heldBackMs } = nodeOne();
+  hear(2, 2 * hourMs);
+  await time.advance(hourMs);
+  hear(3, 0);
+  clock.jumpWall(hourMs);
+  expect(heldBackMs()).toBe(hourMs);
+});
+
 it('tells once of clocks that differ, and not of an answer that has waited', async () => {
   const { time, told, hear } = nodeOne();
   await time.advance(hourMs);
