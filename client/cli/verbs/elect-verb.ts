@@ -38,15 +38,17 @@ export const clusterElectVerb: Verb = {
       });
       const takesAny = leader === undefined && input.has('unclean');
       const wanted = leader ?? (takesAny ? before?.leader : before?.replicas[0]);
-      const isPreview = input.has('dry-run') && before?.leader === undefined;
-      if (isPreview || candidates.length > 0) tellCandidates(input, target, before, candidates);
-      else if (input.has('dry-run')) tellHandOver(input, target, before, { wanted, hindrance });
-      else if (takesAny) await tellLeader(client, target, input, candidates);
-      else if (wanted !== before?.leader) return awaitHandOver(client, target, wanted, input);
-      else input.output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
-      // The table is that of the dry run: by itself it does not say that the loss was accepted.
-      if (candidates.length > 0 && !input.has('dry-run'))
-        await tellLeader(client, target, input, candidates);
+      if (input.has('dry-run')) {
+        if (candidates.length > 0 || before?.leader === undefined) {
+          tellCandidates(input, candidates);
+          tellSilent(input, target, before, candidates);
+        } else tellHandOver(input, target, before, { wanted, hindrance });
+        return exitCodes.done;
+      }
+      if (candidates.length === 0 && !takesAny && wanted !== before?.leader)
+        return awaitHandOver(client, target, wanted, input);
+      tellCandidates(input, candidates);
+      await tellLeader(client, target, input, candidates);
       return exitCodes.done;
     }),
 };
@@ -82,7 +84,7 @@ function checkElection(
     input.output.note(`node ${wanted} is not in sync; waiting until it is`);
 }
 
-/** Without candidates there was a leader already. */
+/** The table of candidates does not say that the loss was accepted. Without any there was a leader already. */
 async function tellLeader(
   client: Client,
   { topic, partition }: PartitionRef,
@@ -105,21 +107,24 @@ async function tellLeader(
   );
 }
 
+function tellCandidates({ output }: VerbInput, candidates: readonly LossPreviewInfo[]): void {
+  if (candidates.length === 0) return;
+  output.rows(
+    ['node', 'verifiedEpoch', 'storedEnd', 'recordsLostAtLeast', 'suspect', 'why'],
+    candidates.map((candidate) => ({ ...candidate })),
+  );
+}
+
 /** What each would lack is counted among those that have answered: the others may have more than all of them. */
-function tellCandidates(
-  input: VerbInput,
+function tellSilent(
+  { output }: VerbInput,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   candidates: readonly LossPreviewInfo[],
 ): void {
-  if (candidates.length > 0)
-    input.output.rows(
-      ['node', 'verifiedEpoch', 'storedEnd', 'recordsLostAtLeast', 'suspect', 'why'],
-      candidates.map((candidate) => ({ ...candidate })),
-    );
   const silent = before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
-  if (silent.length === 0 || !input.has('dry-run')) return;
-  input.output.note(
+  if (silent.length === 0) return;
+  output.note(
     `${topic}/${partition} has no leader, and node ${silent.join(', ')} has not answered: what is only there is not counted, and an unclean election loses it.`,
   );
 }
