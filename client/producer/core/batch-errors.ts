@@ -30,7 +30,7 @@ export function deadlineError(batch: QueuedBatch<unknown>): HighwaterError {
 export function sequenceLostError({ failure }: QueuedBatch<unknown>): HighwaterError {
   return new HighwaterError(
     failure?.code ?? 'LEADERSHIP_LOST',
-    'an attempt may be written, and the leader no longer knows what came before it: it is not sent again, since it could be there twice',
+    'an attempt may be written, and the leader could no longer tell a repeat of it from a new batch: it is not sent again, since it could be there twice',
     { outcome: 'maybe-written', ...(failure && { facts: failure.facts, cause: failure }) },
   );
 }
