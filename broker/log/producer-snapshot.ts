@@ -14,8 +14,8 @@
  */
 
 import { crc32c } from '../../proto/wire/crc32c.ts';
-import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
-import { isWhole } from './core/packed-producers.ts';
+import { writeInt64 } from '../../proto/wire/int64.ts';
+import { isWhole, vouchedInt64 } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 
 const version = 1;
@@ -41,10 +41,9 @@ export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   if (crc32c(bytes.subarray(0, end)) !== bytes.readUInt32BE(end)) return undefined;
   const producers = { count: bytes.readUInt32BE(17), bytes: bytes.subarray(headBytes, end) };
   if (!isWhole(producers)) return undefined;
-  // The checksum has vouched for the bytes, and only safe integers were written.
   return {
-    endOffset: readInt64(bytes, 1) ?? -1,
-    largestTimestamp: readInt64(bytes, 9) ?? -1,
+    endOffset: vouchedInt64(bytes, 1),
+    largestTimestamp: vouchedInt64(bytes, 9),
     producers,
   };
 }

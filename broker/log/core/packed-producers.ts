@@ -75,8 +75,8 @@ export function entryAt(bytes: Buffer, at: number): ProducerEntry {
     batches.push({
       firstSequence: bytes.readInt32BE(batch),
       lastSequence: bytes.readInt32BE(batch + 4),
-      baseOffset: int64(bytes, batch + 8),
-      lastOffset: int64(bytes, batch + 16),
+      baseOffset: vouchedInt64(bytes, batch + 8),
+      lastOffset: vouchedInt64(bytes, batch + 16),
     });
   }
   return {
@@ -92,14 +92,14 @@ export function entryEnd(bytes: Buffer, at: number): number {
 }
 
 export function producerIdAt(bytes: Buffer, at: number): number {
-  return int64(bytes, at);
+  return vouchedInt64(bytes, at);
 }
 
 export function lastTimestampAt(bytes: Buffer, at: number): number {
-  return int64(bytes, at + 10);
+  return vouchedInt64(bytes, at + 10);
 }
 
 /** A checksum has vouched for the bytes, and only safe integers were written. */
-function int64(bytes: Buffer, at: number): number {
+export function vouchedInt64(bytes: Buffer, at: number): number {
   return readInt64(bytes, at) ?? -1;
 }
