@@ -94,7 +94,7 @@ export const verbs: readonly LazyVerb[] = [
   },
   {
     name: 'cluster elect',
-    summary: 'Elect another leader of a partition.',
+    summary: 'Elect another leader of a partition, or of all that have none.',
     load: async () => (await import('../../client/cli/verbs/elect-verb.ts')).clusterElectVerb,
   },
   {

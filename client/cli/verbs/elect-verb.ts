@@ -5,53 +5,73 @@ import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
 import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { belowMinimum } from './below-minimum.ts';
 import { partitionArgument } from './cluster-verbs.ts';
+import { candidateColumns, electLeaderless } from './elect-leaderless.ts';
 
 /** A hand-over takes some milliseconds; where the leader hangs in it, as long as a broker's session. */
 const handOverMsMax = 10_000;
 const lookEveryMs = 100;
 
 export const clusterElectVerb: Verb = {
-  positionals: ['<topic/partition>'],
+  positionals: ['[topic/partition]'],
   options: [
     { name: 'leader', value: 'NODE', meaning: 'Who is to lead (default the preferred replica).' },
     { name: 'dry-run', meaning: 'Only show what each replica would lack.' },
     { name: 'unclean', meaning: 'Accept the loss that --dry-run shows.' },
+    {
+      name: 'leaderless',
+      meaning: 'All partitions without a leader, or those of the topic that is named.',
+    },
+    {
+      name: 'without',
+      value: 'NODE,…',
+      meaning: 'With --leaderless: nodes that are lost for good, and not waited for.',
+    },
     ...clusterOptions,
   ],
   examples: [
     'highwater cluster elect orders/3',
     'highwater cluster elect orders/3 --leader 2',
     'highwater cluster elect orders/3 --leader 2 --unclean --dry-run',
+    'highwater cluster elect --leaderless --dry-run',
+    'highwater cluster elect orders --leaderless --without 1,3 --unclean',
   ],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const target = partitionArgument(input);
-      const leader = wholeNumber(input, 'leader', 1);
-      const before = await partitionOf(client, target, input);
-      checkElection(input, target, before, leader);
-      const { candidates, hindrance } = await client.admin.elect(target, {
-        unclean: input.has('unclean'),
-        dryRun: input.has('dry-run'),
-        signal: input.signal,
-        ...(leader === undefined ? {} : { leader }),
-      });
-      const takesAny = leader === undefined && input.has('unclean');
-      const wanted = leader ?? (takesAny ? before?.leader : before?.replicas[0]);
-      if (input.has('dry-run')) {
-        if (candidates.length > 0 || before?.leader === undefined) {
-          tellCandidates(input, candidates);
-          tellSilent(input, target, before, candidates);
-        } else tellHandOver(input, target, before, { wanted, hindrance });
-        return exitCodes.done;
-      }
-      if (candidates.length === 0 && !takesAny && wanted !== before?.leader)
-        return awaitHandOver(client, target, wanted, input);
-      tellCandidates(input, candidates);
-      await tellLeader(client, target, input, candidates);
-      return exitCodes.done;
-    }),
+  run(input) {
+    if (input.has('leaderless')) return electLeaderless(input);
+    if (input.positionals.length === 0)
+      throw new UsageError('give topic/partition, or --leaderless');
+    if (input.has('without')) throw new UsageError('--without goes with --leaderless');
+    return withClient(input, (client) => electOne(client, input));
+  },
 };
+
+async function electOne(client: Client, input: VerbInput): Promise<number> {
+  const target = partitionArgument(input);
+  const leader = wholeNumber(input, 'leader', 1);
+  const before = await partitionOf(client, target, input);
+  checkElection(input, target, before, leader);
+  const { candidates, hindrance } = await client.admin.elect(target, {
+    unclean: input.has('unclean'),
+    dryRun: input.has('dry-run'),
+    signal: input.signal,
+    ...(leader === undefined ? {} : { leader }),
+  });
+  const takesAny = leader === undefined && input.has('unclean');
+  const wanted = leader ?? (takesAny ? before?.leader : before?.replicas[0]);
+  if (input.has('dry-run')) {
+    if (candidates.length > 0 || before?.leader === undefined) {
+      tellCandidates(input, candidates);
+      tellSilent(input, target, before, candidates);
+    } else tellHandOver(input, target, before, { wanted, hindrance });
+    return exitCodes.done;
+  }
+  if (candidates.length === 0 && !takesAny && wanted !== before?.leader)
+    return awaitHandOver(client, target, wanted, input);
+  tellCandidates(input, candidates);
+  await tellLeader(client, target, input, candidates);
+  return exitCodes.done;
+}
 
 async function partitionOf(
   client: Client,
@@ -59,7 +79,7 @@ async function partitionOf(
   { signal }: VerbInput,
 ): Promise<PartitionInfo | undefined> {
   const { partitions } = await client.admin.describeTopic(topic, { signal });
-  return partitions.find((one) => one.partition === partition);
+  return partitions[partition];
 }
 
 /** A mistyped node is a mistake of usage; one that is not in sync yet is waited for, and so is a leader. */
@@ -91,26 +111,20 @@ async function tellLeader(
   { output, signal }: VerbInput,
   candidates: readonly LossPreviewInfo[],
 ): Promise<void> {
-  const { partitions, settings } = await client.admin.describeTopic(topic, { signal });
-  const state = partitions.find((one) => one.partition === partition);
+  const described = await client.admin.describeTopic(topic, { signal });
+  const state = described.partitions[partition];
   if (state?.leader === undefined) return;
   const leads = `node ${state.leader} leads ${topic}/${partition}`;
   if (candidates.length === 0) return output.say(`${leads} already`);
   output.say(`\n${leads} now`);
-  const asked = Number(settings.find(({ name }) => name === 'min.insync.replicas')?.value ?? 1);
-  const minimum = Math.min(asked, state.replicas.length);
-  // Those that have answered join by themselves.
-  const left = Math.max(candidates.length, state.isr.length);
-  if (left >= minimum) return;
-  output.note(
-    `${topic}/${partition} has ${left} of its replicas, fewer than min.insync.replicas (${minimum}): writes at acks=all are refused, and readers may not get all that is there, until more are in sync. Start a missing node, be it with an empty disk, or move a replica to another with highwater cluster reassign; highwater topic alter ${topic} --config min.insync.replicas=${left} goes on at once, with fewer copies of what is acknowledged.`,
-  );
+  const lack = belowMinimum(described, [{ state, answered: candidates.length }]);
+  if (lack !== undefined) output.note(lack);
 }
 
 function tellCandidates({ output }: VerbInput, candidates: readonly LossPreviewInfo[]): void {
   if (candidates.length === 0) return;
   output.rows(
-    ['node', 'verifiedEpoch', 'storedEnd', 'recordsLostAtLeast', 'suspect', 'why'],
+    candidateColumns,
     candidates.map((candidate) => ({ ...candidate })),
   );
 }
