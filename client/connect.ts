@@ -4,7 +4,12 @@ import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
 import { nodeClock } from '../proto/ports/node/node-clock.ts';
 import { nodeRandom } from '../proto/ports/node/node-random.ts';
 import type { RpcConnector } from '../proto/ports/rpc.ts';
-import { type ClientTls, GrpcConnector } from '../proto/rpc/grpc/connector.ts';
+import {
+  type ClientTls,
+  credentialsOf,
+  GrpcConnector,
+  isSameTls,
+} from '../proto/rpc/grpc/connector.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
 import type { ClientMachine } from './connection/broker-channels.ts';
 import { checkedOptions, checkNames, invalidRequest } from './connection/checked-input.ts';
@@ -12,8 +17,11 @@ import { withExpiry } from './connection/foreign-answer.ts';
 import { watchedConnector } from './connection/watched-connector.ts';
 
 export interface ConnectOptions extends ClientOptions {
-  /** Authority, own certificate and key; absent for plaintext. */
-  readonly tls?: ClientTls;
+  /**
+   * Authority, own certificate and key; absent for plaintext. A function is asked before each new connection, so that a
+   * client outlives its certificate.
+   */
+  readonly tls?: ClientTls | (() => ClientTls);
 }
 
 const names: Readonly<Record<keyof ConnectOptions, true>> = {
@@ -35,21 +43,19 @@ const warn: NonNullable<ClientMachine['warn']> = (text, about) => process.emitWa
 
 /** Connects to a cluster. Rejects with CONNECTION_LOST if no broker answers in time. */
 export async function connect(options: ConnectOptions): Promise<Client> {
-  const { tls } = checkedOptions(options, 'connect');
+  const { tls: given } = checkedOptions(options, 'connect');
   checkNames(options, names, 'connect');
-  if (tls !== undefined) checkTls(tls);
-  const grpc = new GrpcConnector({
-    clock: nodeClock,
-    ...(tls === undefined ? {} : { tls: () => tls }),
-  });
+  const tls = given === undefined ? undefined : tlsInForce(given);
+  const grpc = new GrpcConnector({ clock: nodeClock, ...(tls === undefined ? {} : { tls }) });
   // The connector takes null for none as well.
-  const certificate = tls?.certificate ?? undefined;
-  const connector = certificate === undefined ? grpc : namingExpiry(grpc, certificate);
+  const certificate = (): string | Buffer | undefined => tls?.().certificate ?? undefined;
+  const hasCertificate = certificate() !== undefined;
+  const connector = hasCertificate ? namingExpiry(grpc, certificate) : grpc;
   const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
   const machine = {
     clock: nodeClock,
     random: nodeRandom,
-    hasCertificate: certificate !== undefined,
+    hasCertificate,
     warn,
   };
   return openClient(
@@ -59,8 +65,13 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 }
 
 /** Only where a connection is refused: a broker that asks for no certificate does not mind an old one. */
-function namingExpiry(connector: RpcConnector, certificate: string | Buffer): RpcConnector {
+function namingExpiry(
+  connector: RpcConnector,
+  shown: () => string | Buffer | undefined,
+): RpcConnector {
   const expiredAt = (): Date | undefined => {
+    const certificate = shown();
+    if (certificate === undefined) return undefined;
     const end = new Date(new X509Certificate(certificate).validTo);
     return end.getTime() <= nodeClock.wall() ? end : undefined;
   };
@@ -85,10 +96,34 @@ function warningOfToken(connector: RpcConnector): RpcConnector {
   };
 }
 
+/** Files are read while they are replaced, one before the other: what cannot be used changes nothing, and is told once. */
+function tlsInForce(given: ClientTls | (() => ClientTls)): () => ClientTls {
+  const ask = typeof given === 'function' ? given : () => given;
+  let inForce = checkedTls(ask());
+  let isTold = false;
+  return () => {
+    try {
+      const tls = checkedTls(ask());
+      if (!isSameTls(tls, inForce)) credentialsOf(tls);
+      inForce = tls;
+      isTold = false;
+    } catch (caught) {
+      const text = `New connections use the certificates of before: ${String(caught)}`;
+      if (!isTold) warn(text, { code: 'HIGHWATER_TLS_NOT_RENEWED' });
+      isTold = true;
+    }
+    return inForce;
+  };
+}
+
 /** Node's own names for the same (ca, cert) would leave the system's authorities and no certificate in force. */
-function checkTls(tls: ClientTls): void {
-  const { certificate, key } = checkedOptions(tls, 'tls');
+function checkedTls(tls: ClientTls): ClientTls {
+  const { authority, certificate, key, serverName } = checkedOptions(tls, 'tls');
   checkNames(tls, tlsNames, 'tls');
   if ((certificate === undefined) !== (key === undefined))
     throw invalidRequest('tls: certificate and key go together');
+  // A promise has no names of its own, and would pass for the system's authorities.
+  if ('then' in tls) throw invalidRequest('tls: expected the certificates, and no promise of them');
+  // A copy: the function may give one object again and again, and change it.
+  return { authority, certificate, key, serverName };
 }

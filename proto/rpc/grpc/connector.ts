@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import { Channel, ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
+import { Channel, ChannelCredentials, type ChannelOptions, connectivityState } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
@@ -15,22 +15,29 @@ import { proveRopeSupport } from './rope-support.ts';
 /** What a client shows and trusts. PEM text or bytes. */
 export interface ClientTls {
   /** Authorities that may have signed the server's certificate; the system's if absent. */
-  readonly authority?: string | Buffer;
+  readonly authority?: string | Buffer | undefined;
   /** Own certificate chain and key, for servers that ask for one. */
-  readonly certificate?: string | Buffer;
-  readonly key?: string | Buffer;
+  readonly certificate?: string | Buffer | undefined;
+  readonly key?: string | Buffer | undefined;
   /** Name to expect in the server's certificate instead of the host of the address. */
-  readonly serverName?: string;
+  readonly serverName?: string | undefined;
 }
 
 export interface GrpcConnectorOptions {
   readonly clock: Clock;
   readonly logger?: Logger;
-  /** Called for each new channel, so that renewed certificates take effect. Absent: plaintext. */
+  /** Asked before each new connection, so that renewed certificates take effect. Absent: plaintext. */
   readonly tls?: () => ClientTls;
   /** HTTP/2 window of the answers; more than the default only where bulk flows one way. */
   readonly windowBytes?: number;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
+}
+
+/** A channel of the library, which makes all its connections with what it was given. */
+interface Dialled {
+  readonly channel: Channel;
+  readonly tls: ClientTls | undefined;
+  close(): void;
 }
 
 /** Opens channels over grpc-js. Every channel has a connection of its own. */
@@ -48,24 +55,46 @@ export class GrpcConnector implements RpcConnector {
 
   connect(address: string, purpose: string): RpcChannel {
     const { clock, tls, onInvariantViolation } = this.#options;
-    const settings = tls?.();
-    const credentials =
-      settings === undefined ? ChannelCredentials.createInsecure() : credentialsOf(settings);
-    omitAddressNames(credentials);
-    const channel = new Channel(address, credentials, this.#channelOptions(settings));
-    shareLookups(channel, this.#lookups);
-    const endConnections = followConnections(channel, clock);
+    let dialled = this.#dial(address, tls?.());
     return new CallChannel({
       address,
       clock,
       defects: { logger: this.#logger.with({ address, purpose }), onInvariantViolation },
-      open: (call, listener) => new GrpcClientTransport(channel, call, listener),
+      open: (call, listener) => {
+        dialled = this.#renewed(address, dialled);
+        return new GrpcClientTransport(dialled.channel, call, listener);
+      },
       closeConnection: () => {
-        channel.close();
-        endConnections();
+        dialled.close();
         return Promise.resolve();
       },
     });
+  }
+
+  #dial(address: string, tls: ClientTls | undefined): Dialled {
+    const credentials =
+      tls === undefined ? ChannelCredentials.createInsecure() : credentialsOf(tls);
+    omitAddressNames(credentials);
+    const channel = new Channel(address, credentials, this.#channelOptions(tls));
+    shareLookups(channel, this.#lookups);
+    const endConnections = followConnections(channel, this.#options.clock);
+    const close = (): void => {
+      channel.close();
+      endConnections();
+    };
+    return { channel, tls, close };
+  }
+
+  /** A connection that is open, or being made, stays: its calls are not to fail for a renewal. */
+  #renewed(address: string, dialled: Dialled): Dialled {
+    if (dialled.tls === undefined) return dialled;
+    const state = dialled.channel.getConnectivityState(false);
+    if (state === connectivityState.READY || state === connectivityState.CONNECTING) return dialled;
+    const tls = this.#options.tls?.() ?? dialled.tls;
+    if (isSameTls(tls, dialled.tls)) return dialled;
+    const next = this.#dial(address, tls);
+    dialled.close();
+    return next;
   }
 
   #channelOptions(tls: ClientTls | undefined): ChannelOptions {
@@ -99,8 +128,13 @@ const batchSlackBytes = 64 * 1024;
 const reconnectMsMin = 50;
 const reconnectMsMax = 1000;
 
-/** Throws INVALID_CONFIG for what is no PEM. */
-function credentialsOf({ authority, key, certificate }: ClientTls): ChannelCredentials {
+export function isSameTls(one: ClientTls, other: ClientTls): boolean {
+  const parts = ['authority', 'certificate', 'key', 'serverName'] as const;
+  return one === other || parts.every((part) => String(one[part]) === String(other[part]));
+}
+
+/** Throws INVALID_CONFIG for what is no PEM, and for the key of another certificate. */
+export function credentialsOf({ authority, key, certificate }: ClientTls): ChannelCredentials {
   const bytesOf = (pem: string | Buffer | undefined): Buffer | null =>
     typeof pem === 'string' ? Buffer.from(pem) : (pem ?? null);
   try {

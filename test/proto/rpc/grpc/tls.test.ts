@@ -154,6 +154,21 @@ describe('TLS', () => {
     expect(await ask(trusting)).toBe('CONNECTION_LOST not-written');
   });
 
+  it('keeps its connection where a client renews its certificate, and makes the next with the new one', async () => {
+    const clientAuthority = Buffer.concat([pem('authority'), pem('stranger-authority')]);
+    let tls = alice;
+    const connector = new GrpcConnector({ clock: realClock, tls: () => tls });
+    bed = new GrpcBed({ tls: { ...serverTls, clientAuthority } }, connector);
+    bed.server.unary(echo, async (_request, context) => text(context.certificateSubject ?? '-'));
+    const channel = await bed.start();
+    const who = () => channel.unary(echo, text('who'), { deadlineMs }).then(String, String);
+    expect(await who()).toContain('CN=alice');
+    tls = stranger;
+    expect(await who()).toContain('CN=alice');
+    bed.breakConnections();
+    await expect.poll(who).toBe(await ask(stranger));
+  });
+
   it('does not change whether clients need a certificate while it runs', async () => {
     await start(mutualTls);
     expect(() => bed.server.reloadTls(serverTls)).toThrow('without a restart');
