@@ -2,6 +2,9 @@
  * Where the replicas of new partitions go: leaders and replicas evenly over the brokers, the replicas of
  * one partition over as many racks as there are.
  *
+ * A broker is drained or down for a while, and the racks of a partition stay. So they count for more than
+ * who is there at present, once the partition has replicas enough to take writes.
+ *
  * Evenness inside the topic comes first, that of the whole cluster decides between equals: a broker that
  * has just joined gets its share of a new topic, not all of it. Deterministic: chance arrives as a number.
  *
@@ -13,11 +16,17 @@ import type { BrokerImage, MetadataImage } from '../../../proto/metadata/image.t
 import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import {
+  minInsyncReplicasOf,
+  semiSyncReplicasOf,
+  type TopicSettings,
+} from '../../../proto/model/topic-settings.ts';
 import { without } from './partition-step.ts';
 
 export interface PlacementRequest {
   readonly partitions: number;
   readonly replicationFactor: number;
+  readonly settings: TopicSettings;
   /** Partitions that the topic has already. */
   readonly existing: Iterable<PartitionState>;
   /** In [0, 1): where to begin among equals. */
@@ -27,7 +36,7 @@ export interface PlacementRequest {
 interface Candidate {
   readonly nodeId: NodeId;
   readonly rack: string;
-  /** 1: drained, 2: not serving. Taken only when there are not enough others before it. */
+  /** 1: drained, 2: not serving. Taken only for its rack, or when there are not enough others before it. */
   readonly reserve: 0 | 1 | 2;
   /** Order among equals; turned by the random number. */
   readonly rank: number;
@@ -58,14 +67,21 @@ export function placeReplicas(
   request: PlacementRequest,
 ): NodeId[][] {
   const candidates = candidatesOf(image, request);
+  const { settings, replicationFactor } = request;
+  const needed = Math.max(
+    minInsyncReplicasOf(settings, replicationFactor),
+    semiSyncReplicasOf(settings, replicationFactor),
+  );
+  const serving = candidates.filter(({ reserve }) => reserve < 2);
   const placed: NodeId[][] = [];
   for (let partition = 0; partition < request.partitions; partition++) {
     // The last partitions settle who has one more of the topic. Before them the load of the cluster would only
     // bring the same brokers together again and again.
     const isNearEnd = request.partitions - partition <= candidates.length;
     const chosen: Candidate[] = [];
-    while (chosen.length < request.replicationFactor) {
-      const next = least(candidates, chosen, isNearEnd);
+    while (chosen.length < replicationFactor) {
+      const isNeeded = chosen.length < Math.min(needed, serving.length);
+      const next = least(isNeeded ? serving : candidates, chosen, isNearEnd);
       if (next === undefined) break;
       if (chosen.length === 0) {
         next.leaders++;
@@ -140,7 +156,7 @@ function candidatesOf(
   return candidates;
 }
 
-/** The best next replica; a broker that does not serve never comes before one that does. */
+/** The best next replica. */
 function least(
   candidates: readonly Candidate[],
   chosen: readonly Candidate[],
@@ -160,17 +176,15 @@ function compare(
   chosen: readonly Candidate[],
   isNearEnd: boolean,
 ): number {
-  const byReserve = a.reserve - b.reserve;
-  if (byReserve !== 0) return byReserve;
+  const byPlace = rackShares(a, chosen) - rackShares(b, chosen) || a.reserve - b.reserve;
+  if (byPlace !== 0) return byPlace;
   const leader = chosen[0];
-  const byRole =
-    leader === undefined
-      ? a.leaders - b.leaders || a.clusterLeaders - b.clusterLeaders
-      : rackShares(a, chosen) - rackShares(b, chosen);
+  const byLead =
+    leader === undefined ? a.leaders - b.leaders || a.clusterLeaders - b.clusterLeaders : 0;
   // Who is still to lead gets a replica with that: as a follower too, it would end with one too many.
   const byEnd = isNearEnd ? a.clusterReplicas - b.clusterReplicas || b.leaders - a.leaders : 0;
   return (
-    byRole ||
+    byLead ||
     a.replicas - b.replicas ||
     byEnd ||
     (leader === undefined ? 0 : timesDeputy(a, leader) - timesDeputy(b, leader)) ||

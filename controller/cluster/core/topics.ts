@@ -59,11 +59,11 @@ export function decideCreateTopic(
   const fault = configFault(config, shape.replicationFactor) ?? full;
   if (fault !== undefined) return fault;
   if (request.validateOnly) return decided({ topicId });
+  const settings = readTopicSettings(config);
   const placed =
     request.assignment.length > 0
       ? request.assignment
-      : placeReplicas(image, { ...shape, existing: [], random: chance.random });
-  const settings = readTopicSettings(config);
+      : placeReplicas(image, { ...shape, settings, existing: [], random: chance.random });
   const partitions = placed.map((replicas, i) => freshPartition(image, { settings }, i, replicas));
   const event = {
     kind: 'topic-created',
@@ -104,6 +104,7 @@ export function decideAddPartitions(
   if (fault !== undefined) return fault;
   const placed = placeReplicas(image, {
     ...shape,
+    settings: topic.settings,
     existing: topic.partitions.values(),
     random,
   });

@@ -1,10 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { placeReplicas } from '../../../controller/cluster/core/placement.ts';
 import { takeAnswers } from '../../../controller/cluster/core/rounds.ts';
+import type { CreateTopic } from '../../../controller/cluster/core/topics.ts';
 import type { BrokerImage, MetadataImage } from '../../../proto/metadata/image.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { readTopicSettings } from '../../../proto/model/topic-settings.ts';
 import { DecisionWorld } from './decision-world.ts';
 
 /** A cluster whose brokers are in these racks. */
@@ -18,6 +21,7 @@ function racks(names: readonly string[]): MetadataImage {
   return { ...image, brokers };
 }
 
+const settings = readTopicSettings(new Map());
 const layouts = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { minLength: 1, maxLength: 9 });
 
 describe('placement', () => {
@@ -34,6 +38,7 @@ describe('placement', () => {
           const placed = placeReplicas(image, {
             partitions,
             replicationFactor,
+            settings,
             existing: [],
             random,
           });
@@ -63,6 +68,7 @@ describe('placement', () => {
         const placed = placeReplicas(racks(names), {
           partitions: 12,
           replicationFactor,
+          settings,
           existing: [],
           random: 0.3,
         });
@@ -90,10 +96,47 @@ describe('placement', () => {
 
   it('is the same for the same chance, and turns with it', () => {
     const image = racks(['a', 'b', 'c', 'd']);
-    const request = { partitions: 4, replicationFactor: 2, existing: [] };
+    const request = { partitions: 4, replicationFactor: 2, settings, existing: [] };
     const at = (random: number) => placeReplicas(image, { ...request, random });
     expect(at(0.1)).toEqual(at(0.1));
     expect(new Set([0, 0.25, 0.5, 0.75].map((random) => at(random)[0]?.[0])).size).toBe(4);
+  });
+});
+
+describe('a topic that is made while a rack is away', () => {
+  /** The racks of each partition, and how many of its replicas are in sync. Nodes 1 and 2 are in rack a. */
+  function madeWithout(how: 'fenced' | 'drained', names: string, request: Partial<CreateTopic>) {
+    const world = new DecisionWorld(names.split('').map((_, i) => i + 1));
+    world.image = racks(names.split(''));
+    for (const node of [1, 2]) {
+      if (how === 'fenced') world.heartbeat(node, { diskFailing: true });
+      else world.commit(decideIntent(world.image, nodeId(node), 'drain'));
+    }
+    const { partitions } = world.createTopic('orders', { partitions: 8, ...request });
+    const told = partitions.values().map(({ replicas, leader, isr }) => {
+      expect(leader).toBeGreaterThan(2);
+      const inRacks = replicas.map((node) => names[node - 1] ?? '').toSorted();
+      return `${inRacks.join('')} ${isr.length}`;
+    });
+    return [...new Set(told)];
+  }
+
+  it('has a replica there all the same', () => {
+    expect(madeWithout('fenced', 'aabbcc', {})).toEqual(['abc 2']);
+    expect(madeWithout('fenced', 'aabbb', {})).toEqual(['abb 2']);
+    expect(madeWithout('drained', 'aabbcc', {})).toEqual(['abc 3']);
+    expect(madeWithout('drained', 'aabb', { replicationFactor: 2 })).toEqual(['ab 2']);
+  });
+
+  it('has none there where it would then take no writes', () => {
+    for (const name of ['min.insync.replicas', 'semi.sync.replicas'])
+      expect(madeWithout('fenced', 'aabbb', { config: new Map([[name, '3']]) })).toEqual(['bbb 3']);
+    expect(madeWithout('fenced', 'aabb', { replicationFactor: 2 })).toEqual(['bb 2']);
+  });
+
+  it('has none on brokers that are away where no rack is gained by it', () => {
+    expect(madeWithout('fenced', 'aaaaa', {})).toEqual(['aaa 3']);
+    expect(madeWithout('fenced', 'aaabc', {})).toEqual(['abc 3']);
   });
 });
 
@@ -179,7 +222,7 @@ describe('the leaderships of a lost broker', () => {
     };
     const placed = placeReplicas(
       { ...image, brokers: image.brokers.set(nodeId(2), drained) },
-      { partitions: 6, replicationFactor: 3, existing: [], random: 0 },
+      { partitions: 6, replicationFactor: 3, settings, existing: [], random: 0 },
     );
     expect(placed.map((list) => list[2])).toEqual([2, 2, 2, 2, 2, 2]);
   });
