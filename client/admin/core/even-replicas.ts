@@ -4,7 +4,8 @@
  * least two fewer. Each such step lowers the sum of the squares, so that this ends, and what is even is left
  * alone.
  *
- * No partition is in fewer racks than before. Where racks differ in size this keeps their brokers apart.
+ * Racks come before that: replicas that share one are parted where another has fewer of them, and no later step
+ * undoes it. Where racks differ in size this keeps their brokers apart.
  *
  * Between equal choices a lot decides. In a fixed order the same brokers would come together in all partitions
  * that move, and what one of them leads could fall only to those few.
@@ -16,9 +17,54 @@ export function evenReplicas(layout: Layout): void {
   // What the racks forbade may be possible once others have moved.
   for (let isEven = false; !isEven; ) {
     isEven = true;
+    if (evenRacks(layout)) isEven = false;
     for (const topic of layout.topics) if (evenTopic(layout, topic)) isEven = false;
     if (evenAll(layout)) isEven = false;
   }
+}
+
+/** Of a broker without a rack nobody knows what it fails with: nothing is copied from or to it for this. */
+function evenRacks(layout: Layout): boolean {
+  const brokers = layout.serving.filter((node) => layout.racks.get(node) !== '');
+  let hasMoved = false;
+  for (const topic of layout.topics) {
+    for (const partition of topic.partitions)
+      while (partOne(layout, topic, partition, brokers)) hasMoved = true;
+  }
+  return hasMoved;
+}
+
+/** Moves one replica to a rack that has fewer of the partition, from the broker that has most to the one that has least. */
+function partOne(
+  layout: Layout,
+  topic: TopicDraft,
+  partition: PartitionDraft,
+  brokers: readonly NodeId[],
+): boolean {
+  const { described, replicas } = partition;
+  if (!described.canMove) return false;
+  const held = (node: NodeId): number => sharesOf(layout, replicas, node);
+  const order = (a: NodeId, b: NodeId): number =>
+    held(a) - held(b) ||
+    topic.replicas.of(a) - topic.replicas.of(b) ||
+    layout.replicas.of(a) - layout.replicas.of(b) ||
+    lotOf(layout, a) - lotOf(layout, b);
+  const from = replicas
+    .filter((node) => held(node) > 1 && brokers.includes(node))
+    .toSorted(order)
+    .at(-1);
+  if (from === undefined) return false;
+  const [to] = brokers
+    .filter((node) => held(node) < held(from) - 1 && !replicas.includes(node))
+    .toSorted(order);
+  if (to === undefined) return false;
+  place(
+    layout,
+    topic,
+    partition,
+    replicas.map((node) => (node === from ? to : node)),
+  );
+  return true;
 }
 
 function evenTopic(layout: Layout, topic: TopicDraft): boolean {
@@ -96,15 +142,19 @@ function moveOne(layout: Layout, topic: TopicDraft, from: NodeId, to: NodeId): b
 }
 
 function mayMove(
-  { racks }: Layout,
+  layout: Layout,
   { described, replicas }: PartitionDraft,
   from: NodeId,
   to: NodeId,
 ): boolean {
   if (!described.canMove || !replicas.includes(from) || replicas.includes(to)) return false;
-  const shares = (rack: string | undefined): number =>
-    replicas.filter((node) => node !== from && racks.get(node) === rack).length;
-  return shares(racks.get(to)) <= shares(racks.get(from));
+  const others = replicas.filter((node) => node !== from);
+  return sharesOf(layout, others, to) <= sharesOf(layout, others, from);
+}
+
+/** How many of the replicas are in the rack of a broker. */
+function sharesOf({ racks }: Layout, replicas: readonly NodeId[], broker: NodeId): number {
+  return replicas.filter((node) => racks.get(node) === racks.get(broker)).length;
 }
 
 /** A number that looks like chance, and is another after each replica that the broker gives or gets. */

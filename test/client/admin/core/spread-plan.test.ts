@@ -159,6 +159,40 @@ describe('a plan to spread', () => {
     expect(brokers.map((one) => one.preferredAfter)).toEqual([3, 3, 3, 3]);
   });
 
+  it.each([
+    { racks: 'aaabbb', inRacks: 2, copies: 90 },
+    { racks: 'aaabbbccc', inRacks: 3, copies: 120 },
+  ])(
+    'brings each partition into the racks that have joined: $racks',
+    ({ racks, inRacks, copies }) => {
+      const all = evenOn(3, 60);
+      for (const topics of [[all], all.map((replicas) => [replicas])]) {
+        const cluster = clusterOf({ racks: racks.split(''), topics });
+        const { moves, brokers } = planSpread(cluster);
+        const partitions = moved(cluster, moves).topics.flat();
+        expect(partitions.filter(({ replicas }) => rackCount(cluster, replicas) < inRacks)).toEqual(
+          [],
+        );
+        expect(new Set(brokers.map((one) => one.replicasAfter)).size).toBe(1);
+        const copied = moves.flatMap(({ from, to }) => to.filter((node) => !from.includes(node)));
+        expect(copied).toHaveLength(copies);
+      }
+    },
+  );
+
+  it('parts replicas that share a rack, also where each broker holds its share', () => {
+    const topics = [
+      [
+        [1, 2],
+        [3, 4],
+      ],
+    ];
+    const cluster = clusterOf({ racks: ['a', 'a', 'b', 'b'], topics });
+    const partitions = moved(cluster, planSpread(cluster).moves).topics.flat();
+    expect(partitions.map(({ replicas }) => rackCount(cluster, replicas))).toEqual([2, 2]);
+    expect(planSpread(clusterOf({ racks: ['', '', 'b', 'b'], topics })).moves).toEqual([]);
+  });
+
   it('leaves brokers apart that only a rack keeps apart', () => {
     const place = { racks: ['a', 'b', 'b'], topics: [Array.from({ length: 4 }, () => [1, 2])] };
     const { brokers } = planSpread(clusterOf(place));
