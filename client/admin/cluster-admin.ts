@@ -85,6 +85,8 @@ export interface ElectOptions extends CallLimits {
   readonly unclean?: boolean;
   /** Change nothing, tell what each replica would lack. */
   readonly dryRun?: boolean;
+  /** An unclean election is refused with `INVALID_REQUEST` unless each of these nodes is among its candidates. */
+  readonly expectedCandidates?: readonly number[];
 }
 
 export interface ReassignOptions extends CallLimits {
@@ -99,6 +101,7 @@ const electNames: Readonly<Record<keyof ElectOptions, true>> = {
   leader: true,
   unclean: true,
   dryRun: true,
+  expectedCandidates: true,
   timeoutMs: true,
   signal: true,
 };
@@ -196,6 +199,7 @@ export class ClusterAdmin {
         leader: options.leader === undefined ? undefined : checkedNode(options.leader),
         unclean: options.unclean ?? false,
         dryRun: options.dryRun ?? false,
+        expectedCandidates: (options.expectedCandidates ?? []).map(checkedNode),
       },
       options,
     );

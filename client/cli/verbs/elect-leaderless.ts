@@ -4,6 +4,7 @@
  * Nobody looks at each of a thousand partitions, and one may wait only for a node that is restarting. So none is elected
  * unless each of its replicas has answered, or is on a node that the operator has given up by name.
  */
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { FewAtOnce } from '../../../proto/ports/few-at-once.ts';
 import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
@@ -80,12 +81,19 @@ async function electIn(
     const target = { topic, partition: state.partition };
     const { candidates } = await admin.elect(target, { dryRun: true, signal });
     const answered = candidates.map(({ node }) => node);
-    const awaited = state.replicas.filter((id) => !answered.includes(id) && !givenUp.includes(id));
+    const expectedCandidates = state.replicas.filter((id) => !givenUp.includes(id));
+    const awaited = expectedCandidates.filter((id) => !answered.includes(id));
     const seen = { topic, state, candidates, awaited, isElected: false };
     if (input.has('dry-run') || awaited.length > 0 || candidates.length === 0) return seen;
-    // One that has found a leader meanwhile is answered without candidates.
-    const election = await admin.elect(target, { unclean: true, signal });
-    return { ...seen, ...election, isElected: election.candidates.length > 0 };
+    try {
+      // One that has found a leader meanwhile is answered without candidates.
+      const election = await admin.elect(target, { unclean: true, expectedCandidates, signal });
+      return { ...seen, ...election, isElected: election.candidates.length > 0 };
+    } catch (caught) {
+      if (HighwaterError.from(caught).facts['silent'] === undefined) throw caught;
+      // A node has gone down since the dry run.
+      return attempt(state);
+    }
   };
   const few = new FewAtOnce(electionsAtOnce);
   const { partitions } = await admin.describeTopic(topic, { signal });

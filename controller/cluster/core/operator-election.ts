@@ -11,7 +11,7 @@ import { compareAnswers, type RoundAnswer, withCopiedEpochs } from './election-r
 import { electedState } from './elections.ts';
 import { findPartition } from './lookup.ts';
 import { askHandOver } from './moves.ts';
-import { subjectOf } from './partition-step.ts';
+import { subjectOf, without } from './partition-step.ts';
 import { electionOf, type OpenRound, type RoundsState, roundOf } from './rounds.ts';
 
 export interface ElectLeader {
@@ -22,6 +22,8 @@ export interface ElectLeader {
   /** Accept the loss that a dry run printed. */
   readonly unclean: boolean;
   readonly dryRun: boolean;
+  /** Those that the loss was accepted with: without one of them it may be greater. */
+  readonly expectedCandidates?: readonly NodeId[];
 }
 
 /** What would be missing if this replica led. */
@@ -68,12 +70,18 @@ export function decideElectLeader(
   const preview = previewOf(hosted, answers);
   if (request.dryRun) return decided({ candidates: preview });
   const subject = subjectOf(hosted);
+  const answered = answers.map(({ nodeId }) => nodeId);
   if (!request.unclean || round === undefined) {
     return refused(
       'LEADER_NOT_AVAILABLE',
       `${subject} waits for its replicas; see what each has with a dry run`,
-      { answered: answers.map(({ nodeId }) => nodeId).join(','), isr: partition.isr.join(',') },
+      { answered: answered.join(','), isr: partition.isr.join(',') },
     );
+  }
+  const silent = without(request.expectedCandidates ?? [], answered).join(',');
+  if (silent !== '') {
+    const text = `${subject}: broker ${silent} was expected, and has not answered; see what is left with a dry run`;
+    return refused('INVALID_REQUEST', text, { silent });
   }
   return unclean(hosted, round, answers, leader ?? greatest(answers)?.nodeId, preview);
 }

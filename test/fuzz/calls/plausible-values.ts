@@ -39,10 +39,9 @@ export function plausibleValues(image: MetadataImage, random: FuzzRandom): Chose
     set: () => settings(random),
     reset: () => maybe([oneOf(random, topicSettings).name]),
     ...Object.fromEntries(
-      ['assignment', 'expected_replicas', 'batches', 'batch_bytes'].map((name) => [
-        name,
-        () => null,
-      ]),
+      ['assignment', 'expected_replicas', 'expected_candidates', 'batches', 'batch_bytes'].map(
+        (name) => [name, () => null],
+      ),
     ),
   };
   return (field) => {

@@ -1,12 +1,15 @@
 /** `cluster elect --leaderless`, where one node is lost for good and another only restarts. */
 import { expect, it } from 'vitest';
 import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { pause } from '../../../client/connection/waiting.ts';
+import type { RpcConnector } from '../../../proto/ports/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
 
+const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+
 /** Node 4 has one record of each partition, and nodes 2 and 3, which are down, have two of theirs. */
 async function twoNodesDown() {
-  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
   const { world, cluster, client } = await runningCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
@@ -78,6 +81,51 @@ it('elects what waits for the lost node, and nothing is lost of the one that com
   const sent = client.producer({ acks: 'all' }).send({ topic: 'a', partition: 2, value: 'v' });
   expect(await run(sent)).toMatchObject({ offset: 2n });
 });
+
+it('does not elect another where the one that has most goes down after it has answered', async () => {
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
+  const config = { 'min.insync.replicas': '1' };
+  await run(client.admin.createTopic({ name: 'a', config, assignment: [[2, 3, 4]] }));
+  const producer = client.producer({ acks: 'all' });
+  for (const id of [4, 3, 2]) {
+    await run(producer.send({ topic: 'a', value: 'v' }));
+    cluster.node(id)?.kill();
+    await time.advance(2_000);
+  }
+  for (const id of [3, 4]) cluster.node(id)?.start();
+  await time.advance(4_000);
+  const machine = cluster.clientMachine('operator');
+  const connector = beforeUnclean(machine.connector, () => {
+    cluster.node(3)?.kill();
+    return pause(time.clock, 2_000);
+  });
+  const clientMachine = () => ({ ...machine, connector });
+  const place = { addresses: [...cluster.addresses], clientMachine, run };
+  const typed = await runTyped(place, clusterElectVerb, '--leaderless --unclean --without 2');
+  expect(cluster.partitions().map(({ state }) => state.leader)).toEqual([none]);
+  expect(typed.code).toBe(1);
+  expect(typed.err).toContain('Node 3 has not answered for a/0:');
+});
+
+/** Holds up each request for an unclean election until something has happened. */
+function beforeUnclean(connector: RpcConnector, happen: () => Promise<void>): RpcConnector {
+  return {
+    connect(address, purpose) {
+      const channel = connector.connect(address, purpose);
+      return {
+        address,
+        async unary(method, request, options) {
+          if ((request as { readonly unclean?: boolean }).unclean === true) await happen();
+          return channel.unary(method, request, options);
+        },
+        stream: (...given) => channel.stream(...given),
+        close: () => channel.close(),
+      };
+    },
+  };
+}
 
 it('says at once where no replica is there to be elected', async () => {
   const { time, node, type } = await twoNodesDown();

@@ -992,6 +992,8 @@ export interface ElectLeaderRequest {
   /** Accept the loss that a dry run printed. */
   readonly unclean: boolean;
   readonly dryRun: boolean;
+  /** An unclean election is refused with INVALID_REQUEST unless each of these is among its candidates. */
+  readonly expectedCandidates: readonly NodeId[];
 }
 
 export const ElectLeaderRequest = {
@@ -1002,6 +1004,7 @@ export const ElectLeaderRequest = {
     if (message.leader !== undefined) writer.uint32(32).uint32(message.leader);
     if (message.unclean) writer.uint32(40).bool(message.unclean);
     if (message.dryRun) writer.uint32(48).bool(message.dryRun);
+    if (message.expectedCandidates.length > 0) { writer.uint32(58).fork(); for (const item of message.expectedCandidates) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: ElectLeaderRequest): readonly Uint8Array[] {
@@ -1014,6 +1017,7 @@ export const ElectLeaderRequest = {
     let leader_: NodeId | undefined = undefined;
     let unclean_: boolean = false;
     let dryRun_: boolean = false;
+    const expectedCandidates_: NodeId[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1023,11 +1027,13 @@ export const ElectLeaderRequest = {
         case 32: leader_ = branded(makeNodeId, reader.uint32(), 'leader'); break;
         case 40: unclean_ = reader.bool(); break;
         case 48: dryRun_ = reader.bool(); break;
+        case 58: { const stop = packed(reader); while (reader.pos < stop) { bounded(expectedCandidates_.length, 'expected_candidates'); expectedCandidates_.push(counted(branded(makeNodeId, reader.uint32(), 'expected_candidates'))); } arrived(reader, stop); break; }
+        case 56: bounded(expectedCandidates_.length, 'expected_candidates'); expectedCandidates_.push(counted(branded(makeNodeId, reader.uint32(), 'expected_candidates'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { requestId: requestId_, topic: topic_, partition: partition_, leader: leader_, unclean: unclean_, dryRun: dryRun_ };
+    return { requestId: requestId_, topic: topic_, partition: partition_, leader: leader_, unclean: unclean_, dryRun: dryRun_, expectedCandidates: expectedCandidates_ };
   },
   decode(bytes: Uint8Array): ElectLeaderRequest {
     return guarded('ElectLeaderRequest', bytes, (reader) => ElectLeaderRequest.read(reader, reader.len));
