@@ -1,4 +1,5 @@
 /** After an unclean election a partition may have a leader, and still too few replicas to take writes. */
+import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
 import type { PartitionInfo, TopicInfo } from '../../admin/topic-admin.ts';
 
 /** How many replicas a partition has left, where `answered` took part in its election. */
@@ -23,5 +24,9 @@ export function belowMinimum(topic: TopicInfo, elected: readonly Survivors[]): s
   if (worst === undefined) return undefined;
   const { partition, left, minimum } = worst;
   const too = others.length === 0 ? '' : `, as do ${others.length} more of the topic`;
-  return `${name}/${partition} has ${left} of its replicas, fewer than min.insync.replicas (${minimum})${too}: writes at acks=all are refused, and readers may not get all that is there, until more are in sync. Start a missing node, be it with an empty disk, or move a replica to another with highwater cluster reassign; highwater topic alter ${name} --config min.insync.replicas=${left} goes on at once, with fewer copies of what is acknowledged.`;
+  // The settings of the cluster's own topics cannot be changed.
+  const lower = isSystemTopic(name)
+    ? ''
+    : `; highwater topic alter ${name} --config min.insync.replicas=${left} goes on at once, with fewer copies of what is acknowledged`;
+  return `${name}/${partition} has ${left} of its replicas, fewer than min.insync.replicas (${minimum})${too}: writes at acks=all are refused, and readers may not get all that is there, until more are in sync. Start a missing node, be it with an empty disk, or move a replica to another with highwater cluster reassign${lower}.`;
 }

@@ -6,13 +6,24 @@ import type { RpcConnector } from '../../../proto/ports/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
 
-const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-
-/** Node 4 has one record of each partition, and nodes 2 and 3, which are down, have two of theirs. */
-async function twoNodesDown() {
+async function threeBrokers() {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
   const { world, cluster, client } = await runningCluster(roles, 2_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
+  let commands = 0;
+  const type = (line: string, through = (connector: RpcConnector) => connector) => {
+    const machine = cluster.clientMachine(`operator-${commands++}`);
+    const clientMachine = () => ({ ...machine, connector: through(machine.connector) });
+    const place = { addresses: [...cluster.addresses], clientMachine, run };
+    return runTyped(place, clusterElectVerb, `--leaderless ${line}`);
+  };
+  return { time, cluster, client, run, type };
+}
+
+/** Node 4 has one record of each partition, and nodes 2 and 3, which are down, have two of theirs. */
+async function twoNodesDown() {
+  const { time, cluster, client, run, type } = await threeBrokers();
   const node = (id: number) => cluster.nodes[id - 1];
   const config = { 'min.insync.replicas': '1' };
   const places = { a: [2, 2, 3], b: [2] };
@@ -30,10 +41,6 @@ async function twoNodesDown() {
   for (const id of [2, 3]) node(id)?.kill();
   node(4)?.start();
   await time.advance(4_000);
-  let commands = 0;
-  const clientMachine = () => cluster.clientMachine(`operator-${commands++}`);
-  const place = { addresses: [...cluster.addresses], clientMachine, run };
-  const type = (line: string) => runTyped(place, clusterElectVerb, `--leaderless ${line}`);
   const leaders = () =>
     cluster
       .partitions()
@@ -83,9 +90,7 @@ it('elects what waits for the lost node, and nothing is lost of the one that com
 });
 
 it('does not elect another where the one that has most goes down after it has answered', async () => {
-  const { world, cluster, client } = await runningCluster(roles, 2_000);
-  const { time } = world;
-  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
+  const { time, cluster, client, run, type } = await threeBrokers();
   const config = { 'min.insync.replicas': '1' };
   await run(client.admin.createTopic({ name: 'a', config, assignment: [[2, 3, 4]] }));
   const producer = client.producer({ acks: 'all' });
@@ -96,14 +101,12 @@ it('does not elect another where the one that has most goes down after it has an
   }
   for (const id of [3, 4]) cluster.node(id)?.start();
   await time.advance(4_000);
-  const machine = cluster.clientMachine('operator');
-  const connector = beforeUnclean(machine.connector, () => {
-    cluster.node(3)?.kill();
-    return pause(time.clock, 2_000);
-  });
-  const clientMachine = () => ({ ...machine, connector });
-  const place = { addresses: [...cluster.addresses], clientMachine, run };
-  const typed = await runTyped(place, clusterElectVerb, '--leaderless --unclean --without 2');
+  const typed = await type('--unclean --without 2', (connector) =>
+    beforeUnclean(connector, () => {
+      cluster.node(3)?.kill();
+      return pause(time.clock, 2_000);
+    }),
+  );
   expect(cluster.partitions().map(({ state }) => state.leader)).toEqual([none]);
   expect(typed.code).toBe(1);
   expect(typed.err).toContain('Node 3 has not answered for a/0:');
@@ -126,6 +129,24 @@ function beforeUnclean(connector: RpcConnector, happen: () => Promise<void>): Rp
     },
   };
 }
+
+it('advises no change of the settings of __groups, which would be refused', async () => {
+  const { time, cluster, client, run, type } = await threeBrokers();
+  await run(client.admin.createTopic({ name: 'a' }));
+  await run(client.producer().send({ topic: 'a', value: 'v' }));
+  const consumer = client.consumer({ group: 'g', topics: ['a'], from: 'earliest' });
+  await run(consumer[Symbol.asyncIterator]().next());
+  await run(consumer.close());
+  for (const id of [4, 3, 2]) {
+    cluster.node(id)?.kill();
+    await time.advance(2_000);
+  }
+  cluster.node(4)?.start();
+  await time.advance(4_000);
+  const { err } = await type('--unclean --without 2,3');
+  expect(err).toContain('__groups/0 has 1 of its replicas');
+  expect(err.match(/topic alter \S+/g)).toEqual(['topic alter a']);
+});
 
 it('says at once where no replica is there to be elected', async () => {
   const { time, node, type } = await twoNodesDown();
