@@ -75,18 +75,13 @@ export async function cutLog(
 }
 
 /** Drops all records; the log begins anew and empty at `start`. */
-export async function restartAt(
-  life: LogLifecycle,
-  start: Offset,
-  options: { readonly keepsVerified: boolean },
-): Promise<void> {
+export async function restartAt(life: LogLifecycle, start: Offset): Promise<void> {
   const { state, writer, context } = life;
   await writer.exclusive(async () => {
     const segments = await segmentsToCut(life, 'all');
     await writer.files.flush(writer.written);
     await prepareCut(life);
     state.epochs = [];
-    if (!options.keepsVerified) state.verifiedEpoch = -1;
     state.logStartOffset = start;
     state.highWatermark = start;
     const end = { offset: start, segmentBase: start, position: 0 };

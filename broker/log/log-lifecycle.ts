@@ -182,8 +182,8 @@ export class LogLifecycle {
     return this.operation(() => this.#cutting(() => cutLog(this, to, options)));
   }
 
-  resetTo(start: Offset, options: { readonly keepsVerified: boolean }): Promise<void> {
-    return this.operation(() => this.#cutting(() => restartAt(this, start, options)));
+  resetTo(start: Offset): Promise<void> {
+    return this.operation(() => this.#cutting(() => restartAt(this, start)));
   }
 
   checkpoint(wish: CheckpointWish): Promise<void> {

@@ -189,11 +189,11 @@ export class PartitionLog {
     await this.#life.saveRecord();
   }
 
-  /** Durable once it resolves; it never falls. */
-  async setVerifiedEpoch(epoch: LeaderEpoch): Promise<void> {
+  /** Durable once it resolves; it never falls, but is forgotten by `undefined`. */
+  async setVerifiedEpoch(epoch: LeaderEpoch | undefined): Promise<void> {
     const { state } = this.#life;
-    if (epoch <= state.verifiedEpoch) return;
-    state.verifiedEpoch = epoch;
+    if (epoch !== undefined && epoch <= state.verifiedEpoch) return;
+    state.verifiedEpoch = epoch ?? -1;
     await this.#life.saveRecord();
   }
 
@@ -215,8 +215,8 @@ export class PartitionLog {
   }
 
   /** Drops everything and begins anew at `start` (rule B2.11). */
-  resetTo(start: Offset, options = { keepsVerified: true }): Promise<void> {
-    return this.#life.resetTo(start, options);
+  resetTo(start: Offset): Promise<void> {
+    return this.#life.resetTo(start);
   }
 
   /** Records below `to` are gone; durable when it resolves. Not above the watermark. */

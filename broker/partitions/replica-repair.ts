@@ -59,7 +59,8 @@ export class ReplicaRepair {
     const { damage } = log;
     if (isCompacted || damage === undefined || damage.at <= logStartOffset) {
       // With the epoch that it had, the little that is copied so far would win an unclean election over a whole log.
-      await log.resetTo(logStartOffset, { keepsVerified: false });
+      await log.setVerifiedEpoch(undefined);
+      await log.resetTo(logStartOffset);
       return;
     }
     // All below the leader's watermark is at the leader, which is not suspect.

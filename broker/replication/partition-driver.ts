@@ -215,6 +215,8 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
         return this.#after(this.log.persistVerifiedEpoch(effect.epoch), () =>
           this.step({ kind: 'verified-epoch-persisted', epoch: effect.epoch }),
         );
+      case 'forget-verified-epoch':
+        return this.#after(this.log.persistVerifiedEpoch(undefined), () => undefined);
       case 'answer-open':
         return streams.answerOpen(this, effect);
       case 'close-follower':

@@ -223,7 +223,7 @@ export class ReplicaLog implements LogListener {
     this.#beginsAnew = false;
   }
 
-  persistVerifiedEpoch(epoch: LeaderEpoch): Promise<void> {
+  persistVerifiedEpoch(epoch: LeaderEpoch | undefined): Promise<void> {
     return this.#log.setVerifiedEpoch(epoch);
   }
 

@@ -19,6 +19,7 @@ export type Effect =
   | Truncate
   | Reset
   | PersistVerifiedEpoch
+  | { readonly kind: 'forget-verified-epoch' }
   | Reply
   | AnswerOpen
   | CloseFollower

@@ -16,7 +16,7 @@ import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { LeaderReachable, Replicated, StreamAnswered, StreamClosed } from './inputs.ts';
 import type { Follower, PartitionState } from './state.ts';
-import { maybeVerify } from './verified-epoch.ts';
+import { forgetLostEpoch, maybeVerify } from './verified-epoch.ts';
 import { raiseWatermark } from './watermark.ts';
 
 /** Follows the leader that the metadata names. */
@@ -227,8 +227,7 @@ function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effec
   log.stored = log.stored < log.end ? log.stored : log.end;
   log.history = [...truncateEpochs(log.history, log.end)];
   if (watermark > log.end) state.watermark = log.end;
-  role.phase = 'cutting';
-  beginCut(state);
+  beginCut(state, role, effects);
   effects.push({ kind: 'truncate', to: log.end, cuts: log.cuts, isKeptAside });
 }
 
@@ -253,13 +252,14 @@ function beginAnew(state: PartitionState, role: Follower, start: Offset, effects
   log.stored = log.stored < start ? log.stored : start;
   log.history = [];
   state.watermark = start;
-  role.phase = 'cutting';
-  beginCut(state);
+  beginCut(state, role, effects);
   effects.push({ kind: 'reset', to: start, cuts: log.cuts });
   effects.push({ kind: 'watermark', offset: start });
 }
 
-function beginCut(state: PartitionState): void {
+function beginCut(state: PartitionState, role: Follower, effects: Effect[]): void {
+  if (state.log.end === state.log.start) forgetLostEpoch(state, effects);
+  role.phase = 'cutting';
   state.log.cuts++;
   state.log.isCutting = true;
 }

@@ -9,7 +9,7 @@
  *
  * Invariant: it is durable before the first report that counts in its epoch.
  */
-import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
 import type { PartitionState } from './state.ts';
 
@@ -24,4 +24,17 @@ export function maybeVerify(
   if (state.log.stored < epochStart && state.rules.verifiedAtEpochStart) return;
   state.persistingEpoch = epoch;
   effects.push({ kind: 'persist-verified-epoch', epoch });
+}
+
+/**
+ * For a log that is emptied. With an epoch from before an unclean election, the little that it has copied anew would
+ * win the next one over a whole log. Any other epoch stays: a replica in sync is emptied too where all records are
+ * deleted, and without it would lose a clean election to one that is far behind.
+ */
+export function forgetLostEpoch(state: PartitionState, effects: Effect[]): void {
+  const { metadata, persistingEpoch } = state;
+  if (persistingEpoch === 0 || persistingEpoch >= (metadata?.uncleanEpoch ?? 0)) return;
+  state.verifiedEpoch = leaderEpoch(0);
+  state.persistingEpoch = leaderEpoch(0);
+  effects.push({ kind: 'forget-verified-epoch' });
 }

@@ -275,6 +275,7 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
       return;
     case 'close-follower':
     case 'close-stream':
+    case 'forget-verified-epoch':
     case 'reset':
       return;
   }

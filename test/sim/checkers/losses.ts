@@ -42,7 +42,10 @@ export class Losses implements ReplicaChecker {
 
   /** As much of an end of the replica as is of the history that goes on. */
   kept({ place, driver }: SeenReplica, end: number): number {
-    return Math.min(end, this.lostFrom(place, reachedEpoch(driver.state)));
+    const epoch = reachedEpoch(driver.state);
+    // An emptied log has forgotten its epoch, and may still begin where a lost history had it.
+    if (epoch === 0 && this.#pasts.has(place) && isFromBeforeLoss(driver.state)) return 0;
+    return Math.min(end, this.lostFrom(place, epoch));
   }
 
   /** An unclean election is committed, and what it costs is not settled yet. */

@@ -177,3 +177,35 @@ it('not so where another that has answered is about to follow', async () => {
   await time.advance(4_000);
   expect(await type('t/0 --unclean')).toMatchObject({ code: 0, err: '' });
 });
+
+it('nor does one that its follower has emptied after an unclean election count with its epoch', async () => {
+  const { time, first, second, third, write, storedAt, preview, type } = await threeReplicas({
+    'min.insync.replicas': '1',
+    'cleanup.policy': 'compact',
+  });
+  await write(30, 'all', 500_000);
+  third.kill();
+  first.restart();
+  await time.advance(4_000);
+  await write(1, 'all');
+  second.kill();
+  await write(1, 'all');
+  first.kill();
+  second.start();
+  await time.advance(4_000);
+  expect((await type('t/0 --unclean')).out).toContain('node 3 leads t/0 now');
+  first.start();
+  await time.runUntil(() => storedAt(first.id) > 0 && storedAt(first.id) < 30, 20_000);
+  second.loseDisk();
+  third.start();
+  await time.advance(4_000);
+  const ranked = () => [
+    { node: 2, recordsLostAtLeast: 32 - storedAt(first.id) },
+    { node: 4, recordsLostAtLeast: 0 },
+  ];
+  expect(await preview()).toMatchObject(ranked());
+  first.restart();
+  await time.advance(4_000);
+  expect(await preview()).toMatchObject(ranked());
+  expect((await type('t/0 --unclean')).out).toContain('node 4 leads t/0 now');
+});

@@ -34,6 +34,15 @@ test('a compacted log that agrees is copied anew only if all of it is from befor
   expect(only(started(afterUnclean({ history }, true), 5), 'truncate')).toEqual([]);
 });
 
+test('an emptied log forgets its verified epoch only if that is from before an unclean election', () => {
+  const left = (verified: number): number => {
+    const state = afterUnclean({ verifiedEpoch: leaderEpoch(verified) });
+    expect(only(diverged(state, undefined, 5), 'reset')).toHaveLength(1);
+    return state.verifiedEpoch;
+  };
+  expect([left(1), left(2)]).toEqual([0, 2]);
+});
+
 test('a leader that has deleted up to the watermark of a follower contradicts nothing that was committed', () => {
   expect(only(diverged(follower(5, 4), undefined, 4), 'reset')).toMatchObject([{ to: 4 }]);
 });
