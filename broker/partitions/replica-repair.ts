@@ -12,9 +12,9 @@
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { latestEpoch } from '../log/core/epoch-history.ts';
 import { logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
+import { agreedEpoch } from '../replication/core/verified-epoch.ts';
 
 /** `wait`: it must be cut and may not be yet, so it is not hosted. */
 export type RepairVerdict = 'host' | 'wait' | 'cut';
@@ -41,19 +41,19 @@ export class ReplicaRepair {
     const hasBadBytes = holdsDamage(log);
     const hasOldRecords = replica.isCompacted && this.#isSuspect(replica) && !isEmpty(log);
     if (!hasBadBytes && !hasOldRecords) return 'host';
-    if (this.#isDispensable(partition)) {
-      if (hasBadBytes || !isFromBeforeLoss(replica)) return 'cut';
-      // What it copies from here on is not to be cut: the leader may have proposed it for the in-sync set by then.
-      this.#refilling.add(logName(log.key));
-      return 'host';
-    }
+    if (this.#isDispensable(partition)) return 'cut';
     const isAsked = partition.leader === undefined || this.#isChosen(partition);
     return hasBadBytes && !isAsked ? 'wait' : 'host';
   }
 
   /** Cuts what is not to be trusted. Durable when it resolves. */
-  async cut({ log, isCompacted }: RepairedReplica): Promise<void> {
+  async cut({ log, partition, isCompacted }: RepairedReplica): Promise<void> {
+    // What it copies from here on is not to be cut: the leader may have proposed it for the in-sync set by then.
     this.#refilling.add(logName(log.key));
+    const isFromBeforeLoss =
+      agreedEpoch(log.verifiedEpoch, log.epochs) < (partition.uncleanEpoch ?? 0);
+    // It may have the only copy of what is lost. As a follower it cuts all of this log too, and keeps that aside.
+    if (isFromBeforeLoss && !holdsDamage(log)) return;
     // Deletes nothing, and waits for a deletion that is under way: that may take the start beyond the damage.
     const logStartOffset = await log.deleteRecords(log.logStartOffset);
     const { damage } = log;
@@ -107,15 +107,6 @@ export class ReplicaRepair {
 /** Bad bytes that were not cut yet. */
 function holdsDamage({ damage, logEndOffset }: PartitionLog): boolean {
   return damage !== undefined && damage.at < logEndOffset;
-}
-
-/**
- * It may have the only copy of what an unclean election has lost. As a follower of a compacted topic it cuts all
- * of its log anyway, and keeps that aside.
- */
-function isFromBeforeLoss({ log, partition: { uncleanEpoch } }: RepairedReplica): boolean {
-  const latest = Math.max(log.verifiedEpoch ?? 0, latestEpoch(log.epochs) ?? 0);
-  return uncleanEpoch !== undefined && latest < uncleanEpoch;
 }
 
 function isEmpty({ logStartOffset, logEndOffset }: PartitionLog): boolean {

@@ -16,7 +16,7 @@ import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { LeaderReachable, Replicated, StreamAnswered, StreamClosed } from './inputs.ts';
 import type { Follower, PartitionState } from './state.ts';
-import { forgetLostEpoch, maybeVerify } from './verified-epoch.ts';
+import { agreedEpoch, forgetLostEpoch, maybeVerify } from './verified-epoch.ts';
 import { raiseWatermark } from './watermark.ts';
 
 /** Follows the leader that the metadata names. */
@@ -93,12 +93,12 @@ function mayDiffer(state: PartitionState): boolean {
   const { metadata, log } = state;
   const unclean = metadata?.uncleanEpoch;
   if (unclean === undefined || metadata?.settings.isCompacted !== true) return false;
-  return log.end > log.start && agreedEpoch(state) < unclean;
+  return log.end > log.start && followedEpoch(state) < unclean;
 }
 
-/** The latest epoch of whose history this log is known to be a part. */
-function agreedEpoch({ log, verifiedEpoch, copiesSince }: PartitionState): number {
-  return Math.max(verifiedEpoch, lastEpoch(log) ?? -1, copiesSince ?? -1);
+/** A copy of old records is of the present history too, which only this process knows. */
+function followedEpoch({ log, verifiedEpoch, copiesSince }: PartitionState): number {
+  return Math.max(agreedEpoch(verifiedEpoch, log.history), copiesSince ?? 0);
 }
 
 /**
@@ -210,7 +210,7 @@ function mayHaveMissedLoss(
 
 /** It has records from before such an election. A copy that began after it has verified nothing, and has none. */
 function mayHoldLost(state: PartitionState, role: Follower): boolean {
-  return state.log.end > state.log.start && mayHaveMissedLoss(state, role, agreedEpoch(state));
+  return state.log.end > state.log.start && mayHaveMissedLoss(state, role, followedEpoch(state));
 }
 
 function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {

@@ -10,6 +10,7 @@
  * Invariant: it is durable before the first report that counts in its epoch.
  */
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
+import { type EpochHistory, latestEpoch } from '../../log/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import type { PartitionState } from './state.ts';
 
@@ -24,6 +25,11 @@ export function maybeVerify(
   if (state.log.stored < epochStart && state.rules.verifiedAtEpochStart) return;
   state.persistingEpoch = epoch;
   effects.push({ kind: 'persist-verified-epoch', epoch });
+}
+
+/** The latest epoch of whose history a log is known to be a part. */
+export function agreedEpoch(verified: LeaderEpoch | undefined, history: EpochHistory): number {
+  return Math.max(verified ?? 0, latestEpoch(history) ?? 0);
 }
 
 /**
