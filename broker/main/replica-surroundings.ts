@@ -133,6 +133,8 @@ const sentences: Readonly<Record<PartitionEvent['event'], string>> = {
   truncated: 'The log is cut to where it agrees with the leader.',
   'committed-records-cut':
     'Records that were committed are lost to an unclean election: the log is cut below its watermark. A copy of what is cut goes to kept in the data directory.',
+  'copied-anew':
+    'A compacted log agrees with its leader, but may have other keys after an unclean election: it is copied anew. What it had goes to kept in the data directory.',
   'dropped-after-loss':
     'Acknowledged records of this log may be lost to an unclean election. The leader has deleted all of its offsets since, so which cannot be told: it is dropped, and no copy is kept.',
   'isr-shrink-proposed': 'Followers lag: the leader proposes a smaller in-sync set.',

@@ -38,6 +38,7 @@ export type PartitionEvent =
       readonly truncateTo: Offset;
       readonly watermark: Offset;
     }
+  | { readonly event: 'copied-anew'; readonly leaderEpoch: LeaderEpoch; readonly logEnd: Offset }
   | {
       /** A log from before an unclean election ends below the start of its leader's. */
       readonly event: 'dropped-after-loss';

@@ -67,7 +67,7 @@ export function onStreamAnswered(
   switch (answer.kind) {
     case 'start':
       if (answer.from !== state.log.end) return;
-      if (mayDiffer(state)) return cutTo(state, role, state.log.start, effects);
+      if (mayDiffer(state)) return copyAnew(state, role, effects);
       if (answer.logStart !== undefined && beginsTooLate(state, role, answer.logStart))
         return beginAnew(state, role, answer.logStart, effects);
       state.copiesSince = state.metadata?.uncleanEpoch;
@@ -94,6 +94,13 @@ function mayDiffer(state: PartitionState): boolean {
   const unclean = metadata?.uncleanEpoch;
   if (unclean === undefined || metadata?.settings.isCompacted !== true) return false;
   return log.end > log.start && followedEpoch(state) < unclean;
+}
+
+/** The leader has all of its offsets: this cut tells of no loss. */
+function copyAnew(state: PartitionState, role: Follower, effects: Effect[]): void {
+  const { start, end: logEnd } = state.log;
+  effects.push({ kind: 'event', event: { event: 'copied-anew', leaderEpoch: role.epoch, logEnd } });
+  cutTo(state, role, start, effects);
 }
 
 /** A copy of old records is of the present history too, which only this process knows. */
@@ -194,6 +201,12 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
   }
   // A log that is cut to its start and still begins behind all that the leader has.
   if (to < log.start && log.end === log.start) return beginAnew(state, role, to, effects);
+  // Most cuts take nothing away, and only lead to the next question: whoever reads the log is told of the others.
+  if (to < log.end) {
+    const ends = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
+    const event = to < watermark ? 'committed-records-cut' : 'truncated';
+    effects.push({ kind: 'event', event: { event, ...ends } });
+  }
   cutTo(state, role, to, effects);
 }
 
@@ -215,12 +228,6 @@ function mayHoldLost(state: PartitionState, role: Follower): boolean {
 
 function cutTo(state: PartitionState, role: Follower, to: Offset, effects: Effect[]): void {
   const { log, watermark } = state;
-  // Most cuts take nothing away, and only lead to the next question: whoever reads the log is told of the others.
-  if (to < log.end) {
-    const ends = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
-    const event = to < watermark ? 'committed-records-cut' : 'truncated';
-    effects.push({ kind: 'event', event: { event, ...ends } });
-  }
   // What an unclean election loses was written last, and a watermark that was read from the disk is seconds old.
   const isKeptAside = to < watermark || (to < log.end && mayHaveMissedLoss(state, role));
   log.end = to > log.start ? to : log.start;

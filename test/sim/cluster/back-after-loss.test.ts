@@ -118,3 +118,24 @@ it('a suspect compacted replica that was copied anew is not emptied again while 
   expect(cluster.replica(4, topic?.topicId ?? '', 0)?.log.storedEnd).toBeGreaterThan(0);
   await run(elected);
 });
+
+it('a compacted log that agrees with its leader is copied anew without a warning of lost records', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '1' };
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
+  const send = () => run(client.producer().send({ topic: 't', key: 'k', value: 'v' }));
+  await send();
+  await time.advance(15_000);
+  for (const id of [3, 4]) cluster.node(id)?.kill();
+  await send();
+  cluster.node(2)?.kill();
+  for (const id of [3, 4]) cluster.node(id)?.start();
+  await time.advance(4_000);
+  await run(client.admin.elect({ topic: 't', partition: 0 }, { unclean: true }));
+  await time.runUntil(() => cluster.partitions()[0]?.state.isr.length === 2, 10_000);
+  expect(world.reached.get('committed-records-cut')).toBeUndefined();
+  expect(world.reached.get('copied-anew')).toBe(1);
+});
