@@ -93,7 +93,8 @@ export function decideJoin(
   const before = known ?? staticBefore(group, joining.instance);
   if (known !== undefined && !isBehind && isSame(known, joining)) return decided([]);
   // It was in the group before, and away when its successor came.
-  if (known === undefined && before !== undefined && joining.generation > 0) return replaced;
+  if (known === undefined && before !== undefined && isSuccessor(current, before, joining))
+    return replaced;
   if (before !== undefined) draft.members.delete(before.member);
   draft.members.set(joining.member, {
     member: joining.member,
@@ -233,6 +234,15 @@ function staticBefore(group: GroupState, instance: string): Member | undefined {
   if (instance === '') return undefined;
   for (const member of group.members.values()) if (member.instance === instance) return member;
   return undefined;
+}
+
+/**
+ * A successor came, and got all that it holds, after the last generation that the other was told of. One that did not
+ * is an earlier process, which is there again because the log of groups has lost its end.
+ */
+function isSuccessor(group: GroupState, member: Member, { generation }: Joining): boolean {
+  if (generation === 0 || generation >= group.generation) return false;
+  return [...member.held.values()].every(({ given }) => given > generation);
 }
 
 /** A restarted static member gets everything anew, so that its predecessor's commits are refused. */
