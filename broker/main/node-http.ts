@@ -75,7 +75,8 @@ export class NodeHttp {
   /** The node has its roles: there are metrics and a dashboard from here on. */
   serve(options: NodeHttpOptions): void {
     const { settings, machine, authorizer } = options;
-    serveMetrics(this.#server, nodeMetrics(metricsSource(options, machine)), (request) => {
+    const metrics = nodeMetrics(metricsSource(options, machine));
+    serveMetrics(this.#server, metrics, machine.clock, (request) => {
       checkScraperHost(request.headers.host, settings);
       checkReader(authorizer, request.headers, certificateSubjectOf(request));
     });
