@@ -1,6 +1,7 @@
 /**
  * Says when the node that serves the page is gone, and where the same is found: another node's
- * dashboard, to which the page moves by itself if it can be reached and unless one says stay.
+ * dashboard, to which the page moves by itself if it can be reached and unless one says stay. Also says
+ * when the node is there and out of touch: every view then looks as well as it did before.
  */
 import { keepToken } from './api.ts';
 import { otherDashboards } from './core/other-dashboards.ts';
@@ -24,6 +25,7 @@ export class ConnectionBanner {
   }
 
   show(condition: StreamCondition): void {
+    if (condition.kind === 'live' && this.#state.cluster.isStale) return this.#tellStale();
     if (condition.kind === 'live' || condition.kind === 'connecting') return this.#clear();
     const { reason, status, sinceMs } = condition;
     if (status === 401) return this.#askForToken();
@@ -57,6 +59,14 @@ export class ConnectionBanner {
           make('button', { type: 'button', on: { click: () => this.#stay() } }, 'Stay here'),
       ),
     );
+  }
+
+  #tellStale(): void {
+    const text = `Node ${this.#state.cluster.node} is out of touch with the controllers. Who leads, who is in sync and who serves is shown as it last knew, and may have changed.`;
+    if (this.#shown === text) return;
+    this.#clear();
+    this.#shown = text;
+    fill(this.#element, make('p', { class: 'banner' }, text));
   }
 
   #stay(): void {
