@@ -28,11 +28,9 @@ export function createPartitionPage(state: PageState, topic: string, partition: 
   });
   const missing = make('p', { class: 'quiet' }, `The metadata names no partition ${name}.`);
   const records = `#/records/${encodeURIComponent(topic)}/${partition}`;
-  const element = make(
+  const details = make(
     'div',
     { class: 'page' },
-    make('div', { class: 'page-head' }, make('h1', {}, name), health),
-    missing,
     facts,
     section('Replicas, at the tail of the log', legend(), replicas.element),
     make(
@@ -44,9 +42,12 @@ export function createPartitionPage(state: PageState, topic: string, partition: 
     section('What happened here', events.element),
     make('p', {}, make('a', { href: records }, 'Look at its records')),
   );
+  const head = make('div', { class: 'page-head' }, make('h1', {}, name), health);
+  const element = make('div', { class: 'page' }, head, missing, details);
   const update = (): void => {
     const view = find();
     missing.hidden = view !== undefined;
+    health.hidden = details.hidden = view === undefined;
     if (view === undefined) return;
     showHealth(health, view);
     showFacts(facts, view);

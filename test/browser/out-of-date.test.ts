@@ -29,4 +29,17 @@ describe.skipIf(browserPath === undefined)('a page', () => {
     await expect.poll(banner, patient).toBe('');
     await page.close();
   });
+
+  it('shows nothing more of a partition that was deleted', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1 });
+    const url = `http://${cluster.dashboards[0]}/#/partition/orders/0`;
+    const { page } = await openPage(browser, url, desk);
+    await page.locator('.page-head .pill', { hasText: 'in sync' }).waitFor();
+    await client.admin.deleteTopic('orders');
+    await page.getByText('The metadata names no partition').waitFor();
+    expect(await page.locator('main').innerText()).not.toMatch(/in sync|Leader epoch/);
+    await page.close();
+  });
 });
