@@ -1,9 +1,10 @@
 /**
- * The live stream from the node: read as it comes, opened again when it ends or falls silent. A node
+ * The live stream from the node: read as it comes, opened again when it ends, falls silent or lags. A node
  * that is alive sends some messages a second, so a few seconds without one are as good as an end.
  */
 import type { FeedMessage } from '../../proto/dashboard/messages.ts';
 import { AnswerError, authorization, refusalIn } from './api.ts';
+import { StreamDelay } from './core/stream-delay.ts';
 
 export type StreamCondition =
   | { readonly kind: 'connecting' }
@@ -23,6 +24,8 @@ export interface FeedListener {
 
 const silentMsMax = 3_000;
 const againMs = 400;
+
+class FallenBehind extends Error {}
 
 export class FeedStream {
   readonly #listener: FeedListener;
@@ -51,9 +54,12 @@ export class FeedStream {
         lost = { reason: 'it ended the stream' };
       } catch (error) {
         if (error instanceof AnswerError) lost = { reason: error.message, status: error.status };
+        else if (error instanceof FallenBehind) lost = { reason: 'the page has fallen behind' };
         else
           lost = { reason: abort.signal.aborted ? 'it has fallen silent' : 'it does not answer' };
       }
+      // A stream that is only no longer read would keep its connection.
+      abort.abort();
       this.#lostSince ??= Date.now();
       this.#listener.onCondition({ kind: 'lost', sinceMs: this.#lostSince, ...lost });
       await new Promise((next) => setTimeout(next, againMs));
@@ -70,27 +76,30 @@ export class FeedStream {
       });
       if (!response.ok || response.body === null) throw await refusalIn(response);
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+      const delay = new StreamDelay();
       let text = '';
       for (;;) {
         const { done, value } = await reader.read();
         if (done) return;
         clearTimeout(watchdog);
         watchdog = setTimeout(() => abort.abort(), silentMsMax);
-        text = this.#deliver(text + value);
+        text = this.#deliver(text + value, delay);
       }
     } finally {
       clearTimeout(watchdog);
     }
   }
 
-  /** Delivers what is whole; returns the rest. */
-  #deliver(text: string): string {
+  /** Delivers what is whole; returns the rest. Throws where it is too old to be called live. */
+  #deliver(text: string, delay: StreamDelay): string {
     const parts = text.split('\n\n');
     const rest = parts.pop() ?? '';
     for (const part of parts) {
       if (!part.startsWith('data: ')) continue;
+      const message = JSON.parse(part.slice(6)) as FeedMessage;
+      if (delay.isBehind(message, Date.now())) throw new FallenBehind();
       this.#lostSince = undefined;
-      this.#listener.onMessage(JSON.parse(part.slice(6)) as FeedMessage);
+      this.#listener.onMessage(message);
     }
     if (parts.length > 0) this.#listener.onCondition({ kind: 'live' });
     return rest;

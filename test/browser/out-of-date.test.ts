@@ -42,4 +42,16 @@ describe.skipIf(browserPath === undefined)('a page', () => {
     expect(await page.locator('main').innerText()).not.toMatch(/in sync|Leader epoch/);
     await page.close();
   });
+
+  it('asks for a snapshot where what it reads was sent long ago', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desk);
+    // The first figures of a node come with the first change.
+    await page.locator('[data-node="1"] .pill', { hasText: 'serves' }).waitFor();
+    const asked = page.waitForRequest('**/api/live', patient);
+    // To the page it is the same whether a minute passes here or on the way.
+    await page.evaluate('{ const now = Date.now; Date.now = () => now() + 60_000; }');
+    await expect(asked).resolves.toBeDefined();
+    await page.close();
+  });
 });
