@@ -83,7 +83,14 @@ export class ConnectionBanner {
   #askForToken(): void {
     if (this.#shown === 'token') return;
     this.#shown = 'token';
-    const input = make('input', { type: 'password', 'aria-label': 'Token', autocomplete: 'off' });
+    const input = make('input', {
+      type: 'password',
+      'aria-label': 'Token',
+      autocomplete: 'off',
+      // With anything else the browser sends no request, so no node would ever ask for another token.
+      pattern: '[ -~]*',
+      title: 'A token consists of printable ASCII characters.',
+    });
     const onSubmit = (event: Event): void => {
       event.preventDefault();
       keepToken(input.value);

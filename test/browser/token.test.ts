@@ -1,0 +1,31 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { startLoneNode } from '../broker/main/lone-node.ts';
+import { browserPath, launch, openPage } from './open-browser.ts';
+
+it.skipIf(browserPath === undefined)(
+  'a token that was typed with another keyboard layout can be typed again',
+  async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'highwater-token-'));
+    const tokens = join(folder, 'tokens');
+    await writeFile(tokens, 's3cret anna read\n');
+    const node = await startLoneNode(join(folder, 'data'), { 'tokens-file': tokens });
+    const browser = await launch();
+    onTestFinished(async () => {
+      await browser.close();
+      await node.abandon();
+      await rm(folder, { recursive: true });
+    });
+    const url = `http://${node.addresses.http}`;
+    const { page } = await openPage(browser, url, { width: 1440, height: 1000 });
+    for (const token of ['ы3скуе', 's3cret']) {
+      await page.getByLabel('Token').fill(token);
+      await page.getByRole('button', { name: 'Show' }).click();
+    }
+    await expect
+      .poll(() => page.locator('.live').textContent(), { timeout: 20_000 })
+      .toBe('live from node 1');
+  },
+);
