@@ -5,7 +5,7 @@
  */
 import { keepToken } from './api.ts';
 import { otherDashboards } from './core/other-dashboards.ts';
-import { fill, make } from './element.ts';
+import { fill, make, setText } from './element.ts';
 import type { StreamCondition } from './feed-stream.ts';
 import type { PageState } from './page-state.ts';
 
@@ -15,6 +15,7 @@ export class ConnectionBanner {
   readonly #element: HTMLElement;
   readonly #state: PageState;
   readonly #onToken: () => void;
+  readonly #words = make('span', {});
   #shown = '';
   #stays = false;
 
@@ -44,14 +45,18 @@ export class ConnectionBanner {
     const who = node === 0 ? 'The node' : `Node ${node}`;
     const how = status === undefined ? 'is gone' : 'shows nothing new';
     const left = Math.ceil((moveAfterMs - lostMs) / 1_000);
-    this.#shown = 'lost';
+    const lost = `${who} ${how}: ${reason}. What is shown is of ${Math.round(lostMs / 1_000)} s ago; trying again. `;
+    setText(this.#words, isMoving ? `${lost}Moving to node ${target.id} in ${left} s. ` : lost);
+    // A link or a button that is made anew loses the focus, and the press that has begun on it.
+    const offered = JSON.stringify([others.links, location.hash, isMoving]);
+    if (this.#shown === offered) return;
+    this.#shown = offered;
     fill(
       this.#element,
       make(
         'p',
         { class: 'banner' },
-        `${who} ${how}: ${reason}. What is shown is of ${Math.round(lostMs / 1_000)} s ago; trying again. `,
-        isMoving && `Moving to node ${target.id} in ${left} s. `,
+        this.#words,
         ...others.links.map(({ id, url }) =>
           make('a', { href: `${url}/${location.hash}` }, `Node ${id}’s dashboard `),
         ),

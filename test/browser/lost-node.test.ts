@@ -1,0 +1,29 @@
+/** What the page says, and lets one do, when a node is gone. */
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { startCluster } from '../../broker/main/cluster.ts';
+import { browserPath, launch, openPage } from './open-browser.ts';
+
+const desk = { width: 1440, height: 1000 };
+
+describe.skipIf(browserPath === undefined)('a node is gone', () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launch();
+  });
+  afterAll(() => browser.close());
+
+  it('"Stay here" takes a press during which the banner counts on', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desk);
+    await page.locator('[data-node="2"] .pill', { hasText: 'serves' }).waitFor();
+    await cluster.kill(1);
+    await page.getByRole('button', { name: 'Stay here' }).focus();
+    await page.keyboard.down('Space');
+    const banner = () => page.locator('#banner').textContent();
+    await expect.poll(banner, { timeout: 20_000 }).not.toBe(await banner());
+    await page.keyboard.up('Space');
+    await expect.poll(banner, { timeout: 20_000 }).toMatch(/is gone(?!.*Moving)/);
+    await page.close();
+  });
+});
