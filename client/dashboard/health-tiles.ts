@@ -46,16 +46,19 @@ export class HealthTiles {
       health.leaderless > 0 ? 'an election is open' : 'every partition is led',
       tone(health.leaderless, 'bad'),
     );
+    // Partitions without a leader are counted in neither of the next two, and take no writes.
+    const orLed = (well: string): string =>
+      health.leaderless > 0 ? 'of those with a leader' : well;
     const below = health['below-minimum'];
     this.#below.set(
       count(below),
-      below > 0 ? 'acks=all is refused' : 'acks=all is taken',
+      below > 0 ? 'acks=all is refused' : orLed('acks=all is taken'),
       tone(below, 'bad'),
     );
     const under = health['under-replicated'] + below;
     this.#under.set(
       count(under),
-      under > 0 ? 'in-sync set not full' : 'in-sync sets are full',
+      under > 0 ? 'in-sync set not full' : orLed('in-sync sets are full'),
       tone(under, 'warn'),
     );
     const { controller, term, isStale } = cluster;

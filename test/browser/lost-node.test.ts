@@ -2,6 +2,7 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
+import { connect } from '../../client/index.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 
 const desk = { width: 1440, height: 1000 };
@@ -24,6 +25,17 @@ describe.skipIf(browserPath === undefined)('a node is gone', () => {
     await expect.poll(banner, { timeout: 20_000 }).not.toBe(await banner());
     await page.keyboard.up('Space');
     await expect.poll(banner, { timeout: 20_000 }).toMatch(/is gone(?!.*Moving)/);
+    await page.close();
+  });
+
+  it('the tiles do not say that writes are taken while partitions have no leader', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 3, replicationFactor: 1 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desk);
+    await cluster.kill(2);
+    await page.locator('[data-tile="leaderless"].tile-bad').waitFor();
+    expect(await page.locator('.tiles').textContent()).not.toMatch(/is taken|sets are full/);
     await page.close();
   });
 });
