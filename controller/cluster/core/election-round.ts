@@ -12,7 +12,7 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
-import { union } from './partition-step.ts';
+import { union, without } from './partition-step.ts';
 
 /** An open round: the committed facts and what has been answered so far. */
 export interface ElectionRound {
@@ -37,6 +37,8 @@ export interface ElectionRound {
   readonly hasStaleSets: boolean;
   /** After a lost quorum: what was acknowledged may be on none of the replicas that have answered. */
   readonly mayLackHolders: boolean;
+  /** Of the last unclean election, if there was one. */
+  readonly uncleanEpoch?: LeaderEpoch | undefined;
   /** What the topic says where all that is left is suspect. */
   readonly uncleanRecovery: 'wait' | 'longest';
 }
@@ -174,13 +176,23 @@ function elect(
     return { kind: 'waiting', lacksEligible: true, lacksSemiSync: false, waitingFor: round.isr };
   }
   const { nodeId: leader, brokerEpoch } = winner;
+  const unsettled = fromBeforeLoss(round);
   // After an unclean election nobody else is known to agree with the winner.
-  const isr = isUnclean ? [leader] : union(round.isr, [leader]);
-  const elr =
-    isUnclean || isr.length >= round.minInsyncReplicas ? [] : stillEligible(round, winner);
+  const isr = isUnclean ? [leader] : union(without(round.isr, unsettled), [leader]);
+  const eligible = without(stillEligible(round, winner), unsettled);
+  const elr = isUnclean || isr.length >= round.minInsyncReplicas ? [] : eligible;
   const isUsed = round.semiSyncMembers.length > 0 && !isUnclean;
   const semiSyncMembers = isUsed ? union(round.semiSyncMembers, [leader]) : [];
   return { kind: 'elected', leader, brokerEpoch, isr, elr, semiSyncMembers, isUnclean };
+}
+
+/**
+ * Who was elected uncleanly is in the sets before it has verified that epoch. If another wins by then, it follows as
+ * a log from before the loss, and a compacted one is emptied for that: the next round must not believe it.
+ */
+function fromBeforeLoss({ answers, uncleanEpoch }: ElectionRound): readonly NodeId[] {
+  const older = answers.filter(({ verifiedEpoch }) => verifiedEpoch < (uncleanEpoch ?? 0));
+  return older.map(({ nodeId }) => nodeId);
 }
 
 /** The next round believes any one of them: of stale sets only who has shown as much as the winner stays. */

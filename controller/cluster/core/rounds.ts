@@ -246,6 +246,7 @@ export function electionOf(
     ...(partition.roundPurpose === 'operator'
       ? recoveryTerms({ topic, partition }, answers)
       : { reachable: able, graceMs, hasStaleSets: false, mayLackHolders: false }),
+    uncleanEpoch: partition.uncleanEpoch,
     uncleanRecovery: topic.settings.uncleanRecovery,
   };
 }

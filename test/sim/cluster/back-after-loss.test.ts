@@ -139,3 +139,36 @@ it('a compacted log that agrees with its leader is copied anew without a warning
   expect(world.reached.get('committed-records-cut')).toBeUndefined();
   expect(world.reached.get('copied-anew')).toBe(1);
 });
+
+it('who was elected uncleanly, and is passed over before it has led, is not elected with half a copy', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '2' };
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
+  const producer = client.producer();
+  const send = () => run(producer.send({ topic: 't', value: Buffer.alloc(500_000) }));
+  const state = () => cluster.partitions()[0]?.state;
+  const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
+  const storedAt = (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0;
+  for (let sent = 0; sent < 20; sent++) await send();
+  cluster.node(3)?.kill();
+  await send();
+  for (const id of [4, 2]) cluster.node(id)?.kill();
+  cluster.node(3)?.start();
+  await time.advance(4_000);
+  const elected = client.admin.elect({ topic: 't', partition: 0 }, { unclean: true });
+  await time.runUntil(() => state()?.leader === 3, 10_000);
+  cluster.node(3)?.kill();
+  cluster.node(2)?.start();
+  await time.advance(4_000);
+  cluster.node(3)?.start();
+  await time.runUntil(() => state()?.leader === 2 && storedAt(3) > 0 && storedAt(3) < 20, 10_000);
+  cluster.node(2)?.kill();
+  await time.advance(4_000);
+  cluster.node(2)?.start();
+  await time.advance(4_000);
+  expect([2, 3].map(storedAt)).toEqual([21, 21]);
+  await run(elected);
+});
