@@ -42,7 +42,8 @@ export function onVerifiedEpochPersisted(
   input: VerifiedEpochPersisted,
   effects: Effect[],
 ): void {
-  if (input.epoch <= state.verifiedEpoch) return;
+  // One above what is being made durable was forgotten on its way to the disk.
+  if (input.epoch <= state.verifiedEpoch || input.epoch > state.persistingEpoch) return;
   state.verifiedEpoch = input.epoch;
   const { role } = state;
   if (role.kind === 'leader') {

@@ -123,3 +123,13 @@ test('a suspect replica stays so in a round, whose in-sync set is from before th
   const effects = take(state, committed(1, leadBy(undefined, 2)));
   expect(only(effects, 'answer-promise')).toMatchObject([{ isSuspect: true }]);
 });
+
+test('an epoch that was on its way to the disk when the log was emptied is forgotten too', () => {
+  const state = replica(5);
+  take(state, committed(1, leadBy(1, 2)));
+  expect(state.persistingEpoch).toBe(2);
+  take(state, committed(2, { ...leadBy(2, 3), uncleanEpoch: leaderEpoch(3) }));
+  expect(only(diverged(state, undefined, 5), 'forget-verified-epoch')).toHaveLength(1);
+  take(state, { kind: 'verified-epoch-persisted', epoch: leaderEpoch(2) });
+  expect(state.verifiedEpoch).toBe(0);
+});
