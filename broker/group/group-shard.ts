@@ -96,7 +96,8 @@ export class GroupShard {
     checkRoomFor(group, this.#groups);
     const state = this.#groups.get(group) ?? emptyGroup(group);
     const isMember = state.members.has(joining.member);
-    const manner = { spreadsLater: this.#spreadsLater(group) };
+    const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
+    const manner = { spreadsLater: this.#spreadsLater(group), isAwaited };
     const records = recordsOf(decideJoin(state, joining, this.#options.image(), manner));
     // Without the lease it could not be told what it holds either, and nobody would tell it later.
     if (records.length > 0 || !this.#options.log.isLeaseHeld) this.#journal.checkTaking();

@@ -55,6 +55,12 @@ export class MemberSessions {
     heard.lostMs = nowMs;
   }
 
+  /** It was expected, and has had no stream here since. */
+  isAwaited(group: string, member: string): boolean {
+    const heard = this.#groups.get(group)?.get(member);
+    return heard?.line === undefined && heard?.lostMs === undefined;
+  }
+
   lineOf(group: string, member: string): MemberLine | undefined {
     return this.#groups.get(group)?.get(member)?.line;
   }

@@ -50,6 +50,8 @@ export interface Joining {
 export interface Manner {
   /** The others stay as they are until `decideTopicsChanged`, which serves any number of such changes with one write. */
   readonly spreadsLater?: boolean;
+  /** Whether the log alone names this member: it has not come to this coordinator yet. */
+  readonly isAwaited?: (member: string) => boolean;
   readonly rules?: GroupRules;
 }
 
@@ -75,6 +77,15 @@ export const replaced: Refusal = {
 };
 
 /**
+ * Who is only named by the log may be an earlier process, there again because the log has lost its end. Generations
+ * do not tell: they go back with the log, and begin anew with the group. So it comes, or its session ends.
+ */
+const undecided = refused(
+  'COORDINATOR_LOADING',
+  'the group names another process of this instance, which has its session to come back',
+);
+
+/**
  * A member comes, comes back, or changes what it subscribes to. One that knows a later generation was in
  * the group before it was deleted: the group goes on behind that, so that what is older stays older.
  */
@@ -82,7 +93,7 @@ export function decideJoin(
   current: GroupState,
   joining: Joining,
   image: MetadataImage,
-  { spreadsLater = false, rules }: Manner = {},
+  { spreadsLater = false, isAwaited, rules }: Manner = {},
 ): Decided | Refusal {
   const fault = faultOf(current, joining);
   if (fault !== undefined) return refused('INVALID_REQUEST', fault);
@@ -93,8 +104,8 @@ export function decideJoin(
   const before = known ?? staticBefore(group, joining.instance);
   if (known !== undefined && !isBehind && isSame(known, joining)) return decided([]);
   // It was in the group before, and away when its successor came.
-  if (known === undefined && before !== undefined && isSuccessor(current, before, joining))
-    return replaced;
+  if (known === undefined && before !== undefined && joining.generation > 0)
+    return isAwaited?.(before.member) ? undecided : replaced;
   if (before !== undefined) draft.members.delete(before.member);
   draft.members.set(joining.member, {
     member: joining.member,
@@ -234,15 +245,6 @@ function staticBefore(group: GroupState, instance: string): Member | undefined {
   if (instance === '') return undefined;
   for (const member of group.members.values()) if (member.instance === instance) return member;
   return undefined;
-}
-
-/**
- * A successor came, and got all that it holds, after the last generation that the other was told of. One that did not
- * is an earlier process, which is there again because the log of groups has lost its end.
- */
-function isSuccessor(group: GroupState, member: Member, { generation }: Joining): boolean {
-  if (generation === 0 || generation >= group.generation) return false;
-  return [...member.held.values()].every(({ given }) => given > generation);
 }
 
 /** A restarted static member gets everything anew, so that its predecessor's commits are refused. */

@@ -212,15 +212,3 @@ it('a closed stream shortens the session of a dynamic member, not that of a stat
   expect(sessionEndsAt(member, session)).toBe(200 + returnGraceMs);
   expect(sessionEndsAt({ ...member, instance: 'one' }, session)).toBe(10_100);
 });
-
-it('a static member takes the place of a predecessor that a loss has brought back, whoever came first', () => {
-  const instance = { instance: 'one' };
-  const empty = emptyGroup('g');
-  const kept = after(empty, decideJoin(empty, joining('m1', ['a'], instance), image));
-  const generation = kept.generation + 1;
-  const ahead = after(kept, decideJoin(kept, joining('other', ['a'], { generation }), image));
-  for (const group of [kept, ahead]) {
-    const back = decideJoin(group, joining('m2', ['a'], { ...instance, generation }), image);
-    expect(after(group, back).members.has('m1')).toBe(false);
-  }
-});
