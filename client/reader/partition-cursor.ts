@@ -96,7 +96,7 @@ export function checkEpochs(cursor: PartitionCursor, headers: readonly BatchHead
     if (stretch === undefined || epoch > stretch.epoch)
       cursor.stretch = { epoch, from: Math.max(baseOffset, cursor.next) };
     else if (epoch < stretch.epoch)
-      throw new HighwaterError('POSITION_LOST', `the records of epoch ${stretch.epoch} are lost`, {
+      throw new HighwaterError('POSITION_LOST', `The records of epoch ${stretch.epoch} are lost.`, {
         facts: { divergedAt: stretch.from },
       });
   }

@@ -59,7 +59,10 @@ export function withPlace(
   { topic, partition }: Pick<PartitionCursor, 'topic' | 'partition'>,
   more: { readonly offsetEpoch?: number } = {},
 ): HighwaterError {
-  return new HighwaterError(error.code, `${topic.name}/${partition}: ${error.message}`, {
+  const { divergedAt } = error.facts;
+  // An operator often has only the text, and needs the offset to move a group there.
+  const where = divergedAt === undefined ? '' : ` The histories part at offset ${divergedAt}.`;
+  return new HighwaterError(error.code, `${topic.name}/${partition}: ${error.message}${where}`, {
     cause: error,
     outcome: error.outcome,
     facts: { ...error.facts, topic: topic.name, partition, ...more },

@@ -106,10 +106,7 @@ export const errorTable = {
   OFFSET_OUT_OF_RANGE: refused('OUT_OF_RANGE', 'The offset lies outside the retained log.'),
   OFFSET_NOT_AVAILABLE: later('UNAVAILABLE', 'A new leader does not know its watermark yet.'),
   NOT_CAUGHT_UP: later('UNAVAILABLE', 'This replica is behind the session token.'),
-  POSITION_LOST: refused(
-    'FAILED_PRECONDITION',
-    'The history at this position was cut off; it names the divergence.',
-  ),
+  POSITION_LOST: refused('FAILED_PRECONDITION', 'The history at this position was cut off.'),
   DAMAGED_LOG: later(
     'DATA_LOSS',
     'The stored bytes are damaged here; another replica may serve them.',

@@ -50,6 +50,7 @@ it.each([
     if (isPaused) consumer.resume();
     const error = await cluster.run(rejection(records.next()), 10_000);
     expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '10' } });
+    expect(error.message).toContain('part at offset 10');
     expect((await cluster.run(nextRecord(consumer[Symbol.asyncIterator]()))).text()).toBe('10');
   },
 );
