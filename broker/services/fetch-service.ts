@@ -6,7 +6,7 @@ import {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
-import type { RpcRegistry } from '../../proto/ports/rpc.ts';
+import type { RpcCallContext, RpcRegistry } from '../../proto/ports/rpc.ts';
 import { ConnectionLoad } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { Traffic } from '../metrics/traffic.ts';
@@ -36,7 +36,7 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
   registry.unary(fetchService.fetch, (request, context) => {
     const principal = authorizer.principalOf(context);
     const share = unsent.share();
-    return fetchOnce({ ...options, principal, share }, request, context.signal).finally(() =>
+    return fetchOnce({ ...options, principal, share }, request, context).finally(() =>
       share.release(),
     );
   });
@@ -44,7 +44,8 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
   registry.stream(fetchService.fetchStream, (stream, context) => {
     const principal = authorizer.principalOf(context);
     const load = followed.shareOf(context.remote);
-    return new FetchStream(stream, { ...options, principal, unsent, load }).handlers;
+    return new FetchStream(stream, { ...options, principal, unsent, load, soon: context.soon })
+      .handlers;
   });
   registerListOffsets(registry, options);
 }
@@ -53,7 +54,7 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
 async function fetchOnce(
   options: FetchServiceOptions & { readonly principal: Principal; readonly share: UnsentShare },
   request: FetchRequest,
-  signal: AbortSignal,
+  { signal, soon }: RpcCallContext,
 ): Promise<FetchResponse> {
   const level = request.level === 'unspecified' ? 'session' : request.level;
   const opened = request.partitions.map((read) =>
@@ -75,6 +76,8 @@ async function fetchOnce(
     } finally {
       watch.end();
     }
+    // One write ends the wait of all who read its partition, and each goes through all that it has named.
+    await new Promise<void>((resolve) => soon(resolve));
   }
   options.traffic.fetched(gathered.bytes);
   return gathered.response();

@@ -16,9 +16,8 @@ import type {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { memoryBeside, memoryOf } from '../../proto/model/own-copy.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
-import type { RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
+import type { RpcCallContext, RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
 import type { LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
@@ -36,7 +35,8 @@ export interface FetchStreamOptions {
   readonly partitions: HostedPartitions;
   readonly authorizer: Authorizer;
   readonly principal: Principal;
-  readonly clock: Clock;
+  /** Of its call: one write wakes all readers of a partition. */
+  readonly soon: RpcCallContext['soon'];
   readonly traffic: Traffic;
   readonly proof: LeadershipProof;
   /** Of all readers. */
@@ -83,7 +83,7 @@ export class FetchStream {
     this.#stream = stream;
     this.#options = options;
     this.#unsent = options.unsent.share();
-    this.#schedule = oncePerTurn(options.clock, () => this.#pump());
+    this.#schedule = oncePerTurn(options, () => this.#pump());
   }
 
   readonly handlers: RpcStreamHandlers<FetchStreamRequest> = {

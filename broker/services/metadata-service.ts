@@ -45,13 +45,14 @@ export function registerMetadata(registry: RpcRegistry, options: MetadataService
   const { authorizer } = options;
   registry.unary(metadataService.getMetadata, async (request, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
-    await reached(options, request, context);
+    const isAtHand = !request.linearizable && request.minRevision <= options.source.image.revision;
+    if (!isAtHand) await reached(options, request, context);
     return snapshotUpdate(options.source.image, filterOf(request.topics), factsOf(options.source));
   });
   const names = new ConnectionLoad();
   registry.stream(metadataService.watchMetadata, (stream, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
-    return new MetadataStream(stream, options, names.shareOf(context.remote)).handlers;
+    return new MetadataStream(stream, options, names.shareOf(context.remote), context).handlers;
   });
 }
 
@@ -87,7 +88,7 @@ function factsOf(source: MetadataSource): {
 async function reached(
   options: MetadataServiceOptions,
   request: GetMetadataRequest,
-  { deadlineMs }: RpcCallContext,
+  { deadlineMs, soon }: RpcCallContext,
 ): Promise<void> {
   const { clock, controller } = options;
   const giveUpMs = clock.now() + deadlineMs * 0.9;
@@ -96,6 +97,8 @@ async function reached(
     ? (await controller.call(controlMethods.readCommitted, {}, deadlineMs)).revision
     : revision(0);
   await awaitRevision(options, revision(Math.max(request.minRevision, committed)), giveUpMs);
+  // It arrives for all who wait at once, and each answer goes through every partition.
+  await new Promise<void>((resolve) => soon(resolve));
 }
 
 class MetadataStream {
@@ -114,11 +117,16 @@ class MetadataStream {
   #hasRoom = true;
   readonly #tellSoon: () => void;
 
-  constructor(stream: RpcStream<MetadataUpdate>, options: MetadataServiceOptions, load: LoadShare) {
+  constructor(
+    stream: RpcStream<MetadataUpdate>,
+    options: MetadataServiceOptions,
+    load: LoadShare,
+    turns: Pick<RpcCallContext, 'soon'>,
+  ) {
     this.#stream = stream;
     this.#load = load;
     this.#options = options;
-    this.#tellSoon = oncePerTurn(options.clock, () => this.#tell());
+    this.#tellSoon = oncePerTurn(turns, () => this.#tell());
     this.#stop = options.source.watch(() => this.#schedule());
   }
 

@@ -23,8 +23,8 @@ export const limits = {
   rpcWindowBytes: 1 * MiB,
   /** Concurrent streams on one gRPC connection; more are refused by HTTP/2 itself. */
   rpcStreamsPerConnectionMax: 256,
-  /** Time that the messages of one connection take in a turn of the event loop; the rest waits for the next. */
-  rpcConnectionTurnMs: 25,
+  /** Time that the messages of all callers take in a turn of the event loop; the rest waits for the next. */
+  rpcTurnMs: 25,
   /**
    * Memory of the unanswered unary requests of one connection; beyond it one that is not small is OVERLOADED. The
    * names of the topics that it watches may take as much again.

@@ -106,6 +106,11 @@ export interface RpcCallContext {
   readonly signal: AbortSignal;
   /** Milliseconds left until the caller's or the server's deadline. */
   readonly deadlineMs: number;
+  /**
+   * As `soon` of a clock, but within the time that callers get of a turn (row F29), as a handler begins. For
+   * costly work after a wait that may end for hundreds of calls at once.
+   */
+  readonly soon: (callback: () => void) => void;
 }
 
 export type UnaryHandler<Request, Response> = (

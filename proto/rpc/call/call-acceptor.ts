@@ -60,14 +60,19 @@ export class CallAcceptor {
       onClosed: (one: object, error: HighwaterError | undefined) => this.#forget(one, error),
     };
     if (entry.kind === 'unary') {
-      const context = this.#context(call, abort.signal, this.#unaryDeadlineMs(call));
+      const context = this.#context(call, transport, abort.signal, this.#unaryDeadlineMs(call));
       const load = this.#requests.shareOf(call.remote);
       const options = { ...shared, context, load, clock: this.#options.clock };
       const unary = new ServerUnary(entry.method, entry.handler, transport, options);
       this.#open.set(unary, { cancel: (error) => unary.cancel(error), abort });
       return unary;
     }
-    const context = this.#context(call, abort.signal, call.deadlineMs ?? Number.POSITIVE_INFINITY);
+    const context = this.#context(
+      call,
+      transport,
+      abort.signal,
+      call.deadlineMs ?? Number.POSITIVE_INFINITY,
+    );
     const stream = new ServerStream(entry.method, transport, { ...shared, context });
     this.#open.set(stream, {
       cancel: (error) => stream.cancel(error),
@@ -103,9 +108,18 @@ export class CallAcceptor {
     for (const entry of this.#open.values()) entry.cancel(error);
   }
 
-  #context(call: IncomingCall, signal: AbortSignal, deadlineMs: number): RpcCallContext {
+  #context(
+    call: IncomingCall,
+    transport: ServerTransport,
+    signal: AbortSignal,
+    deadlineMs: number,
+  ): RpcCallContext {
     const { headers, remote, certificateSubject } = call;
-    return { headers, remote, certificateSubject, signal, deadlineMs };
+    const soon = (callback: () => void): void =>
+      this.#options.clock.soon(() =>
+        transport.inTurn === undefined ? callback() : transport.inTurn(callback),
+      );
+    return { headers, remote, certificateSubject, signal, deadlineMs, soon };
   }
 
   #unaryDeadlineMs(call: IncomingCall): number {

@@ -22,6 +22,10 @@ export class HeldBytes {
     return this.#bytes;
   }
 
+  get isHalfFull(): boolean {
+    return this.#bytes > this.#bytesMax / 2;
+  }
+
   share(holder: Holder): HeldShare {
     let held = 0;
     let isOver = false;
@@ -35,7 +39,7 @@ export class HeldBytes {
       held += bytes;
       connection.bytes += bytes;
       this.#bytes += bytes;
-      if (this.#bytes <= this.#bytesMax / 2) this.#isTold = false;
+      if (!this.isHalfFull) this.#isTold = false;
       if (held > 0) return;
       this.#end(connection, holder);
       connection = undefined;

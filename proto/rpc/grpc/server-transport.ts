@@ -14,7 +14,7 @@ import type {
   ServerTransportListener,
 } from '../call/transport.ts';
 import { type RpcStatus, statusOf } from '../status.ts';
-import type { ConnectionTurns } from './connection-turns.ts';
+import type { InTurn } from './connection-turns.ts';
 import { type DirectStream, isDirectStream, writeDirectly } from './direct-write.ts';
 import type { HeldBytes, HeldShare } from './held-bytes.ts';
 import type { Inflate } from './inflation.ts';
@@ -34,7 +34,7 @@ const enhanceYourCalm = 11;
 /** What is had of a call before the library sees it. */
 export interface ArrivingStream {
   readonly http2Stream: ServerHttp2Stream;
-  readonly turns: ConnectionTurns;
+  readonly inTurn: InTurn;
   /** Undefined where its messages are not compressed. */
   readonly inflate: Inflate | undefined;
 }
@@ -149,6 +149,12 @@ export class GrpcServerTransport implements ServerTransport {
     if (!this.#isHalfClosed) this.#resetAfterStatus();
   }
 
+  inTurn(work: () => void): void {
+    const { inTurn } = this.#options;
+    if (inTurn === undefined) work();
+    else inTurn(work);
+  }
+
   #begin(call: IncomingCall): void {
     const { http2Stream, pace } = this.#options;
     try {
@@ -197,16 +203,10 @@ export class GrpcServerTransport implements ServerTransport {
   #handInTurn(message: Buffer, wireBytes: number): void {
     const grownBytes = Math.max(0, message.length - wireBytes);
     this.#received.hold(grownBytes);
-    this.#inTurn(() => {
+    this.inTurn(() => {
       this.#received.letGo(headBytes + wireBytes + grownBytes);
       this.#deliver(message);
     });
-  }
-
-  #inTurn(work: () => void): void {
-    const { turns } = this.#options;
-    if (turns === undefined) work();
-    else turns.run(work);
   }
 
   #deliver(message: Buffer): void {
@@ -245,7 +245,7 @@ export class GrpcServerTransport implements ServerTransport {
       this.#listener?.onHalfClose();
     };
     if (this.#isStream) setImmediate(deliver);
-    else this.#inTurn(deliver);
+    else this.inTurn(deliver);
   }
 
   #exceed(): void {

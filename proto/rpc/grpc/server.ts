@@ -106,7 +106,7 @@ export class GrpcServer implements RpcServer {
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new Sessions(options.clock);
     this.#pace = new StrangerPace(clock, this.#logger);
-    this.#turnsOf = turnsByConnection(clock);
+    this.#turnsOf = turnsByConnection(clock, () => this.#received.isHalfFull);
     this.#received = new HeldBytes(
       this.#bounds.receiveBytesMax ?? limits.rpcReceiveBytesMax,
       (remote) => this.#tellOf('unfinished messages', remote),
@@ -162,8 +162,8 @@ export class GrpcServer implements RpcServer {
         onSession: (session) => this.#sessions.opened(session),
         onStream: (http2Stream, headers) => {
           this.#pace.arrived(http2Stream);
-          const turns = this.#turnsOf(http2Stream);
-          this.#arriving = { http2Stream, turns, inflate: this.#inflation.takeOver(headers) };
+          const inTurn = this.#turnsOf(http2Stream);
+          this.#arriving = { http2Stream, inTurn, inflate: this.#inflation.takeOver(headers) };
         },
       }),
     );

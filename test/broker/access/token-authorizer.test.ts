@@ -11,6 +11,7 @@ function call(shown: { authorization?: string; certificateSubject?: string }): R
     certificateSubject,
     signal: new AbortController().signal,
     deadlineMs: 1_000,
+    soon: (callback) => callback(),
   };
 }
 

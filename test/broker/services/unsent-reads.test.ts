@@ -35,7 +35,6 @@ it('streams that nobody reads hold little more than the bound together, and go o
     },
     authorizer: openAuthorizer,
     principal: { name: 'anybody', roles: [] },
-    clock: bed.serverClock,
     traffic,
     proof: undefined as never,
     unsent: new UnsentReads(bytesMax, traffic),
@@ -43,8 +42,8 @@ it('streams that nobody reads hold little more than the bound together, and go o
   const followed = new ConnectionLoad();
   bed.server.stream(
     fetchService.fetchStream,
-    (stream, { remote }) =>
-      new FetchStream(stream, { ...options, load: followed.shareOf(remote) }).handlers,
+    (stream, { remote, soon }) =>
+      new FetchStream(stream, { ...options, soon, load: followed.shareOf(remote) }).handlers,
   );
   const channel = await bed.start();
   const settle = async (): Promise<void> => {

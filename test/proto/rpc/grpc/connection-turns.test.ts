@@ -1,8 +1,10 @@
-/** Row F29 of the bad-input table: messages that take long, many of them at once on one connection. */
+/** Row F29 of the bad-input table: messages that take long, many of them at once. */
 import { afterEach, expect, it } from 'vitest';
+import type { GrpcServerBounds } from '../../../../proto/rpc/grpc/server.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { GrpcBed, realClock } from './grpc-bed.ts';
+import { GrpcBed } from './grpc-bed.ts';
 import { frame, RawClient } from './raw-client.ts';
+import { SlowWork } from './slow-work.ts';
 
 const numbers = Array.from({ length: 40 }, (_, at) => at);
 const frames = numbers.map((at) => frame(Buffer.of(at)));
@@ -10,16 +12,13 @@ let bed: GrpcBed;
 afterEach(() => bed.close());
 
 /** A server on whose clock each message takes a second. */
-async function slowServer() {
-  const seen = { taken: [] as number[], mostInOneTurn: 0 };
-  let inTurn = 0;
+async function slowServer(bounds: GrpcServerBounds = {}) {
+  const seen = Object.assign(new SlowWork(), { taken: [] as number[] });
   const work = (message: Buffer): void => {
     seen.taken.push(message.readUInt8());
-    seen.mostInOneTurn = Math.max(seen.mostInOneTurn, ++inTurn);
-    realClock.soon(() => (inTurn = 0));
+    seen.do();
   };
-  const now = (): number => realClock.now() + 1_000 * seen.taken.length;
-  bed = new GrpcBed({ clock: { ...realClock, now } });
+  bed = new GrpcBed({ clock: seen.clock, bounds });
   bed.server.unary(echo, async (request) => {
     work(request);
     return request;
@@ -43,4 +42,40 @@ it('takes the slow messages of one write in turns, all of them and in order (F29
   expect(seen.taken).toEqual(numbers);
   expect(seen.mostInOneTurn).toBeLessThanOrEqual(2);
   await raw.close();
+});
+
+/** Connections that the server has taken: it takes one in a turn. */
+async function connected(count: number): Promise<RawClient[]> {
+  const herd = Array.from({ length: count }, () => new RawClient(bed.port));
+  await Promise.all(herd.map((one) => one.call('/no/method', Buffer.alloc(0))));
+  return herd;
+}
+
+it('leaves the loop to others between the slow calls of many connections (F29)', async () => {
+  const { seen, raw } = await slowServer();
+  const herd = await connected(frames.length);
+  const ends = await Promise.all(herd.map((one, at) => one.call(echo.path, frame(Buffer.of(at)))));
+  expect(ends.map((end) => end.bytes)).toEqual(frames);
+  expect(seen.mostInOneTurn).toBeLessThanOrEqual(2);
+  await Promise.all([raw, ...herd].map((one) => one.close()));
+});
+
+it('lets a single call pass those that another connection has waiting (F29)', async () => {
+  const { seen, raw } = await slowServer();
+  const herd = await connected(1);
+  const many = frames.map((body) => raw.call(echo.path, body));
+  await many[0];
+  await Promise.all([...herd.map((one) => one.call(echo.path, frame(Buffer.of(99)))), ...many]);
+  expect(seen.taken.indexOf(99)).toBeLessThan(frames.length / 2);
+  await Promise.all([raw, ...herd].map((one) => one.close()));
+});
+
+it('refuses nobody for the memory of messages that others made wait (F29)', async () => {
+  const { raw } = await slowServer({ receiveBytesMax: 50_000 });
+  const herd = await connected(frames.length);
+  const ends = await Promise.all(
+    herd.map((one) => one.call(echo.path, frame(Buffer.alloc(5_000)))),
+  );
+  expect(ends.map((end) => end.grpcStatus)).toEqual(herd.map(() => '0'));
+  await Promise.all([raw, ...herd].map((one) => one.close()));
 });
