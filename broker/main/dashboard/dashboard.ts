@@ -19,10 +19,10 @@ import {
   isOwnHost,
   tokenOf,
 } from './dashboard-access.ts';
-import { readGroups } from './group-pages.ts';
+import { sharedGroups } from './group-pages.ts';
 import { OwnClients, type OwnClientsOptions } from './own-clients.ts';
 import { readRecords, recordsQuestion } from './record-pages.ts';
-import { serveFile, serveJson } from './serve-static.ts';
+import { serveFile, serveJson, serveJsonBytes } from './serve-static.ts';
 
 export interface DashboardOptions extends OwnClientsOptions {
   readonly settings: NodeSettings;
@@ -73,10 +73,11 @@ export class Dashboard {
       const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
       serveJson(response, 200, await readRecords(client, question, clock, left));
     });
+    const groupsOf = sharedGroups();
     this.#question(http, '/api/groups', async (request, response) => {
       const left = leftOf(response);
       const client = await this.#clients.of(tokenOf(request.headers));
-      serveJson(response, 200, await readGroups(client, left));
+      serveJsonBytes(response, 200, await groupsOf(client, left));
     });
     // A node by itself offers nothing: who runs the cluster answers this in front of it.
     this.#question(http, '/api/controls', (_request, response) =>

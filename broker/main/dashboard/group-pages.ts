@@ -9,6 +9,45 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 const groupsMax = 50;
 const timeoutMs = 3_000;
 
+/** A reading that is under way. */
+interface Reading {
+  readonly json: Promise<Buffer>;
+  readonly end: AbortController;
+  /** Who has not left. */
+  askers: number;
+}
+
+/**
+ * Who asks while the groups are being read with the same client, and so with the same rights, gets that answer.
+ * A reading goes through every partition of every group, here and at the coordinators: a hundred at once
+ * would cost nodes their leases. It is given up with the last who waits for it.
+ */
+export function sharedGroups(): (client: Client, left: AbortSignal) => Promise<Buffer> {
+  const readings = new WeakMap<Client, Reading>();
+  return async (client, left) => {
+    const known = readings.get(client);
+    const reading = known === undefined || known.end.signal.aborted ? begin(client) : known;
+    readings.set(client, reading);
+    reading.askers++;
+    const leave = (): void => {
+      if (--reading.askers === 0) reading.end.abort();
+    };
+    if (left.aborted) leave();
+    else left.addEventListener('abort', leave, { once: true });
+    try {
+      return await reading.json;
+    } finally {
+      if (readings.get(client) === reading) readings.delete(client);
+    }
+  };
+}
+
+function begin(client: Client): Reading {
+  const end = new AbortController();
+  const json = readGroups(client, end.signal).then((all) => Buffer.from(JSON.stringify(all)));
+  return { json, end, askers: 0 };
+}
+
 /** Asks every coordinator, unless whoever asked has left. */
 export async function readGroups(client: Client, left: AbortSignal): Promise<GroupsAnswer> {
   const limits = { timeoutMs, signal: left };

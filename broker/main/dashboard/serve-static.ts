@@ -50,11 +50,16 @@ export function serveFile(path: string, request: IncomingMessage, response: Serv
 
 /** Answers with JSON that is not kept. */
 export function serveJson(response: ServerResponse, status: number, value: unknown): void {
+  serveJsonBytes(response, status, Buffer.from(JSON.stringify(value)));
+}
+
+/** The same where it is encoded already. */
+export function serveJsonBytes(response: ServerResponse, status: number, json: Buffer): void {
   response
     .writeHead(status, {
       'content-type': 'application/json; charset=utf-8',
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
     })
-    .end(JSON.stringify(value));
+    .end(json);
 }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
-import { readGroups } from '../../../../broker/main/dashboard/group-pages.ts';
+import { readGroups, sharedGroups } from '../../../../broker/main/dashboard/group-pages.ts';
 import { connect } from '../../../../client/index.ts';
 
 it('says how many groups there are, also where it shows fewer', async () => {
@@ -28,4 +28,19 @@ it('a group that is deleted while it is asked about is no more, and the others a
   };
   const shown = await readGroups(client, new AbortController().signal);
   expect(shown.groups.map(({ group }) => group)).toEqual(['stays']);
+});
+
+it('all who ask at once share one reading, which outlives the first of them', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  await using client = await connect({ brokers: cluster.brokers });
+  await client.admin.createTopic({ name: 'orders', partitions: 1 });
+  await client.groups.reset('first', { topic: 'orders', to: 'earliest' });
+  const groupsOf = sharedGroups();
+  const askers = Array.from({ length: 20 }, () => new AbortController());
+  const answers = askers.map(({ signal }) => groupsOf(client, signal));
+  askers[0]?.abort();
+  expect(new Set(await Promise.all(answers)).size).toBe(1);
+  await client.groups.reset('later', { topic: 'orders', to: 'earliest' });
+  const next = await groupsOf(client, new AbortController().signal);
+  expect(JSON.parse(String(next))).toMatchObject({ count: 2 });
 });
