@@ -14,7 +14,7 @@ import type { TopicTelemetry } from '../../proto/generated/highwater/peer/v1/tel
 import { deltaBetween } from '../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
-import type { NodeId, TopicId } from '../../proto/model/ids.ts';
+import { type NodeId, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { nodeRows } from './node-rows.ts';
 import type { HeardTelemetry } from './peer-telemetry.ts';
 
@@ -102,17 +102,20 @@ export class ClusterRows {
       if (heard === undefined || this.#toldAt.get(node) === heard.heardAt) continue;
       this.#toldAt.set(node, heard.heardAt);
       for (const topic of heard.figures.topics) {
-        if (moment.image.topics.has(topic.topicId)) this.#compare(node, topic, changed);
+        const known = moment.image.topics.get(topic.topicId);
+        if (known !== undefined) this.#compare(node, topic, known, changed);
       }
     }
     return changed;
   }
 
-  #compare(node: NodeId, topic: TopicTelemetry, changed: ReplicaRow[]): void {
+  #compare(node: NodeId, topic: TopicTelemetry, known: TopicImage, changed: ReplicaRow[]): void {
     const handle = this.#handleOf(topic.topicId);
     const told = this.#told.get(handle) ?? new Map<string, ReplicaRow>();
     this.#told.set(handle, told);
     topic.partitions.forEach((partition, at) => {
+      // The page has no place for it yet, and what was told once is not told again.
+      if (!known.partitions.has(partitionNumber(partition))) return;
       const key = `${partition}/${node}`;
       const row: ReplicaRow = [
         handle,

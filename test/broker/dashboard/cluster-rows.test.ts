@@ -62,3 +62,17 @@ it('a partition is judged by its own minimum, where those of a topic differ in t
   applyMessage(page, new ClusterRows().delta(momentOf(after(clusterOf(1, 2, 3), mixed))));
   expect(page.ordered.map(healthOf)).toEqual(['in-sync', 'below-minimum']);
 });
+
+it('figures that are heard before their partition is known are shown once it is', () => {
+  const made = { topicId: topicId(uuid(100)), name: 'grows', isInternal: false, config: new Map() };
+  const small = after(clusterOf(1), record('topicCreated', { ...made, partitions: [state([1])] }));
+  const added = [state([1], { partition: partitionNumber(1) })];
+  const grown = after(
+    small,
+    record('partitionsAdded', { topicId: made.topicId, partitions: added }),
+  );
+  const rows = new ClusterRows();
+  const page = emptyState();
+  for (const image of [small, grown]) applyMessage(page, rows.delta(momentOf(image)));
+  expect(page.ordered.map(({ replicas }) => replicas.size)).toEqual([1, 1]);
+});
