@@ -130,6 +130,7 @@ function conditionOf(
     return { word: `silent for ${milliseconds(node.heardMs)}`, tone: 'warn' };
   if (node.state === 'stopping') return { word: 'stopping', tone: 'warn' };
   if (node.intent === 'drain') return { word: 'draining', tone: 'warn' };
+  if (node.figures?.isReady === false) return { word: 'not ready', tone: 'warn' };
   if (node.state === 'controller') return { word: 'controls', tone: 'good' };
   return { word: 'serves', tone: 'good' };
 }
