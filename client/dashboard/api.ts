@@ -18,6 +18,10 @@ export function keepToken(token: string): void {
   sessionStorage.setItem(tokenKey, token);
 }
 
+export function hasToken(): boolean {
+  return sessionStorage.getItem(tokenKey) !== null;
+}
+
 export function authorization(): Record<string, string> {
   const token = sessionStorage.getItem(tokenKey);
   return token === null ? {} : { authorization: `Bearer ${token}` };

@@ -3,7 +3,7 @@
  * dashboard, to which the page moves by itself if it can be reached and unless one says stay. Also says
  * when the node is there and out of touch: every view then looks as well as it did before.
  */
-import { keepToken } from './api.ts';
+import { hasToken, keepToken } from './api.ts';
 import { otherDashboards } from './core/other-dashboards.ts';
 import { fill, make, setText } from './element.ts';
 import type { StreamCondition } from './feed-stream.ts';
@@ -108,6 +108,7 @@ export class ConnectionBanner {
       make(
         'form',
         { class: 'banner', on: { submit: onSubmit } },
+        hasToken() && make('span', { role: 'alert' }, 'The token was refused. '),
         make('label', {}, 'This node asks who reads. Token: ', input),
         make('button', { type: 'submit' }, 'Show'),
       ),
