@@ -28,7 +28,7 @@ export function partitionMetadata(
     leader: state.leader,
     leaderEpoch: state.leaderEpoch,
     partitionEpoch: state.partitionEpoch,
-    replicas: replicasOf(image, state),
+    replicas: replicasOf(image, { topic, partition: state }),
     isr: state.isr,
     semiSyncMembers: state.semiSyncMembers,
     semiSyncReplicas: state.semiSyncReplicas,
@@ -63,29 +63,30 @@ function settingsOf(topic: TopicImage, state: PartitionState): PartitionSettings
   return made;
 }
 
-function replicasOf(image: MetadataImage, state: PartitionState): readonly ReplicaMetadata[] {
-  const made = state.replicas.map((node) => replicaMetadata(image, state, node));
-  const last = lastReplicas.get(state.replicas);
+function replicasOf(image: MetadataImage, hosted: HostedPartition): readonly ReplicaMetadata[] {
+  const { replicas } = hosted.partition;
+  const made = replicas.map((node) => replicaMetadata(image, hosted, node));
+  const last = lastReplicas.get(replicas);
   const isSame = last?.every(
     ({ brokerEpoch: epoch, isEligible }, at) =>
       epoch === made[at]?.brokerEpoch && isEligible === made[at].isEligible,
   );
   if (last !== undefined && isSame === true) return last;
-  lastReplicas.set(state.replicas, made);
+  lastReplicas.set(replicas, made);
   return made;
 }
 
 /** A broker that is not registered has no incarnation that could be proposed. */
 function replicaMetadata(
   image: MetadataImage,
-  state: PartitionState,
+  hosted: HostedPartition,
   node: NodeId,
 ): ReplicaMetadata {
   const broker = image.brokers.get(node);
   return {
     nodeId: node,
     brokerEpoch: broker?.brokerEpoch ?? brokerEpoch(0),
-    isEligible: mayJoinIsr(image, state, node),
+    isEligible: mayJoinIsr(image, hosted, node),
   };
 }
 

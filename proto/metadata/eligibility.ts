@@ -1,7 +1,8 @@
 /** Who may do what in a partition, as the image says: read alike by controllers, brokers and clients. */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
-import type { MetadataImage } from './image.ts';
+import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
+import { minimumOf } from './partition-fault.ts';
 
 /** True if the broker is registered and neither fenced nor on its way down. */
 export function isServing(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
@@ -16,14 +17,21 @@ export function isStaying(image: Pick<MetadataImage, 'brokers'>, node: NodeId): 
 
 /**
  * True if the replica may be added to the in-sync set (rule B3.3). A reassignment that has caught up
- * lets those that it removes no longer in.
+ * lets those that it removes no longer in, unless it has to keep them: without them there is not the minimum.
  */
 export function mayJoinIsr(
   image: Pick<MetadataImage, 'brokers'>,
-  state: PartitionState,
+  { topic, partition }: HostedPartition,
   node: NodeId,
 ): boolean {
-  return isServing(image, node) && !isLeaving(state, node);
+  if (!isServing(image, node)) return false;
+  return !isLeaving(partition, node) || needsLeaving(topic, partition);
+}
+
+/** True if fewer than the minimum are in sync without those that a reassignment removes. */
+export function needsLeaving(topic: Pick<TopicImage, 'settings'>, state: PartitionState): boolean {
+  const kept = state.isr.filter((node) => !state.removing.includes(node));
+  return kept.length < minimumOf(topic, state);
 }
 
 /** Who is to hold the partition when its reassignment is done, the preferred leader first. */

@@ -3,13 +3,12 @@
  * some at a time, and ends with the broker forgotten; data is never dropped before its copies stand.
  */
 
-import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
+import { needsLeaving, stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import {
   type HostedPartition,
   type MetadataImage,
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
-import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import {
   type MetadataRecord,
   type PartitionState,
@@ -109,12 +108,11 @@ function waitsForFenced(
   { brokers }: MetadataImage,
   { topic, partition }: HostedPartition,
 ): boolean {
-  const { leader, adding, removing, isr } = partition;
+  const { leader, adding } = partition;
   if (leader === undefined) return false;
   const isFenced = (node: NodeId): boolean => brokers.get(node)?.state === 'fenced';
   if (adding.length > 0) return adding.some(isFenced);
-  const isShort = without(isr, removing).length < minimumOf(topic, partition);
-  return isShort && stayingReplicas(partition).some(isFenced);
+  return needsLeaving(topic, partition) && stayingReplicas(partition).some(isFenced);
 }
 
 /**

@@ -3,7 +3,7 @@
  *
  * Invariants: (1) both epochs and the leader's incarnation are the controller's own, or nothing
  * changes; (2) who is added is registered under the incarnation that the leader judged, serves, and is
- * not on its way out; (3) an accepted proposal raises the partition epoch even if it changes no set, so
+ * not on its way out, or still needed; (3) an accepted proposal raises the partition epoch even if it changes no set, so
  * that every earlier one of the same leader is outdated; (4) k, as elections count it, rises only when
  * the leader has settled the members under the greater k.
  */
@@ -130,7 +130,7 @@ function memberFault(
     const registered = image.brokers.get(nodeId)?.brokerEpoch;
     const isAdded = !partition.isr.includes(nodeId);
     const isJudged = registered === brokerEpoch || !rules.comparesMembers;
-    const mayJoin = !isAdded || !rules.admitsServing || mayJoinIsr(image, partition, nodeId);
+    const mayJoin = !isAdded || !rules.admitsServing || mayJoinIsr(image, hosted, nodeId);
     if (isJudged && mayJoin) continue;
     const facts = { nodeId, judged: brokerEpoch, registered: registered ?? 'none' };
     return refused('INELIGIBLE_REPLICA', `${subject}: broker ${nodeId} may not join`, facts);

@@ -3,16 +3,15 @@
  *
  * `replicas` holds the old and the new ones while it runs, the wanted order first. The leader alone adds
  * to the in-sync set; when all added ones are in it, the phase turns (`adding` becomes empty) and who is
- * to go may not join any more. Each step is a record of its own.
+ * to go joins only while the others lack the minimum. Each step is a record of its own.
  *
  * Invariants: (1) the in-sync set never falls below the minimum by a reassignment; (2) a semi-sync
  * member is dropped only after the leader has settled it (rule 6.5); (3) the leader is not dropped: it
  * hands over first.
  */
 
-import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
+import { needsLeaving, stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
-import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -127,8 +126,8 @@ function nextStep(
       ? undefined
       : stepped(topic, state, { successor: wanted });
   }
+  if (rules.keepsMinimum && needsLeaving(topic, state)) return undefined;
   const kept = without(isr, removing);
-  if (rules.keepsMinimum && kept.length < minimumOf(topic, state)) return undefined;
   if (kept.length < isr.length) return stepped(topic, state, withIsr(state, kept));
   const areSettled = !removing.some((node) => state.semiSyncMembers.includes(node));
   if (rules.awaitsSettling && !areSettled) return undefined;
