@@ -2,7 +2,11 @@
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { minInsyncReplicasOf, readTopicSettings } from '../../proto/model/topic-settings.ts';
+import {
+  minInsyncReplicasOf,
+  readTopicSettings,
+  semiSyncReplicasOf,
+} from '../../proto/model/topic-settings.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 
 /** A replica that cannot leave its node at present. */
@@ -51,13 +55,17 @@ export function waitsForRoom(
  * those that are to catch up. Once these have, nobody is dropped while too few of the others are in sync.
  */
 export function awaited({ config }: TopicView, partition: Partition): readonly NodeId[] {
-  const { leader, replicas, adding, isr } = partition;
+  const { leader, replicas, adding, removing, isr } = partition;
   if (leader === undefined) return replicas;
   const behind = (nodes: readonly NodeId[]) => nodes.filter((node) => !isr.includes(node));
   if (adding.length > 0) return behind(adding);
   const staying = stayingReplicas(partition);
   const inSync = staying.length - behind(staying).length;
-  const isEnough = inSync >= minInsyncReplicasOf(readTopicSettings(config), staying.length);
+  const settings = readTopicSettings(config);
+  // Whether semi-sync is in use is not told. Where it is not, a move whose leader stays has ended with the minimum.
+  const isSettling = removing.length > 0 && !removing.includes(leader);
+  const k = isSettling ? semiSyncReplicasOf(settings, staying.length) : 0;
+  const isEnough = inSync >= Math.max(minInsyncReplicasOf(settings, staying.length), k);
   return isEnough ? [] : behind(staying);
 }
 

@@ -2,7 +2,7 @@
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
-import { minimumOf } from './partition-fault.ts';
+import { minimumOf, semiSyncWanted } from './partition-fault.ts';
 
 /** True if the broker is registered and neither fenced nor on its way down. */
 export function isServing(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
@@ -17,7 +17,7 @@ export function isStaying(image: Pick<MetadataImage, 'brokers'>, node: NodeId): 
 
 /**
  * True if the replica may be added to the in-sync set (rule B3.3). A reassignment that has caught up
- * lets those that it removes no longer in, unless it has to keep them: without them there is not the minimum.
+ * lets those that it removes no longer in, unless it has to keep them.
  */
 export function mayJoinIsr(
   image: Pick<MetadataImage, 'brokers'>,
@@ -28,10 +28,15 @@ export function mayJoinIsr(
   return !isLeaving(partition, node) || needsLeaving(topic, partition);
 }
 
-/** True if fewer than the minimum are in sync without those that a reassignment removes. */
+/**
+ * True if too few are in sync without those that a reassignment removes: fewer than the minimum, or than the k
+ * that it takes to settle a semi-sync member among them (rule 6.5).
+ */
 export function needsLeaving(topic: Pick<TopicImage, 'settings'>, state: PartitionState): boolean {
-  const kept = state.isr.filter((node) => !state.removing.includes(node));
-  return kept.length < minimumOf(topic, state);
+  const { isr, removing, semiSyncMembers } = state;
+  const kept = isr.filter((node) => !removing.includes(node)).length;
+  const isUnsettled = removing.some((node) => semiSyncMembers.includes(node));
+  return kept < minimumOf(topic, state) || (isUnsettled && kept < semiSyncWanted(topic, state));
 }
 
 /** Who is to hold the partition when its reassignment is done, the preferred leader first. */

@@ -3,7 +3,7 @@
  *
  * `replicas` holds the old and the new ones while it runs, the wanted order first. The leader alone adds
  * to the in-sync set; when all added ones are in it, the phase turns (`adding` becomes empty) and who is
- * to go joins only while the others lack the minimum. Each step is a record of its own.
+ * to go joins only while the others are too few. Each step is a record of its own.
  *
  * Invariants: (1) the in-sync set never falls below the minimum by a reassignment; (2) a semi-sync
  * member is dropped only after the leader has settled it (rule 6.5); (3) the leader is not dropped: it

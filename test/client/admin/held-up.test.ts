@@ -31,7 +31,10 @@ it('a move whose new replicas are in sync waits for the fenced ones that stay, w
   const move = { ...dropping, isr: nodes(1, 3) };
   expect(seen(move).waitsFor).toEqual([2]);
   expect(keptReplicas(seen(move).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
-  expect(seen(move, { 'min.insync.replicas': '1' }).waitsFor).toEqual([]);
+  const one = { 'min.insync.replicas': '1' };
+  // With the minimum it has ended, unless it takes k to settle a semi-sync member.
+  expect(seen(move, one).waitsFor).toEqual([2]);
+  expect(seen(move, { ...one, 'semi.sync.replicas': '1' }).waitsFor).toEqual([]);
   expect(seen({ ...move, removing: nodes(2) }).waitsFor).toEqual([]);
 });
 
