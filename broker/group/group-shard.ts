@@ -95,14 +95,14 @@ export class GroupShard {
     this.#throwUnlessReady();
     checkRoomFor(group, this.#groups);
     const state = this.#groups.get(group) ?? emptyGroup(group);
-    const isMember = state.members.has(joining.member);
+    const { isLeaseHeld } = this.#options.log;
     const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
-    const manner = { spreadsLater: this.#spreadsLater(group), isAwaited };
+    const manner = { spreadsLater: this.#spreadsLater(group), isAwaited, isLeaseHeld };
     const records = recordsOf(decideJoin(state, joining, this.#options.image(), manner));
     // Without the lease it could not be told what it holds either, and nobody would tell it later.
-    if (records.length > 0 || !this.#options.log.isLeaseHeld) this.#journal.checkTaking();
+    if (records.length > 0 || !isLeaseHeld) this.#journal.checkTaking();
     this.#sessions.connect(group, joining.member, line, this.#options.clock.now());
-    if (!isMember) this.#tell('member-joined', state, [joining.member]);
+    if (!state.members.has(joining.member)) this.#tell('member-joined', state, [joining.member]);
     if (records.length > 0 && manner.spreadsLater) this.#putOff(state);
     if (records.length > 0) this.#commit(group, records);
     else this.#journal.append([], this.#assignment(group, joining.member));

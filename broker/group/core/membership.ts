@@ -52,6 +52,8 @@ export interface Manner {
   readonly spreadsLater?: boolean;
   /** Whether the log alone names this member: it has not come to this coordinator yet. */
   readonly isAwaited?: (member: string) => boolean;
+  /** False: another broker may coordinate by now, and what is known here be outdated. */
+  readonly isLeaseHeld?: boolean;
   readonly rules?: GroupRules;
 }
 
@@ -85,6 +87,9 @@ const undecided = refused(
   'the group names another process of this instance, which has its session to come back',
 );
 
+/** Who comes may have taken the place under a later coordinator. With this code it looks for that one. */
+const unsure = refused('NOT_COORDINATOR', 'another broker may coordinate the group by now');
+
 /**
  * A member comes, comes back, or changes what it subscribes to. One that knows a later generation was in
  * the group before it was deleted: the group goes on behind that, so that what is older stays older.
@@ -93,7 +98,7 @@ export function decideJoin(
   current: GroupState,
   joining: Joining,
   image: MetadataImage,
-  { spreadsLater = false, isAwaited, rules }: Manner = {},
+  { spreadsLater = false, isAwaited, isLeaseHeld = true, rules }: Manner = {},
 ): Decided | Refusal {
   const fault = faultOf(current, joining);
   if (fault !== undefined) return refused('INVALID_REQUEST', fault);
@@ -104,8 +109,10 @@ export function decideJoin(
   const before = known ?? staticBefore(group, joining.instance);
   if (known !== undefined && !isBehind && isSame(known, joining)) return decided([]);
   // It was in the group before, and away when its successor came.
-  if (known === undefined && before !== undefined && joining.generation > 0)
+  if (known === undefined && before !== undefined && joining.generation > 0) {
+    if (!isLeaseHeld) return unsure;
     return isAwaited?.(before.member) ? undecided : replaced;
+  }
   if (before !== undefined) draft.members.delete(before.member);
   draft.members.set(joining.member, {
     member: joining.member,
