@@ -2,10 +2,11 @@
  * How long callers may hold the event loop (row F29). Each message is bounded by itself, but hundreds of calls can
  * be complete at once, on one connection or on as many, and one write holds thousands of messages. What comes once
  * the callers have had their time waits for a later turn: timers and peers go first, so the node keeps its lease.
- * The connections that wait take turns, so one with many calls delays the others by one.
+ * Of the connections that wait, the one that has had the least time is next. Going round by calls would let one with
+ * many quick calls fall ever further behind; a whole turn for each would keep a heartbeat waiting for seconds.
  *
- * Invariant: while something waits, only the connection that has waited longest begins a turn, with what it has
- * had waiting longest; so no call starves another.
+ * Invariant: while something waits, only what waits begins a turn. No connection is more than a turn's time
+ * ahead of or behind the level of those that are served, and its own work keeps its order; so no call starves another.
  */
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -16,6 +17,8 @@ export type InTurn = (work: () => void) => void;
 
 /** Of what waits no more is tried in a turn: a try costs a callback, also where no time is left for it. */
 const triesMax = 1_024;
+/** What a new connection is taken to have had: were it nothing, clients that dial again and again would always be next. */
+const newcomerMs = 5;
 
 /**
  * All connections of a server share the time of a turn. But messages that wait keep their memory: where that
@@ -35,11 +38,21 @@ export function turnsByConnection(
   };
 }
 
+interface Line {
+  /** Few entries a call: it asks for its next message when it has the last. */
+  readonly works: (() => void)[];
+  /** Time that its work took after waiting; it counts only beside that of the others. */
+  hadMs: number;
+}
+
 class ConnectionTurns {
   readonly #clock: Clock;
-  /** By connection, the next one first. Few entries a call: it asks for its next message when it has the last. */
-  readonly #waiting = new Map<object, (() => void)[]>();
+  readonly #lines = new WeakMap<object, Line>();
+  readonly #waiting = new Set<Line>();
   #waitingCount = 0;
+  /** The most that a line had had when it was next. */
+  #levelMs = 0;
+  #served: { readonly line: Line; readonly sinceMs: number } | undefined;
   /** Undefined: nothing was done in this turn. */
   #begunMs: number | undefined;
 
@@ -50,9 +63,12 @@ class ConnectionTurns {
   run(connection: object, work: () => void): void {
     const isBehindOthers = this.#begunMs === undefined && this.#waitingCount > 0;
     if (!isBehindOthers && this.#takeTime()) return work();
-    const waiting = this.#waiting.get(connection) ?? [];
-    waiting.push(work);
-    this.#waiting.set(connection, waiting);
+    const line = this.#lines.get(connection) ?? { works: [], hadMs: this.#levelMs + newcomerMs };
+    this.#lines.set(connection, line);
+    // Who has asked for little goes first, but saves up no more than a turn.
+    line.hadMs = Math.max(line.hadMs, this.#levelMs - limits.rpcTurnMs);
+    line.works.push(work);
+    this.#waiting.add(line);
     this.#waitingCount++;
   }
 
@@ -67,20 +83,32 @@ class ConnectionTurns {
   /** Each in a callback of its own, so that what its promises go on to do is counted before the next. */
   #endTurn(): void {
     this.#begunMs = undefined;
+    if (this.#waitingCount === 0) return;
     for (let left = Math.min(this.#waitingCount, triesMax); left > 0; left--)
       this.#clock.soon(() => {
+        this.#charge();
         if (this.#takeTime()) this.#runNext();
       });
+    this.#clock.soon(() => this.#charge());
   }
 
   #runNext(): void {
-    const [next] = this.#waiting;
-    if (next === undefined) return;
-    const [connection, waiting] = next;
-    const work = waiting.shift();
+    let line: Line | undefined;
+    for (const one of this.#waiting) if (line === undefined || one.hadMs < line.hadMs) line = one;
+    if (line === undefined) return;
+    const work = line.works.shift();
     this.#waitingCount--;
-    this.#waiting.delete(connection);
-    if (waiting.length > 0) this.#waiting.set(connection, waiting);
+    if (line.works.length === 0) this.#waiting.delete(line);
+    this.#levelMs = Math.max(this.#levelMs, line.hadMs);
+    this.#served = { line, sinceMs: this.#clock.now() };
     work?.();
+  }
+
+  /** A turn at most: the process may have stood still meanwhile, which is not the fault of who was served. */
+  #charge(): void {
+    if (this.#served === undefined) return;
+    const { line, sinceMs } = this.#served;
+    this.#served = undefined;
+    line.hadMs += Math.min(this.#clock.now() - sinceMs, limits.rpcTurnMs);
   }
 }

@@ -1,8 +1,10 @@
 /** Row F29 of the bad-input table: messages that take long, many of them at once. */
 import { afterEach, expect, it } from 'vitest';
+import { turnsByConnection } from '../../../../proto/rpc/grpc/connection-turns.ts';
 import type { GrpcServerBounds } from '../../../../proto/rpc/grpc/server.ts';
+import type { ServerHttp2Stream } from '../../../../proto/rpc/grpc/server-internals.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcBed, realClock } from './grpc-bed.ts';
 import { frame, RawClient } from './raw-client.ts';
 import { SlowWork } from './slow-work.ts';
 
@@ -68,6 +70,64 @@ it('lets a single call pass those that another connection has waiting (F29)', as
   await Promise.all([...herd.map((one) => one.call(echo.path, frame(Buffer.of(99)))), ...many]);
   expect(seen.taken.indexOf(99)).toBeLessThan(frames.length / 2);
   await Promise.all([raw, ...herd].map((one) => one.close()));
+});
+
+/** Turns on a clock that only work moves. */
+function countedTurns() {
+  const due: (() => void)[] = [];
+  let nowMs = 0;
+  const clock = { ...realClock, now: () => nowMs, soon: (run: () => void) => void due.push(run) };
+  const turnsOf = turnsByConnection(clock, () => false);
+  const connection = () => {
+    const inTurn = turnsOf({ session: {} } as ServerHttp2Stream);
+    /** A call, which tells how long it waited. */
+    return (costMs: number, then: (waitedMs: number) => void = () => {}): void => {
+      const askedMs = nowMs;
+      inTurn(() => {
+        const waitedMs = nowMs - askedMs;
+        nowMs += costMs;
+        then(waitedMs);
+      });
+    };
+  };
+  const finish = (): void => {
+    for (const run of due) run();
+  };
+  return { clock, connection, finish };
+}
+
+it('does the quick calls of one connection ahead of the slow calls of many (F29)', () => {
+  const { clock, connection, finish } = countedTurns();
+  for (const slow of numbers.map(connection)) for (const _ of numbers) slow(10);
+  const quick = connection();
+  const waits: number[] = [];
+  const again = (): void => {
+    for (const at of numbers)
+      quick(0.01, (waitedMs) => {
+        waits.push(waitedMs);
+        if (at === numbers.at(-1) && waits.length < 400) clock.soon(again);
+      });
+  };
+  again();
+  finish();
+  expect(waits).toHaveLength(400);
+  // At first nothing is known of anybody: it waits for one call of each.
+  expect(Math.max(...waits)).toBeLessThan(10 * (numbers.length + 1));
+  expect(Math.max(...waits.slice(numbers.length))).toBeLessThan(100);
+});
+
+it('serves a connection while ever new ones come (F29)', () => {
+  const { clock, connection, finish } = countedTurns();
+  const old = connection();
+  let left = numbers.length;
+  let dialled = 0;
+  const dial = (): void => {
+    if (left > 0 && ++dialled < 10_000) connection()(30, () => clock.soon(dial));
+  };
+  for (const _ of numbers) old(30, () => left--);
+  for (let at = 0; at < 4; at++) dial();
+  finish();
+  expect(dialled).toBeLessThan(10_000);
 });
 
 it('refuses nobody for the memory of messages that others made wait (F29)', async () => {
