@@ -15,6 +15,25 @@ import type { ServerHttp2Stream } from './server-internals.ts';
 /** Does the work at once, unless the callers have had their time. */
 export type InTurn = (work: () => void) => void;
 
+/** Holds work for its turn, and lets go of all that it refers to if its call is over before that (row F1). */
+export class WaitingWork {
+  #work: (() => void) | undefined;
+
+  constructor(work: () => void) {
+    this.#work = work;
+  }
+
+  readonly run = (): void => {
+    const work = this.#work;
+    this.drop();
+    work?.();
+  };
+
+  drop(): void {
+    this.#work = undefined;
+  }
+}
+
 /** Of what waits no more is tried in a turn: a try costs a callback, also where no time is left for it. */
 const triesMax = 1_024;
 /** What a new connection is taken to have had: were it nothing, clients that dial again and again would always be next. */

@@ -14,7 +14,7 @@ import type {
   ServerTransportListener,
 } from '../call/transport.ts';
 import { type RpcStatus, statusOf } from '../status.ts';
-import type { InTurn } from './connection-turns.ts';
+import { type InTurn, WaitingWork } from './connection-turns.ts';
 import { type DirectStream, isDirectStream, writeDirectly } from './direct-write.ts';
 import type { HeldBytes, HeldShare } from './held-bytes.ts';
 import type { Inflate } from './inflation.ts';
@@ -65,6 +65,8 @@ export class GrpcServerTransport implements ServerTransport {
   #listener: ServerTransportListener | undefined;
   /** Of a stranger: its place, and what it has sent. */
   #stranger: { readonly place: HeldShare; bytes: number } | undefined;
+  /** Its latest message or end; one waits at a time. */
+  #waiting: WaitingWork | undefined;
   /** Set by `open`, which only streams call. */
   #isStream = false;
   #hasSentHeaders = false;
@@ -86,7 +88,7 @@ export class GrpcServerTransport implements ServerTransport {
     // Attached after grpc-js has paused the stream, so it does not set the stream flowing.
     options.http2Stream?.on('data', (chunk) => this.#count(chunk));
     options.http2Stream?.once('close', () => {
-      this.#received.release();
+      this.#releaseReceived();
       this.#answer.release();
       this.#stranger?.place.release();
     });
@@ -102,7 +104,7 @@ export class GrpcServerTransport implements ServerTransport {
         // The library has given a status by itself, as it does at the caller's deadline.
         if (!this.#isClosed && !this.#isHalfClosed) this.#reset(noErrorCode);
         this.#isClosed = true;
-        this.#received.release();
+        this.#releaseReceived();
         this.#listener?.onGone();
       },
     });
@@ -150,9 +152,8 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   inTurn(work: () => void): void {
-    const { inTurn } = this.#options;
-    if (inTurn === undefined) work();
-    else inTurn(work);
+    if (this.#options.inTurn === undefined) work();
+    else this.#options.inTurn(work);
   }
 
   #begin(call: IncomingCall): void {
@@ -203,10 +204,21 @@ export class GrpcServerTransport implements ServerTransport {
   #handInTurn(message: Buffer, wireBytes: number): void {
     const grownBytes = Math.max(0, message.length - wireBytes);
     this.#received.hold(grownBytes);
-    this.inTurn(() => {
+    this.#deliverInTurn(() => {
       this.#received.letGo(headBytes + wireBytes + grownBytes);
       this.#deliver(message);
     });
+  }
+
+  #deliverInTurn(deliver: () => void): void {
+    this.#waiting = new WaitingWork(deliver);
+    this.inTurn(this.#waiting.run);
+  }
+
+  /** What is not counted any more must not stay in line. */
+  #releaseReceived(): void {
+    this.#received.release();
+    this.#waiting?.drop();
   }
 
   #deliver(message: Buffer): void {
@@ -245,7 +257,7 @@ export class GrpcServerTransport implements ServerTransport {
       this.#listener?.onHalfClose();
     };
     if (this.#isStream) setImmediate(deliver);
-    else this.inTurn(deliver);
+    else this.#deliverInTurn(deliver);
   }
 
   #exceed(): void {
@@ -256,7 +268,7 @@ export class GrpcServerTransport implements ServerTransport {
       { outcome: this.#isStream ? 'maybe-written' : 'not-written' },
     );
     this.close(statusOf(error));
-    this.#received.release();
+    this.#releaseReceived();
     this.#listener?.onGone();
   }
 

@@ -1,8 +1,11 @@
 /** Row F29 of the bad-input table: messages that take long, many of them at once. */
+import { once } from 'node:events';
+import { constants } from 'node:http2';
 import { afterEach, expect, it } from 'vitest';
 import { turnsByConnection } from '../../../../proto/rpc/grpc/connection-turns.ts';
 import type { GrpcServerBounds } from '../../../../proto/rpc/grpc/server.ts';
 import type { ServerHttp2Stream } from '../../../../proto/rpc/grpc/server-internals.ts';
+import { liveBufferBytes } from '../../../support/live-heap.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { GrpcBed, realClock } from './grpc-bed.ts';
 import { frame, RawClient } from './raw-client.ts';
@@ -138,4 +141,34 @@ it('refuses nobody for the memory of messages that others made wait (F29)', asyn
   );
   expect(ends.map((end) => end.grpcStatus)).toEqual(herd.map(() => '0'));
   await Promise.all([raw, ...herd].map((one) => one.close()));
+});
+
+it.each([
+  ['request', echo],
+  ['message', chat],
+])('keeps no %s that was given up while it waited (F29)', async (_, { path }) => {
+  const work = new SlowWork();
+  // The turn of the slow call never ends.
+  bed = new GrpcBed({ clock: { ...work.clock, soon() {} } });
+  bed.server.unary(echo, async (request) => {
+    work.do();
+    return request;
+  });
+  bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
+  await bed.start();
+  const raw = new RawClient(bed.port);
+  await raw.call(echo.path, frame(Buffer.of(0)));
+  const body = frame(Buffer.alloc(2 ** 20));
+  const before = liveBufferBytes();
+  const often = { interval: 1, timeout: 10_000 };
+  for (let left = 16; left > 0; left--) {
+    const stream = raw.open(path).end(body);
+    await once(stream, 'finish');
+    await new Promise((resolve) => raw.session.ping(resolve));
+    await expect.poll(() => bed.server.usage().heldBytes, often).toBeGreaterThanOrEqual(2 ** 20);
+    stream.close(constants.NGHTTP2_CANCEL);
+    await expect.poll(() => bed.server.usage().heldBytes, often).toBe(0);
+  }
+  expect(liveBufferBytes() - before).toBeLessThan(4 * body.length);
+  await raw.close();
 });
