@@ -15,7 +15,7 @@ import { epochAt } from '../log/core/epoch-history.ts';
 import { latestOffset } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { shortenedTo } from './failed-parts.ts';
-import { failureFrom } from './failure.ts';
+import { failureFrom, failureOf } from './failure.ts';
 import type { HostedPartitions } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 
@@ -60,9 +60,10 @@ async function answerQuery(
     options.authorizer.authorize(principal, 'read', { kind: 'topic', name: topic.name });
     const needsLeader = request.level === 'leader' || request.level === 'linearizable';
     if (needsLeader && replica.state.role.kind !== 'leader') {
-      throw new HighwaterError('NOT_LEADER', 'the question was for the leader', {
-        facts: options.partitions.leaderFacts(query),
-      });
+      // Not thrown: one question may name thousands of these, and each error would cost a stack trace.
+      const message = 'the question was for the leader';
+      const facts = options.partitions.leaderFacts(query);
+      return { topicId, partition, failure: failureOf('NOT_LEADER', { message, facts }) };
     }
     if (request.level === 'linearizable') await options.proof.give(replica);
     return {
