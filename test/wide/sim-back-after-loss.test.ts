@@ -1,7 +1,7 @@
 /** A leader that comes back after an operator has gone on without it, and with less than it had. */
 import { expect, it } from 'vitest';
-import { decodeBatches } from '../../broker/log/compaction/keyed-batches.ts';
-import { runningCluster } from './calm-cluster.ts';
+import { decodeBatches } from '../broker/log/compaction/keyed-batches.ts';
+import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 
 /** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */
 async function aheadOfSurvivor(settings: Readonly<Record<string, string>> = {}) {

@@ -1,6 +1,6 @@
 /** Clocks that are set a month ahead, beside a topic that keeps a week and a group that has no members. */
 import { expect, it } from 'vitest';
-import { calmCluster, clientOf } from './calm-cluster.ts';
+import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
 
 const monthMs = 30 * 86_400_000;
 const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'broker'] as const;
