@@ -7,7 +7,17 @@ const alone = [
   'test/proto/rpc/grpc/moved-name.test.ts',
 ];
 
-/** What `npm test` runs: everything that takes seconds. The rest is in vitest.wide.config.ts. */
+/** `npm run test:searches`: the longest of those that only compute. They are left out of a newcomer's `npm test`. */
+const searches = [
+  'test/broker/log/compaction/exchange-crash.test.ts',
+  'test/broker/log/log-walk.test.ts',
+  'test/controller/cluster/properties.test.ts',
+  'test/exhaustive/partition.test.ts',
+  'test/fuzz/fuzz.test.ts',
+  'test/scenario/replication/walk.test.ts',
+];
+
+/** Everything that takes seconds. The rest is in vitest.wide.config.ts. */
 export default defineConfig({
   test: {
     pool: 'forks',
@@ -22,12 +32,13 @@ export default defineConfig({
         test: {
           name: 'tests',
           include: ['test/**/*.test.ts'],
-          exclude: ['test/wide/**', 'test/browser/**', 'test/disks/**', ...alone],
+          exclude: ['test/wide/**', 'test/browser/**', 'test/disks/**', ...alone, ...searches],
           // Modules keep no state that matters here, and to load them anew for each file took half of the time.
           isolate: false,
         },
       },
       { extends: true, test: { name: 'alone', include: alone } },
+      { extends: true, test: { name: 'searches', include: searches, isolate: false } },
     ],
   },
 });
