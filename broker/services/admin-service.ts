@@ -8,7 +8,7 @@ import {
   type DescribeClusterResponse,
   type DescribeTopicResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import { needsLeaving, stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { minimumOf } from '../../proto/metadata/partition-fault.ts';
 import type { PartitionState } from '../../proto/metadata/records.ts';
@@ -187,7 +187,7 @@ function waitOf({ brokers }: MetadataImage, topic: TopicImage, state: PartitionS
   const staying = stayingReplicas(state);
   const inSync = staying.filter((node) => isr.includes(node));
   // Once the new replicas have caught up, nobody is dropped while too few of those that stay are in sync.
-  const isShort = removing.length > 0 && inSync.length < minimumOf(topic, state);
+  const isShort = removing.length > 0 && needsLeaving(topic, state);
   const behind = (adding.length === 0 && isShort ? staying : adding)
     .filter((node) => !isr.includes(node))
     .map((node) => (brokers.get(node)?.state === 'fenced' ? `${node} (fenced)` : node));

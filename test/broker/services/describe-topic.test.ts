@@ -5,10 +5,12 @@ import type { PartitionTable } from '../../../broker/partitions/partition-table.
 import { registerAdmin } from '../../../broker/services/admin-service.ts';
 import { describeCluster } from '../../../broker/services/describe-cluster.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
+import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import {
   after,
+  clusterOf,
+  nodes,
   registered as registration,
   state,
   topicWith,
@@ -102,13 +104,23 @@ it('and where no replica is eligible, that waiting alone will not give it one', 
 
 it('a partition that moves tells for whom it waits, and of a broker that cannot catch up', async () => {
   const moving = { ...state([1, 2, 3]), isr: [nodeId(1)], adding: [nodeId(2), nodeId(3)] };
-  expect(await waitOf(moving, registration(3))).toBe('a move: 2, 3 (fenced) to catch up');
+  const cluster = after(clusterOf(1, 2), registration(3));
+  expect(await waitOf(moving, cluster)).toBe('a move: 2, 3 (fenced) to catch up');
 });
 
-async function waitOf(partition: PartitionState, ...before: MetadataRecord[]) {
+it('a move that has the minimum in sync, but not k, tells for whom it waits too', async () => {
+  const members = nodes(1, 2, 5);
+  const sets = { isr: members, removing: nodes(5), semiSyncMembers: members, semiSyncReplicas: 3 };
+  const cluster = after(clusterOf(1, 2, 5), registration(3), registration(4));
+  expect(await waitOf(state([1, 2, 3, 4, 5], sets), cluster)).toBe(
+    'a move: 3 (fenced), 4 (fenced) to catch up',
+  );
+});
+
+async function waitOf(partition: PartitionState, cluster = clusterOf(1, 2)) {
   bed = new MemoryBed();
   const source = new KnownMetadata();
-  source.take(after(source.image, ...before, topicWith(partition)));
+  source.take(after(cluster, topicWith(partition)));
   registerAdmin(bed.server, {
     source,
     partitions: {
