@@ -10,7 +10,9 @@
  * A compacted log is copied from its beginning: this replica may still hold a record whose newer
  * version it lost, and the leader no longer has the mark that would delete it.
  */
+
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
+import { isFromBeforeLoss } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
@@ -50,10 +52,9 @@ export class ReplicaRepair {
   async cut({ log, partition, isCompacted }: RepairedReplica): Promise<void> {
     // What it copies from here on is not to be cut: the leader may have proposed it for the in-sync set by then.
     this.#refilling.add(logName(log.key));
-    const isFromBeforeLoss =
-      agreedEpoch(log.verifiedEpoch, log.epochs) < (partition.uncleanEpoch ?? 0);
+    const agreed = agreedEpoch(log.verifiedEpoch, log.epochs);
     // It may have the only copy of what is lost. As a follower it cuts all of this log too, and keeps that aside.
-    if (isFromBeforeLoss && !holdsDamage(log)) return;
+    if (isFromBeforeLoss(agreed, partition.uncleanEpoch) && !holdsDamage(log)) return;
     // Deletes nothing, and waits for a deletion that is under way: that may take the start beyond the damage.
     const logStartOffset = await log.deleteRecords(log.logStartOffset);
     const { damage } = log;

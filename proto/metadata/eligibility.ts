@@ -1,6 +1,7 @@
 /** Who may do what in a partition, as the image says: read alike by controllers, brokers and clients. */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
+import type { LeaderEpoch } from '../model/offset.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
 import { minimumOf, semiSyncWanted } from './partition-fault.ts';
 
@@ -62,4 +63,12 @@ export function mayBePlannedLeader(
   node: NodeId,
 ): boolean {
   return isStaying(image, node) && !isLeaving(state, node);
+}
+
+/**
+ * True if a log that is known to agree only up to this epoch has not followed the last unclean election: it may
+ * hold records that were lost there, and lack what took their offsets.
+ */
+export function isFromBeforeLoss(epoch: number, uncleanEpoch: LeaderEpoch | undefined): boolean {
+  return epoch < (uncleanEpoch ?? 0);
 }

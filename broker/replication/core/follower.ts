@@ -8,6 +8,7 @@
  * watermarks too (rule B2.5); (2) it never cuts below its own watermark, except after a committed unclean
  * election or a lost quorum (rule B2.7); (3) it reports nothing stored until its verified epoch is durable.
  */
+import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
 import { hasForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
@@ -91,9 +92,8 @@ export function onStreamAnswered(
  */
 function mayDiffer(state: PartitionState): boolean {
   const { metadata, log } = state;
-  const unclean = metadata?.uncleanEpoch;
-  if (unclean === undefined || metadata?.settings.isCompacted !== true) return false;
-  return log.end > log.start && followedEpoch(state) < unclean;
+  if (metadata?.settings.isCompacted !== true) return false;
+  return log.end > log.start && isFromBeforeLoss(followedEpoch(state), metadata.uncleanEpoch);
 }
 
 /** The leader has all of its offsets: this cut tells of no loss. */
@@ -217,7 +217,7 @@ function mayHaveMissedLoss(
   since: number = verifiedEpoch,
 ): boolean {
   const unclean = metadata?.uncleanEpoch;
-  if (unclean !== undefined && unclean <= epoch && since < unclean) return true;
+  if (isFromBeforeLoss(since, unclean) && !isFromBeforeLoss(epoch, unclean)) return true;
   return hasForgottenEpochs(since, epoch);
 }
 

@@ -10,6 +10,7 @@
  * them missing, one holder has answered. A round that is not decided waits: nobody is fenced for
  * being slow, and no clock elects.
  */
+import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import { union, without } from './partition-step.ts';
@@ -179,8 +180,8 @@ function elect(
   const unsettled = fromBeforeLoss(round);
   // After an unclean election nobody else is known to agree with the winner.
   const isr = isUnclean ? [leader] : union(without(round.isr, unsettled), [leader]);
-  const eligible = without(stillEligible(round, winner), unsettled);
-  const elr = isUnclean || isr.length >= round.minInsyncReplicas ? [] : eligible;
+  const isShort = !isUnclean && isr.length < round.minInsyncReplicas;
+  const elr = isShort ? without(stillEligible(round, winner), unsettled) : [];
   const isUsed = round.semiSyncMembers.length > 0 && !isUnclean;
   const semiSyncMembers = isUsed ? union(round.semiSyncMembers, [leader]) : [];
   return { kind: 'elected', leader, brokerEpoch, isr, elr, semiSyncMembers, isUnclean };
@@ -191,7 +192,9 @@ function elect(
  * a log from before the loss, and a compacted one is emptied for that: the next round must not believe it.
  */
 function fromBeforeLoss({ answers, uncleanEpoch }: ElectionRound): readonly NodeId[] {
-  const older = answers.filter(({ verifiedEpoch }) => verifiedEpoch < (uncleanEpoch ?? 0));
+  const older = answers.filter(({ verifiedEpoch }) =>
+    isFromBeforeLoss(verifiedEpoch, uncleanEpoch),
+  );
   return older.map(({ nodeId }) => nodeId);
 }
 
