@@ -116,9 +116,7 @@ export class CallAcceptor {
   ): RpcCallContext {
     const { headers, remote, certificateSubject } = call;
     const soon = (callback: () => void): void =>
-      this.#options.clock.soon(() =>
-        transport.inTurn === undefined ? callback() : transport.inTurn(callback),
-      );
+      this.#options.clock.soon(() => transport.inTurn(callback));
     return { headers, remote, certificateSubject, signal, deadlineMs, soon };
   }
 

@@ -47,8 +47,8 @@ export interface ServerTransport extends CallTransport {
   open(): void;
   /** Ends the call with a status after what was written. `onGone` follows once it is delivered. */
   close(status: RpcStatus): void;
-  /** Does work for this call, at once or when it is its turn. Absent where work takes no time. */
-  inTurn?(work: () => void): void;
+  /** Does work for this call, at once or when it is its turn. */
+  inTurn(work: () => void): void;
 }
 
 export interface ServerTransportListener {

@@ -147,6 +147,11 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
     this.#caller = caller;
   }
 
+  /** Work takes no virtual time, so nobody has to wait. */
+  inTurn(work: () => void): void {
+    work();
+  }
+
   /** The call has reached the server. */
   arrive(call: IncomingCall, accept: AcceptCall, lanes: Lanes): void {
     this.#lanes = lanes;
