@@ -1,7 +1,9 @@
 /** `/metrics`, for Prometheus. They name topics, so they are for those who may read the cluster. */
+
 import type { IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import type { MetricsRegistry } from '../metrics/registry.ts';
 import { end, type HttpServer } from './http-server.ts';
 import { httpStatusOf } from './http-status.ts';
@@ -35,7 +37,7 @@ export function serveMetrics(
 function sharedScrapes(registry: MetricsRegistry, clock: Clock): () => Promise<string> {
   let next: Promise<string> | undefined;
   return () => {
-    next ??= new Promise<void>((resolve) => clock.soon(resolve)).then(() => {
+    next ??= afterTurn(clock).then(() => {
       next = undefined;
       return registry.text();
     });

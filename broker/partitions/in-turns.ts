@@ -1,4 +1,5 @@
 import type { Clock } from '../../proto/ports/clock.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 
 /** What is done with each costs microseconds; beyond this many the node would keep its peers waiting. */
 const perTurn = 100;
@@ -9,7 +10,7 @@ export async function* inTurns<Thing>(
   clock: Pick<Clock, 'soon'>,
 ): AsyncGenerator<Thing> {
   for (const [at, thing] of things.entries()) {
-    if (at > 0 && at % perTurn === 0) await new Promise<void>((resolve) => clock.soon(resolve));
+    if (at > 0 && at % perTurn === 0) await afterTurn(clock);
     yield thing;
   }
 }

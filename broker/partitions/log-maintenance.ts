@@ -4,10 +4,12 @@
  * pace; a replica decides for itself, since all three only touch what lies below its watermark. And it is
  * told when the disk is full; a replica that this has stopped is opened again once there is room.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import { IoPace } from '../log/io-pace.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
@@ -200,8 +202,7 @@ export class LogMaintenance {
   async #each(chore: Chore, drivers = [...this.#options.hosted.drivers()]): Promise<void> {
     let looked = 0;
     for (const driver of drivers) {
-      if (looked++ % lookedAtPerTurn === 0)
-        await new Promise<void>((resolve) => this.#options.clock.soon(resolve));
+      if (looked++ % lookedAtPerTurn === 0) await afterTurn(this.#options.clock);
       if (this.#isStopped) return;
       try {
         if (chore.isDue(driver)) await chore.run(driver);

@@ -1,4 +1,5 @@
 /** Reads: one answer after a bounded wait, and a stream. */
+
 import {
   type FetchRequest,
   type FetchResponse,
@@ -6,6 +7,7 @@ import {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/ports/rpc.ts';
 import { ConnectionLoad } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
@@ -54,8 +56,9 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
 async function fetchOnce(
   options: FetchServiceOptions & { readonly principal: Principal; readonly share: UnsentShare },
   request: FetchRequest,
-  { signal, soon }: RpcCallContext,
+  context: RpcCallContext,
 ): Promise<FetchResponse> {
+  const { signal } = context;
   const level = request.level === 'unspecified' ? 'session' : request.level;
   const opened = request.partitions.map((read) =>
     openReader(options.partitions, read, { level, proof: options.proof }),
@@ -77,7 +80,7 @@ async function fetchOnce(
       watch.end();
     }
     // One write ends the wait of all who read its partition, and each goes through all that it has named.
-    await new Promise<void>((resolve) => soon(resolve));
+    await afterTurn(context);
   }
   options.traffic.fetched(gathered.bytes);
   return gathered.response();

@@ -18,7 +18,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
-import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
+import { afterTurn, oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import type {
   RpcCallContext,
   RpcRegistry,
@@ -45,6 +45,7 @@ export function registerMetadata(registry: RpcRegistry, options: MetadataService
   const { authorizer } = options;
   registry.unary(metadataService.getMetadata, async (request, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+    // Without an await where none is needed: the time of the answer then counts towards the callers' turn.
     const isAtHand = !request.linearizable && request.minRevision <= options.source.image.revision;
     if (!isAtHand) await reached(options, request, context);
     return snapshotUpdate(options.source.image, filterOf(request.topics), factsOf(options.source));
@@ -88,9 +89,10 @@ function factsOf(source: MetadataSource): {
 async function reached(
   options: MetadataServiceOptions,
   request: GetMetadataRequest,
-  { deadlineMs, soon }: RpcCallContext,
+  context: RpcCallContext,
 ): Promise<void> {
   const { clock, controller } = options;
+  const { deadlineMs } = context;
   const giveUpMs = clock.now() + deadlineMs * 0.9;
   // Asked after the request came: whatever was answered to anybody before it is at or below this.
   const committed = request.linearizable
@@ -98,7 +100,7 @@ async function reached(
     : revision(0);
   await awaitRevision(options, revision(Math.max(request.minRevision, committed)), giveUpMs);
   // It arrives for all who wait at once, and each answer goes through every partition.
-  await new Promise<void>((resolve) => soon(resolve));
+  await afterTurn(context);
 }
 
 class MetadataStream {

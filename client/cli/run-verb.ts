@@ -1,5 +1,7 @@
 /** Runs one verb: arguments in, exit code out, every failure told in one place. */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import { parseArguments } from './arguments.ts';
 import { verbHelp } from './help.ts';
@@ -46,7 +48,7 @@ export async function runVerb(
   );
   // What the last write met is told in the turn after it.
   const clock = clockOf(host);
-  await new Promise<void>((resolve) => clock.soon(resolve));
+  await afterTurn(clock);
   const why: unknown = resultsEnd.signal.reason;
   // A reader that has left took what it wanted.
   if (!(why instanceof Error) || why instanceof OutputClosed) return code;

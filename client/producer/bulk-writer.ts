@@ -3,9 +3,11 @@
  * there is no room, or once in a while for the next turn of the event loop; what fails is told by the next
  * `write` and by `flush`.
  */
+
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import type { WaitingGroup } from './batch-waiters.ts';
 import type { BatchReceipt } from './receipt.ts';
 import { bytesOf, type ProducerRecord } from './record.ts';
@@ -76,7 +78,7 @@ export class BulkWriter implements AsyncDisposable {
     this.#bytesInTurn += bytesOf(record);
     if (room !== undefined || this.#bytesInTurn < turnBytesMax) return room;
     this.#bytesInTurn = 0;
-    return new Promise((resolve) => this.#host.clock.soon(resolve));
+    return afterTurn(this.#host.clock);
   }
 
   /** Resolves when everything written before is acknowledged; rejects if anything failed. */

@@ -2,12 +2,14 @@
  * Questions about offsets to the leaders of partitions. Those that come up in one turn go to each
  * broker in one call: whoever opens a topic of a thousand partitions asks each leader once.
  */
+
 import {
   fetchService,
   type OffsetAnswer,
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { orAborted } from '../connection/waiting.ts';
 import { SharedPauses } from './shared-pauses.ts';
@@ -66,7 +68,7 @@ export class OffsetQuestions {
     const begun = this.#calls.get(key);
     if (begun !== undefined && begun.queries.length < questionsPerCall) return begun;
     const queries: OffsetQuery[] = [];
-    const turn = new Promise<void>((over) => this.#machine.clock.soon(over));
+    const turn = afterTurn(this.#machine.clock);
     const answers = turn.then(async () => {
       this.#calls.delete(key);
       const request = { partitions: queries, level };

@@ -11,6 +11,7 @@
  * incarnation of the peer dials here. Whoever re-opens its stream whenever it closes therefore needs
  * no pacing of its own for peers that cannot be reached.
  */
+
 import { invariant } from '../model/invariant.ts';
 import type { Clock } from '../ports/clock.ts';
 import type {
@@ -25,6 +26,7 @@ import type {
   PeerIdentity,
 } from '../ports/link.ts';
 import type { Logger } from '../ports/logger.ts';
+import { afterTurn } from '../ports/once-per-turn.ts';
 import type { Random } from '../ports/random.ts';
 import { createDialPacing, type DialPacing } from './dial-pacing.ts';
 import { LinkLog } from './link-log.ts';
@@ -109,7 +111,7 @@ class Endpoint implements LinkEndpoint {
     for (const session of [...this.#sessions]) session.fail('local', 'the endpoint was closed');
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     // Every stream has been told by then.
-    await new Promise<void>((resolve) => this.#options.clock.soon(resolve));
+    await afterTurn(this.#options.clock);
   }
 
   #openFailed(handlers: LinkStreamHandlers, reason: LinkCloseReason): LinkStream {

@@ -1,5 +1,10 @@
 import type { Clock } from './clock.ts';
 
+/** Resolves when what this turn has produced is done. */
+export function afterTurn(clock: Pick<Clock, 'soon'>): Promise<void> {
+  return new Promise((resolve) => clock.soon(resolve));
+}
+
 /** Makes a call that may come any number of times in a turn; the work is done once, when the turn is over. */
 export function oncePerTurn(clock: Pick<Clock, 'soon'>, work: () => void): () => void {
   let isDue = false;
