@@ -110,13 +110,18 @@ export class Gathered {
   /** One step of the reader; true if it brought batches. */
   #take(reader: PartitionReader): boolean {
     if (reader.isDone) return false;
+    const share = this.#shareLeft(reader);
+    if (share <= 0) {
+      this.#isFull = true;
+      return false;
+    }
     const room = this.#roomFor(reader);
     if (room <= 0) {
       this.#isFull ||= this.#asked === 0;
       return false;
     }
     const step = reader.step({
-      bytesMax: Math.min(room, limits.rpcMessageBytesTarget),
+      bytesMax: Math.min(room, share, limits.rpcMessageBytesTarget),
       room: this.bytes === 0 ? Number.POSITIVE_INFINITY : this.#messageBytesMax - this.bytes,
     });
     switch (step.kind) {
@@ -172,6 +177,13 @@ export class Gathered {
     this.bytes += part.batchBytes;
     const batchBytes = part.batchBytes + (before?.part.batchBytes ?? 0);
     this.#parts.set(reader, { part: { ...part, batchBytes }, buffers });
+  }
+
+  /** Of the partition's own bound. Where a read has left batches behind, the next would bring one beyond it. */
+  #shareLeft(reader: PartitionReader): number {
+    const part = this.#parts.get(reader)?.part;
+    if (part === undefined || reader.bytesMax === Number.POSITIVE_INFINITY) return reader.bytesMax;
+    return part.caughtUp ? reader.bytesMax - part.batchBytes : 0;
   }
 
   /** A read brings one batch at least, however large: where it might not fit nothing is read in vain. */

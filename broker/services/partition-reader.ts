@@ -58,6 +58,8 @@ export interface ReadFreshness {
 export class PartitionReader {
   readonly topic: HostedTopic;
   readonly replica: PartitionDriver;
+  /** What the reader wants of this partition at a time. */
+  readonly bytesMax: number;
   readonly #read: PartitionRead;
   readonly #level: ReadLevel;
   #next: Offset;
@@ -80,6 +82,7 @@ export class PartitionReader {
     this.#proof = proof;
     this.topic = found.topic;
     this.replica = found.replica;
+    this.bytesMax = read.maxBytes === 0 ? Number.POSITIVE_INFINITY : read.maxBytes;
     this.#read = read;
     this.#level = level;
     this.#next = read.offset;
@@ -188,7 +191,7 @@ export class PartitionReader {
     const fetched = this.#fetched;
     this.#fetched = undefined;
     const below = this.#isAtBound ? verdict.upTo : this.#below(verdict.upTo);
-    const wanted = this.#read.maxBytes === 0 ? bytesMax : Math.min(bytesMax, this.#read.maxBytes);
+    const wanted = Math.min(bytesMax, this.bytesMax);
     const read =
       (fetched !== undefined && 'read' in fetched ? fetched.read : undefined) ??
       this.replica.log.lend(verdict.from, { bytesMax: wanted, below });

@@ -208,3 +208,22 @@ it('a stream brings nothing of a read that ends where it begins', async () => {
   await settle();
   expect(received).toMatchObject([{ batchBytes: 0, nextOffset: 0 }]);
 });
+
+it('a partition that is far behind takes no more of an answer than its read allows, and leaves the rest', async () => {
+  const leaders = await Promise.all([leaderOfOne(), leaderOfOne(), leaderOfOne()]);
+  for (const leader of leaders) {
+    for (let at = 0; at < 10; at++) await leader.produce(1, 1_000);
+    await leader.commit();
+  }
+  const { channel, settle } = await nodeOf(leaders);
+  const response = channel.unary(
+    fetchService.fetch,
+    {
+      ...{ maxWaitMs: 60_000, minBytes: 7_500, maxBytes: 7_500, level: 'leader' },
+      partitions: reads.slice(0, 3).map((one) => ({ ...one, offset: offset(1), maxBytes: 2_500 })),
+    },
+    { deadlineMs: 60_000 },
+  );
+  await settle();
+  expect((await response).partitions.map(({ nextOffset }) => nextOffset)).toEqual([3, 3, 3]);
+});

@@ -77,6 +77,8 @@ export interface PartitionRead {
   readonly token?: Position | undefined;
   /** Stop before this offset. */
   readonly endOffset?: Offset | undefined;
+  /** The most of this partition in the answer to a Fetch, or at each of its turns in a stream; the last batch may
+   * pass it. 0 means no bound: a Fetch is filled in the order of the request, so the first may take all of it. */
   readonly maxBytes: number;
   /** Comes back with every answer to this read, so that a reader which moves a partition to another
    * offset knows what was sent before it did. */
