@@ -9,7 +9,7 @@ import type {
   ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import { type LeaderEpoch, leaderEpoch, type Offset } from '../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import { decideRead, type Position, type ReadVerdict } from '../replication/core/reading.ts';
@@ -236,10 +236,16 @@ export class PartitionReader {
       highWatermark: this.replica.watermark,
       logStartOffset: this.replica.log.startOffset,
       nextOffset: next,
-      nextEpoch: this.#epoch ?? leaderEpoch(0),
+      nextEpoch: this.#epoch ?? this.#committedEpochBefore(next),
       caughtUp,
       tag: this.#read.tag,
     };
+  }
+
+  /** Readers give it back as their position, and a wrong one would be taken for a history that is lost. */
+  #committedEpochBefore(at: Offset): LeaderEpoch | undefined {
+    const { state, watermark } = this.replica;
+    return at <= watermark ? epochAt(state.log.history, (at - 1) as Offset) : undefined;
   }
 }
 
@@ -264,7 +270,7 @@ export function unreadPart(read: PartitionRead, failure: Failure): PartitionBatc
     highWatermark: 0 as Offset,
     logStartOffset: 0 as Offset,
     nextOffset: at,
-    nextEpoch: leaderEpoch(0),
+    nextEpoch: read.offsetEpoch,
     caughtUp: false,
     failure,
     tag: read.tag,

@@ -114,3 +114,23 @@ it('a stream says once that its reader is at the end, and then brings what comes
   await settle();
   expect(told.slice(2)).toEqual([[7, true]]);
 });
+
+it('who goes on from what an answer without records says has lost nothing', async () => {
+  const { fetch, produce, commit } = await served();
+  const empty = await fetch({ offset: offset(5) }, 'session');
+  await produce().then(commit);
+  // Generated code of other languages gives 0 for a number that is absent.
+  const place = { offset: offset(5), offsetEpoch: empty?.nextEpoch ?? leaderEpoch(0) };
+  const next = await fetch(place, 'session');
+  expect([next?.failure?.code, next?.nextOffset]).toEqual([undefined, 6]);
+});
+
+it.each<[string, Partial<PartitionRead>, number | undefined]>([
+  ['a partition that is not here', { topicId: nameOf(1), offsetEpoch: leaderEpoch(7) }, 7],
+  ['the same, where the read had none', { topicId: nameOf(1) }, undefined],
+  ['an offset that is not reached', { offset: offset(6) }, undefined],
+])('no epoch is made up for %s', async (_, wanted, epoch) => {
+  const { fetch } = await served();
+  const part = await fetch({ offset: offset(5), ...wanted }, 'session');
+  expect(part?.nextEpoch).toBe(epoch);
+});

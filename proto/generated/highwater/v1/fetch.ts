@@ -268,8 +268,9 @@ export interface PartitionBatches {
   readonly logStartOffset: Offset;
   /** The offset to go on from. */
   readonly nextOffset: Offset;
-  /** Leader epoch of the last record delivered. */
-  readonly nextEpoch: LeaderEpoch;
+  /** Leader epoch of the record before it: the `offset_epoch` to go on with. Absent where neither the read nor
+   * this replica tells it; never with batches. */
+  readonly nextEpoch?: LeaderEpoch | undefined;
   /** True when everything below the watermark at the time of this message was delivered. */
   readonly caughtUp: boolean;
   /** Set if this partition failed; the stream goes on with the others. Where thousands fail in one Fetch, the
@@ -287,7 +288,7 @@ export const PartitionBatches = {
     if (message.highWatermark !== 0) writeWhole(writer.uint32(32), 'uint64', message.highWatermark);
     if (message.logStartOffset !== 0) writeWhole(writer.uint32(40), 'uint64', message.logStartOffset);
     if (message.nextOffset !== 0) writeWhole(writer.uint32(48), 'uint64', message.nextOffset);
-    if (message.nextEpoch !== 0) writeWhole(writer.uint32(56), 'uint64', message.nextEpoch);
+    if (message.nextEpoch !== undefined) writeWhole(writer.uint32(56), 'uint64', message.nextEpoch);
     if (message.caughtUp) writer.uint32(64).bool(message.caughtUp);
     if (message.failure !== undefined) Failure.write(message.failure, writer.uint32(74).fork()).ldelim();
     if (message.tag !== undefined) writer.uint32(80).uint32(message.tag);
@@ -303,7 +304,7 @@ export const PartitionBatches = {
     let highWatermark_: Offset = 0 as Offset;
     let logStartOffset_: Offset = 0 as Offset;
     let nextOffset_: Offset = 0 as Offset;
-    let nextEpoch_: LeaderEpoch = 0 as LeaderEpoch;
+    let nextEpoch_: LeaderEpoch | undefined = undefined;
     let caughtUp_: boolean = false;
     let failure_: Failure | undefined = undefined;
     let tag_: number | undefined = undefined;
