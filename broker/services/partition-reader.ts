@@ -73,12 +73,15 @@ export class PartitionReader {
   /** For linearizable reads: given once, when reading begins, so that the end is not an old one. */
   readonly #proof: LeadershipProof;
   #isProved = false;
+  readonly #partitions: Pick<HostedPartitions, 'find'>;
 
   constructor(
     found: { readonly topic: HostedTopic; readonly replica: PartitionDriver },
     read: PartitionRead,
     { level, proof }: ReadFreshness,
+    partitions: Pick<HostedPartitions, 'find'>,
   ) {
+    this.#partitions = partitions;
     this.#proof = proof;
     this.topic = found.topic;
     this.replica = found.replica;
@@ -115,7 +118,7 @@ export class PartitionReader {
       case 'wait':
         return verdict;
       case 'refused':
-        return this.failed(verdict.code);
+        return verdict.code === 'SHUTTING_DOWN' ? this.#stopped() : this.failed(verdict.code);
       case 'position-lost':
         return this.failed('POSITION_LOST', { divergedAt: this.#earliest(verdict.divergedAt) });
     }
@@ -139,6 +142,14 @@ export class PartitionReader {
       kind: 'failed',
       part: { ...this.emptyPart(false), failure: failureOf(code, { facts: all }) },
     };
+  }
+
+  /** A replica stops with its node, but also where its topic is deleted or it is moved away. */
+  #stopped(): ReadStep {
+    const { topicId, name: topic } = this.topic;
+    const now = this.#partitions.find({ topicId, topic, partition: this.replica.partition });
+    if (now.kind === 'hosted') return this.failed('SHUTTING_DOWN');
+    return { kind: 'failed', part: { ...this.emptyPart(false), failure: now.failure } };
   }
 
   /** What was read before a cut may be no part of the log any more, though its offsets are taken again. */
@@ -256,7 +267,7 @@ export function openReader(
   freshness: ReadFreshness,
 ): PartitionReader | PartitionBatches {
   const found = partitions.find(read);
-  if (found.kind === 'hosted') return new PartitionReader(found, read, freshness);
+  if (found.kind === 'hosted') return new PartitionReader(found, read, freshness, partitions);
   return unreadPart(read, found.failure);
 }
 

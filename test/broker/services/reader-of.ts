@@ -12,9 +12,11 @@ export function readerOf(
   read: Partial<PartitionRead> = {},
 ): PartitionReader {
   const { topicId, partition } = replica;
+  const found = { topic: { topicId, name: 'orders', batchBytesMax: 2 ** 20 }, replica };
   return new PartitionReader(
-    { topic: { topicId, name: 'orders', batchBytesMax: 2 ** 20 }, replica },
+    found,
     { topicId, topic: '', partition, offset: offset(0), maxBytes: 0, ...read },
     { level: 'session', proof: undefined as never },
+    { find: () => ({ kind: 'hosted', ...found }) },
   );
 }
