@@ -42,6 +42,8 @@ export class Gathered {
   #hasFailure: boolean;
   /** More was there than the answer takes. */
   #isFull = false;
+  /** A batch was read that does not fit: it is held uncounted, so nothing is read after it. */
+  #hasReadInVain = false;
   readonly #reading: DiskRead[] = [];
   readonly #proofs: Promise<void>[] = [];
   readonly #parts = new Map<PartitionReader, { part: PartitionBatches; buffers: Buffer[] }>();
@@ -87,6 +89,7 @@ export class Gathered {
   /** Waits for the disk: beside a partition that always has something new, one there would never have its turn. */
   async #round(readers: readonly PartitionReader[], signal: AbortSignal): Promise<void> {
     for (const reader of readers) {
+      if (this.#mustReadAlone(reader)) await this.#takeFromDisk();
       signal.throwIfAborted();
       for (let hasMore = true; hasMore && this.#unsent.mayRead(); ) hasMore = this.#take(reader);
       if (this.#reading.length >= diskReadsMax) await this.#takeFromDisk();
@@ -115,7 +118,7 @@ export class Gathered {
       this.#isFull = true;
       return false;
     }
-    const room = this.#roomFor(reader);
+    const room = this.#hasReadInVain ? 0 : this.#bytesMax - this.bytes - this.#asked;
     if (room <= 0) {
       this.#isFull ||= this.#asked === 0;
       return false;
@@ -133,6 +136,7 @@ export class Gathered {
         this.#add(reader, step.part, []);
         break;
       case 'too-large':
+        this.#hasReadInVain = true;
         this.#isFull = true;
         break;
       case 'wait':
@@ -186,11 +190,10 @@ export class Gathered {
     return part.caughtUp ? reader.bytesMax - part.batchBytes : 0;
   }
 
-  /** A read brings one batch at least, however large: where it might not fit nothing is read in vain. */
-  #roomFor({ topic }: PartitionReader): number {
-    const taken = this.bytes + this.#asked;
-    const isTooLarge = taken > 0 && taken + topic.batchBytesMax > this.#messageBytesMax;
-    return isTooLarge ? 0 : this.#bytesMax - taken;
+  /** A read brings one batch at least, however large: where it might not fit, no other is on its way beside it. */
+  #mustReadAlone({ topic }: PartitionReader): boolean {
+    const most = this.bytes + this.#asked + topic.batchBytesMax;
+    return this.#asked > 0 && most > this.#messageBytesMax;
   }
 
   /** In the order of the request: who named topics by name knows the parts by their place alone. */
