@@ -79,7 +79,10 @@ export const errorTable = {
   // Records
   CORRUPT_BATCH: refused('INVALID_ARGUMENT', 'A record batch whose bytes or checksum are wrong.'),
   INVALID_RECORD: refused('INVALID_ARGUMENT', 'A record batch that breaks a rule of the format.'),
-  INVALID_TIMESTAMP: refused('INVALID_ARGUMENT', 'A timestamp more than an hour in the future.'),
+  INVALID_TIMESTAMP: refused(
+    'INVALID_ARGUMENT',
+    'A timestamp more than an hour in the future, or one that cannot be right.',
+  ),
   RECORD_TOO_LARGE: refused(
     'INVALID_ARGUMENT',
     'A batch above max.message.bytes, before or after decompression.',

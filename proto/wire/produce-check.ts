@@ -99,9 +99,14 @@ function secondsOf(ms: number): string {
 }
 
 function timeFault(header: BatchHeader, rules: ProduceRules): BatchFault | undefined {
-  const latest = Math.max(header.baseTimestamp, header.maxTimestamp);
-  if (header.baseTimestamp < -1 || header.maxTimestamp < -1) {
-    return batchFault('INVALID_TIMESTAMP', 'a negative timestamp');
+  const { baseTimestamp: first, maxTimestamp: latest } = header;
+  if (first < -1 || latest < -1) return batchFault('INVALID_TIMESTAMP', 'a negative timestamp');
+  // Kafka's broker puts it right, so some encoders leave it unset. Here retention and reads by time rest on it.
+  if (latest < first) {
+    return batchFault(
+      'INVALID_TIMESTAMP',
+      `the largest timestamp of the batch is ${latest}, below its first, ${first}: expected that of its newest record`,
+    );
   }
   if (latest <= rules.nowMs + limits.timestampAheadMsMax) return undefined;
   const [ahead, most] = [latest - rules.nowMs, limits.timestampAheadMsMax].map(secondsOf);

@@ -86,6 +86,9 @@ describe('a produced batch', () => {
       int64(layout.maxTimestamp, BigInt(nowMs) + 3_600_001n),
       'INVALID_TIMESTAMP',
     ],
+    // Reads by time would pass over its records, and retention delete them at once.
+    ['a largest time that was left at 0', int64(layout.maxTimestamp, 0n), 'INVALID_TIMESTAMP'],
+    ['a largest time that was left at -1', int64(layout.maxTimestamp, -1n), 'INVALID_TIMESTAMP'],
     ['a time that no number holds', int64(layout.maxTimestamp, 2n ** 60n), 'INVALID_TIMESTAMP'],
   ])('is refused with %s', (_what, change, code) => {
     expect(check(changed(change))).toMatchObject({ kind: 'fault', code });
