@@ -244,13 +244,19 @@ function epochFailure(one: OneWrite, current: number | undefined): Failure | und
 /** The batch of this partition: a view or a copy of its part of the message, or made of its plain records. */
 function batchOf(one: OneWrite): Buffer {
   const { write, batches, span, options } = one;
+  const unclear = whyUnclear(one);
+  if (unclear !== undefined)
+    throw new HighwaterError('INVALID_REQUEST', `partition ${write.partition} ${unclear}`);
   if (write.records.length > 0) return encodePlainRecords(write.records, options.clock.wall());
-  if (span.end > batches.bytes.length || write.batchBytes === 0) {
-    throw new HighwaterError(
-      'INVALID_REQUEST',
-      `partition ${write.partition}: expected records or ${write.batchBytes} bytes of a batch`,
-    );
-  }
   const view = batches.bytes.subarray(span.at, span.end);
   return batches.isCopied ? ownCopy(view) : view;
+}
+
+/** With both, one receipt would stand for two things of which one was dropped. */
+function whyUnclear({ write, batches: { bytes }, span }: OneWrite): string | undefined {
+  if (write.records.length > 0)
+    return write.batchBytes > 0 ? 'has records and batch_bytes: expected one of them' : undefined;
+  if (write.batchBytes === 0) return 'has neither records nor batch_bytes: expected one of them';
+  if (span.end <= bytes.length) return undefined;
+  return `has a batch that ends at byte ${span.end} of batches, which has ${bytes.length}`;
 }
