@@ -445,6 +445,7 @@ export interface OffsetAnswer {
   readonly partition: PartitionNumber;
   /** Absent if no record matches the timestamp. */
   readonly position?: Position | undefined;
+  /** The largest of the batch that was found, not that of the record at the position. */
   readonly timestamp?: number | undefined;
   /** Where thousands fail in one call, the later ones have only their code. */
   readonly failure?: Failure | undefined;
