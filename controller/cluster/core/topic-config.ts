@@ -7,12 +7,13 @@
  */
 import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
-import { type MetadataRecord, record } from '../../../proto/metadata/records.ts';
+import { type PartitionState, record } from '../../../proto/metadata/records.ts';
 import { refusalText } from '../../../proto/model/setting.ts';
 import { readTopicSettings, refusedTopicSetting } from '../../../proto/model/topic-settings.ts';
-import { decided, type Outcome, refused } from './decision.ts';
+import { decided, type EventDraft, type Outcome, refused } from './decision.ts';
 import { findAlterableTopic } from './lookup.ts';
 import { changed, stepped, withIsr } from './partition-step.ts';
+import { reassignmentSteps } from './reassignment.ts';
 import { configFault } from './topic-checks.ts';
 
 export interface AlterTopic {
@@ -49,26 +50,28 @@ export function decideAlterTopic(image: MetadataImage, request: AlterTopic): Out
   const { topicId } = topic;
   const settings = readTopicSettings(config);
   const records = [record('topicConfigChanged', { topicId, config })];
-  if (settings.minInsyncReplicas !== topic.settings.minInsyncReplicas) {
-    for (const step of minimumSteps(topic, { ...topic, settings })) records.push(step);
-  }
   const evidence = {
     set: [...request.set].map((one) => one.join('=')).join(' '),
     reset: [...new Set(request.reset)].join(' '),
   };
-  const event = {
-    kind: 'topic-altered',
-    subject: request.name,
-    reason: 'asked for',
-    evidence,
-  } as const;
-  return decided(undefined, records, [event]);
+  const events: EventDraft[] = [
+    { kind: 'topic-altered', subject: request.name, reason: 'asked for', evidence },
+  ];
+  const altered = { ...topic, settings };
+  for (const partition of minimumSteps(topic, altered)) {
+    // A move may have waited for the earlier minimum, and no proposal need come that takes it further.
+    const steps = reassignmentSteps(image, { topic: altered, partition });
+    records.push(changed(topicId, partition), ...steps.records);
+    events.push(...steps.events);
+  }
+  return decided(undefined, records, events);
 }
 
-function* minimumSteps(before: TopicImage, after: TopicImage): IterableIterator<MetadataRecord> {
+function* minimumSteps(before: TopicImage, after: TopicImage): IterableIterator<PartitionState> {
+  if (before.settings.minInsyncReplicas === after.settings.minInsyncReplicas) return;
   for (const state of before.partitions.values()) {
     if (minimumOf(before, state) === minimumOf(after, state)) continue;
-    yield changed(after.topicId, stepped(after, state, withIsr(state, state.isr)));
+    yield stepped(after, state, withIsr(state, state.isr));
   }
 }
 
