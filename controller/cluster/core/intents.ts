@@ -25,7 +25,7 @@ import {
 } from './decision.ts';
 import { without } from './partition-step.ts';
 import { placeableBrokers, replacementFor } from './placement.ts';
-import { beginReassignment, takeBackReassignment } from './reassignment.ts';
+import { beginReassignment, reassignmentSteps, takeBackReassignment } from './reassignment.ts';
 
 type Intent = 'serve' | 'drain' | 'remove';
 
@@ -59,7 +59,17 @@ export function decideIntent(
     reason: 'asked for',
     evidence,
   } as const;
-  return decided(answer, [record('brokerIntentChanged', { nodeId, intent })], [event]);
+  const records = [record('brokerIntentChanged', { nodeId, intent })];
+  const events: EventDraft[] = [event];
+  if (intent !== 'serve') return decided(answer, records, events);
+  // A move may have waited for this one to lead, and no proposal need come that takes it further.
+  const after = { ...image, brokers: image.brokers.set(nodeId, { ...broker, intent }) };
+  for (const hosted of partitionsOn(image, nodeId)) {
+    const steps = reassignmentSteps(after, hosted);
+    records.push(...steps.records);
+    events.push(...steps.events);
+  }
+  return decided(answer, records, events);
 }
 
 /** The next moves of replicas off brokers that are to be removed; at most `roomMax` at once. */

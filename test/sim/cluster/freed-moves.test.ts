@@ -32,3 +32,12 @@ it.each([
   await run(admin.alterTopic('t', { [setting]: 1 }));
   expect(await replicasSoon()).toEqual([2, 3]);
 });
+
+it('by the end of the drain of the node that has to lead', async () => {
+  const { admin, run, replicasSoon } = await clusterWith([2]);
+  await run(admin.drain(3));
+  await run(admin.reassign(partition, [3]));
+  expect(await replicasSoon()).toEqual([3, 2]);
+  await run(admin.drain(3, { undo: true }));
+  expect(await replicasSoon()).toEqual([3]);
+});
