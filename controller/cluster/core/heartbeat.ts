@@ -14,7 +14,7 @@ import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { type FencesState, fence } from './fencing.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
-import { successorFor } from './successor.ts';
+import { lastResortFor } from './successor.ts';
 
 /** What a broker reports. It has stored its epoch before the first one. */
 export interface Heartbeat {
@@ -149,7 +149,7 @@ function sharedAddress(image: MetadataImage, broker: BrokerImage): EventDraft[] 
 function hasMovableLeadership(image: MetadataImage, broker: BrokerImage): boolean {
   if ((image.hosting.get(broker.nodeId)?.leaders ?? 0) === 0) return false;
   for (const { partition } of partitionsOn(image, broker.nodeId)) {
-    if (partition.leader === broker.nodeId && successorFor(image, partition) !== undefined) {
+    if (partition.leader === broker.nodeId && lastResortFor(image, partition) !== undefined) {
       return true;
     }
   }

@@ -1,5 +1,5 @@
 /** Who takes over from a leader that is to go, while everybody is well, and who of equals is elected. */
-import { isStaying, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
+import { isServing, isStaying, mayBePlannedLeader } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -30,6 +30,18 @@ export function successorFor(
     if (isBetter) best = { node, isLast, leaders };
   }
   return best?.node;
+}
+
+/**
+ * Who takes over from a leader that stops, where there is no successor: one that is drained or to be dropped. It would
+ * be elected behind the fence all the same, and then without what only the leader had. Not for a leader that runs on:
+ * two that are drained would hand over to each other for ever.
+ */
+export function lastResortFor(
+  image: Pick<MetadataImage, 'brokers'>,
+  { replicas, isr, leader }: PartitionState,
+): NodeId | undefined {
+  return replicas.find((node) => node !== leader && isr.includes(node) && isServing(image, node));
 }
 
 /** The successor of a planned move first, then the assigned order; who is to go, missed a move or gave way comes last. */
