@@ -4,7 +4,7 @@ import { isSystemTopic } from '../proto/metadata/topic-name.ts';
 import { topicId } from '../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../proto/model/offset.ts';
 import type { Random } from '../proto/ports/random.ts';
-import { decideFeatureLevel } from './cluster/core/cluster-facts.ts';
+import { decideFeatureLevel, type SpokenLevel } from './cluster/core/cluster-facts.ts';
 import { decideIntent } from './cluster/core/intents.ts';
 import { decideElectLeader } from './cluster/core/operator-election.ts';
 import { decideReassignment } from './cluster/core/reassignment.ts';
@@ -20,8 +20,7 @@ import { type AdminDecisions, type ForwardedChange, forwarded } from './forwarde
 export interface AdminDecisionsOptions {
   readonly rounds: RoundsState;
   readonly random: Random;
-  /** The highest feature level that every controller speaks. */
-  readonly featureMax: () => number;
+  readonly voterLevels: () => readonly SpokenLevel[];
 }
 
 /** The table of the active controller. */
@@ -69,7 +68,7 @@ export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
 
 function clusterDecisions({
   rounds,
-  featureMax,
+  voterLevels,
 }: AdminDecisionsOptions): (readonly [string, ForwardedChange])[] {
   return [
     forwarded(
@@ -101,8 +100,8 @@ function clusterDecisions({
     ),
     forwarded(
       adminService.finaliseFeatures,
-      (image, request) => decideFeatureLevel(image, request.level, featureMax()),
-      ({ level }) => ({ level }),
+      (image, request) => decideFeatureLevel(image, request.level, voterLevels()),
+      (answer) => answer,
     ),
   ];
 }

@@ -174,8 +174,8 @@ export class ControllerRole {
     });
     whenActive(quorum, () => watch.becameActive());
     const own = { nodeId, ...featureLevels };
-    const featureMax = voterFeatures(endpoint, own, () => quorum.status.voters);
-    const admin = adminDecisions({ rounds: watch.upkeep.rounds, random, featureMax });
+    const voterLevels = voterFeatures(endpoint, own, () => quorum.status.voters);
+    const admin = adminDecisions({ rounds: watch.upkeep.rounds, random, voterLevels });
     const voters = new VoterChanges({
       self: { nodeId, storageId },
       named: options.quorum,

@@ -70,8 +70,11 @@ export interface Admin {
   removeVoter(node: number, limits?: CallLimits): Promise<void>;
   /** The active controller hands its part to another voter. */
   transferController(node: number, limits?: CallLimits): Promise<void>;
-  /** Takes features up to a level into use; 0 for the highest that every node speaks. */
-  finaliseFeatures(level?: number, limits?: CallLimits): Promise<{ readonly level: number }>;
+  /** Takes features up to a level into use; 0 for the highest that every node speaks. `hindrance`: who keeps that down. */
+  finaliseFeatures(
+    level?: number,
+    limits?: CallLimits,
+  ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }>;
   /** What happened and why, from the flight recorder; with `follow` also what happens. */
   events(options?: EventsOptions): AsyncIterable<ClusterEvent>;
 }

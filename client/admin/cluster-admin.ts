@@ -253,13 +253,16 @@ export class ClusterAdmin {
   }
 
   /** Takes features up to a level into use; 0 for the highest that every node speaks. */
-  async finaliseFeatures(level = 0, limits?: CallLimits): Promise<{ readonly level: number }> {
+  async finaliseFeatures(
+    level = 0,
+    limits?: CallLimits,
+  ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }> {
     const answer = await this.#calls.change(
       adminService.finaliseFeatures,
       { requestId: this.#calls.requestId(), level: checkedCount(level, 0, 'feature level') },
       limits,
     );
-    return { level: answer.level };
+    return { level: answer.level, hindrance: answer.hindrance };
   }
 
   async #changeVoter(

@@ -13,7 +13,7 @@ import { loneController } from './lone-controller.ts';
 function drains() {
   const { machine, ground } = loneController();
   const queue = new DecisionQueue(ground);
-  const options = { rounds: createRounds(0), random: new SeededRandom(1), featureMax: () => 1 };
+  const options = { rounds: createRounds(0), random: new SeededRandom(1), voterLevels: () => [] };
   const decisions = adminDecisions(options);
   const { path, request, response } = adminService.drainBroker;
   const drain = async (requestId: string, undo: boolean) => {

@@ -5,20 +5,21 @@ import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { createMemoryWorld } from '../proto/link/memory-world.ts';
 import { loneController } from './lone-controller.ts';
 
-it('the voters speak what the earliest of them speaks, also one that is no broker', async () => {
+it('it is known what each voter speaks once it was heard, also one that is no broker', async () => {
   const world = createMemoryWorld();
   const first = await world.node(1, { identity: { featureMax: 3 } });
   const second = await world.node(2, { identity: { featureMax: 2 } });
   const voters = [first.identity];
-  const featureMax = voterFeatures(first.endpoint, first.identity, () => voters);
-  expect(featureMax()).toBe(3);
+  const levels = voterFeatures(first.endpoint, first.identity, () => voters);
+  const spoken = () => levels().map(({ featureMax }) => featureMax);
+  expect(spoken()).toEqual([3]);
   voters.push(second.identity);
-  expect(featureMax()).toBe(featureLevels.featureMin);
+  expect(spoken()).toEqual([3, undefined]);
   first.endpoint.open(second.address, 'raft', {
     onFrame: () => undefined,
     onClose: () => undefined,
   });
-  await world.until(() => featureMax() === 2);
+  await world.until(() => spoken()[1] === 2);
   await world.close();
 });
 

@@ -77,6 +77,8 @@ export const clusterFeaturesVerb: Verb = {
       const wanted = level === undefined ? 0 : wholeText(level, 'level', 1);
       const answer = await client.admin.finaliseFeatures(wanted, limits);
       input.output.value({ featureLevel: answer.level });
+      if (answer.hindrance !== undefined)
+        input.output.note(`Some nodes speak a higher level, but ${answer.hindrance}.`);
       return exitCodes.done;
     }),
 };

@@ -1,6 +1,7 @@
 /** Decisions about the cluster as a whole: formation, producer ids, feature level, voters. */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record, type Voter } from '../../../proto/metadata/records.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import {
   type ClusterId,
   type NodeId,
@@ -50,25 +51,27 @@ export function decideProducerIds(
   return decided({ first, count: blockCount }, [record('producerIdsAllocated', block)]);
 }
 
+export interface SpokenLevel {
+  readonly nodeId: NodeId;
+  /** Undefined: it has not been heard, and may be of the earliest version. */
+  readonly featureMax: number | undefined;
+}
+
 /** Raises the feature level; 0 asks for the highest that every node speaks. Never goes back. */
 export function decideFeatureLevel(
   image: MetadataImage,
   level: number,
-  controllerMax: number,
-): Outcome<{ readonly level: number }> {
-  let to = controllerMax;
-  let slowest = 'the controllers';
-  for (const { nodeId, featureMax } of image.brokers.values()) {
-    if (featureMax >= to) continue;
-    to = featureMax;
-    slowest = `broker ${nodeId}`;
-  }
+  voters: readonly SpokenLevel[],
+): Outcome<{ readonly level: number; readonly hindrance?: string }> {
+  const { to, slowest, most } = spokenBy([...image.brokers.values(), ...voters]);
   const wanted = level === 0 ? Math.max(to, image.featureLevel) : level;
-  if (wanted === image.featureLevel) return decided({ level: wanted });
+  const answer = { level: wanted, ...(level === 0 && wanted < most && { hindrance: slowest }) };
+  if (wanted === image.featureLevel) return decided(answer);
   if (!Number.isInteger(wanted) || wanted < image.featureLevel || wanted > to) {
+    const why = wanted > to ? `: ${slowest}` : '';
     return refused(
       'UNSUPPORTED_VERSION',
-      `feature level ${wanted}; expected ${image.featureLevel} to ${to}, which ${slowest} can speak`,
+      `feature level ${wanted}; expected ${image.featureLevel} to ${to}${why}`,
       { level: wanted, from: image.featureLevel, to },
     );
   }
@@ -79,7 +82,23 @@ export function decideFeatureLevel(
     reason: 'asked for',
     evidence,
   } as const;
-  return decided({ level: wanted }, [record('featureLevelFinalised', { level: wanted })], [event]);
+  return decided(answer, [record('featureLevelFinalised', { level: wanted })], [event]);
+}
+
+/** The highest level of all these and of any, and a sentence about the first that goes no further than all. */
+function spokenBy(nodes: readonly SpokenLevel[]): { to: number; slowest: string; most: number } {
+  const spoken = { to: Infinity, slowest: '', most: 0 };
+  for (const { nodeId, featureMax } of nodes) {
+    const level = featureMax ?? featureLevels.featureMin;
+    spoken.most = Math.max(spoken.most, level);
+    if (level >= spoken.to) continue;
+    spoken.to = level;
+    spoken.slowest =
+      featureMax === undefined
+        ? `node ${nodeId} has not been heard by the active controller`
+        : `node ${nodeId} spoke no level above ${level} when it last started`;
+  }
+  return spoken;
 }
 
 /** Notes the members that the quorum has now; the change itself is the quorum's business (B4.7). */

@@ -25,18 +25,34 @@ describe('producer ids', () => {
 });
 
 describe('the feature level', () => {
+  /** Nodes 7 and up, which are no brokers. */
+  const voters = (...levels: (number | undefined)[]) =>
+    levels.map((featureMax, i) => ({ nodeId: nodeId(7 + i), featureMax }));
+
+  it.each([
+    [1, voters(2, 2), 'node 1 spoke no level above 1 when it last started'],
+    [2, voters(2, 1), 'node 8 spoke no level above 1 when it last started'],
+    [2, voters(2, undefined), 'node 8 has not been heard by the active controller'],
+  ])('is told with the node that holds it back (%#)', (featureMax, controllers, hindrance) => {
+    const world = new DecisionWorld([1]);
+    world.commit(world.register(1, 2, { featureMax }));
+    const ask = (level: number) => decideFeatureLevel(world.image, level, controllers);
+    expect(world.commit(ask(0))).toEqual({ level: 1, hindrance });
+    expect(refusal(ask(2)).message).toBe(`feature level 2; expected 1 to 1: ${hindrance}`);
+  });
+
   it('rises as far as every node speaks, and never falls', () => {
     const world = new DecisionWorld([1]);
     world.commit(world.register(1, 2, { featureMax: 3 }));
     world.commit(world.register(2, 1, { featureMax: 2 }));
-    expect(refusal(decideFeatureLevel(world.image, 3, 5))).toMatchObject({
+    expect(refusal(decideFeatureLevel(world.image, 3, voters(5)))).toMatchObject({
       code: 'UNSUPPORTED_VERSION',
       facts: { from: 1, to: 2 },
     });
-    expect(world.commit(decideFeatureLevel(world.image, 0, 5))).toEqual({ level: 2 });
+    expect(world.commit(decideFeatureLevel(world.image, 0, voters(5)))).toMatchObject({ level: 2 });
     expect(world.image.featureLevel).toBe(2);
-    expect(refusal(decideFeatureLevel(world.image, 1, 5)).code).toBe('UNSUPPORTED_VERSION');
-    expect(decideFeatureLevel(world.image, 0, 5)).toMatchObject({ records: [] });
+    expect(refusal(decideFeatureLevel(world.image, 1, voters(5))).code).toBe('UNSUPPORTED_VERSION');
+    expect(decideFeatureLevel(world.image, 0, voters(5))).toMatchObject({ records: [] });
     expect(refusal(world.register(3, 1)).code).toBe('UNSUPPORTED_VERSION');
   });
 });
@@ -126,7 +142,7 @@ describe('a forwarded request', () => {
     const world = new DecisionWorld();
     const no = remembering(decideDeleteTopic(world.image, 't'), 'r-1', Buffer.of());
     expect(refusal(no).code).toBe('UNKNOWN_TOPIC');
-    const nothing = remembering(decideFeatureLevel(world.image, 0, 1), 'r-2', Buffer.of());
+    const nothing = remembering(decideFeatureLevel(world.image, 0, []), 'r-2', Buffer.of());
     expect(nothing).toMatchObject({ records: [] });
   });
 

@@ -1385,12 +1385,15 @@ export const FinaliseFeaturesRequest = {
 export interface FinaliseFeaturesResponse {
   readonly level: number;
   readonly revision: Revision;
+  /** Where the highest level was asked for, and some node speaks a higher one: who does not. */
+  readonly hindrance?: string | undefined;
 }
 
 export const FinaliseFeaturesResponse = {
   write(message: FinaliseFeaturesResponse, writer: Writer): Writer {
     if (message.level !== 0) writer.uint32(8).uint32(message.level);
     if (message.revision !== 0) writeWhole(writer.uint32(16), 'uint64', message.revision);
+    if (message.hindrance !== undefined) writer.uint32(26).string(message.hindrance);
     return writer;
   },
   encode(message: FinaliseFeaturesResponse): readonly Uint8Array[] {
@@ -1399,16 +1402,18 @@ export const FinaliseFeaturesResponse = {
   read(reader: Reader, end: number): FinaliseFeaturesResponse {
     let level_: number = 0;
     let revision_: Revision = 0 as Revision;
+    let hindrance_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: level_ = reader.uint32(); break;
         case 16: revision_ = branded(makeRevision, whole(reader, 'uint64', 'revision'), 'revision'); break;
+        case 26: hindrance_ = counted(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { level: level_, revision: revision_ };
+    return { level: level_, revision: revision_, hindrance: hindrance_ };
   },
   decode(bytes: Uint8Array): FinaliseFeaturesResponse {
     return guarded('FinaliseFeaturesResponse', bytes, (reader) => FinaliseFeaturesResponse.read(reader, reader.len));
