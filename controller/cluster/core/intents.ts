@@ -24,7 +24,7 @@ import {
   refused,
 } from './decision.ts';
 import { without } from './partition-step.ts';
-import { placeableBrokers, replacementFor } from './placement.ts';
+import { lastingBrokers, placeableBrokers, replacementFor } from './placement.ts';
 import { beginReassignment, reassignmentSteps, takeBackReassignment } from './reassignment.ts';
 
 type Intent = 'serve' | 'drain' | 'remove';
@@ -127,7 +127,8 @@ function waitsForFenced(
 
 /**
  * Begins to move one replica; undefined while no broker can take it. `extra`: given out before. Where there
- * are not as many brokers any more, a topic of the system's own does with fewer replicas.
+ * are not as many brokers any more, a topic of the system's own does with fewer replicas; one that is drained
+ * stays, and is waited for.
  */
 function moveAway(
   image: MetadataImage,
@@ -139,7 +140,7 @@ function moveAway(
   const staying = stayingReplicas(partition);
   const replacement = replacementFor(image, partition, nodeId, extra);
   if (replacement === undefined) {
-    const isPossible = staying.length > 1 && placeableBrokers(image).length < staying.length;
+    const isPossible = staying.length > 1 && lastingBrokers(image).length < staying.length;
     if (!topic.isInternal || !isPossible) return undefined;
     return beginReassignment(image, hosted, without(staying, [nodeId]));
   }

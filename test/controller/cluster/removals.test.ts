@@ -171,6 +171,7 @@ describe('a removal', () => {
 
   it.each([
     ['the topic of groups while a broker that could take it is down', true, 'fenced'],
+    ['the topic of groups while a broker that could take it is drained', true, 'drained'],
     ['a user’s topic, though too few brokers have come to be left', false, 'drained'],
   ])('takes no replica from %s', (_, isInternal, third) => {
     const world = new DecisionWorld([1, 2, 3]);
