@@ -3,10 +3,11 @@
  * node after the other by `/readyz` must not take the next one away before that.
  *
  * Not waited for: a partition whose election may need the nodes that are started after this one; and a replica
- * that is only moving here or away, which nobody counts on.
+ * that is only moving here or away, which nobody counts on. One that a move has to keep is counted on.
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
+import { isLeaving, needsLeaving } from '../../proto/metadata/eligibility.ts';
+import { type MetadataImage, partitionsOn, type TopicImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogKey } from '../log/log-key.ts';
 import { keyOfHosted } from '../partitions/partition-facts.ts';
@@ -24,8 +25,9 @@ export class CatchingUp {
 
   follow({ topics }: MetadataImage): void {
     this.#behind = this.#behind.filter(({ topicId, partition }) => {
-      const state = topics.get(topicId)?.partitions.get(partition);
-      return state !== undefined && isAwaited(state, this.#self);
+      const topic = topics.get(topicId);
+      const state = topic?.partitions.get(partition);
+      return topic !== undefined && state !== undefined && isAwaited(topic, state, this.#self);
     });
   }
 
@@ -36,9 +38,9 @@ export class CatchingUp {
   }
 }
 
-function isAwaited(state: PartitionState, self: NodeId): boolean {
-  const { leader, replicas, isr, adding, removing } = state;
-  const isMoving = adding.includes(self) || (adding.length === 0 && removing.includes(self));
+function isAwaited(topic: TopicImage, state: PartitionState, self: NodeId): boolean {
+  const { leader, replicas, isr, adding } = state;
+  const isMoving = adding.includes(self) || (isLeaving(state, self) && !needsLeaving(topic, state));
   const isLed = leader !== undefined || electsFromInSync(state);
   return isLed && replicas.includes(self) && !isr.includes(self) && !isMoving;
 }

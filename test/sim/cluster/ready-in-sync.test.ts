@@ -60,3 +60,21 @@ it('not because a partition is between two leaders, where those in sync elect on
   expect(cluster.partitions()[0]?.state).toMatchObject({ leader: 3, isr: [2, 3] });
   expect(readinessOf(behind)).toEqual(['catching up: 1 of its replicas are not in sync yet']);
 });
+
+it('not without a replica that is to go, while its move has to keep it', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time, network } = world;
+  await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
+  const [leader, dead, kept] = cluster.brokers as [SimNode, SimNode, SimNode];
+  for (const node of [dead, kept]) node.kill();
+  await time.advance(2_000);
+  await time.complete(client.admin.reassign({ topic: 't', partition: 0 }, [2, 3]), 30_000);
+  network.cutBoth(leader.id, kept.id);
+  kept.start();
+  await time.advance(2_000);
+  expect(readinessOf(kept)).toEqual(['catching up: 1 of its replicas are not in sync yet']);
+  network.healAll();
+  await time.runUntil(() => readinessOf(kept)?.length === 0, 20_000);
+  expect(cluster.partitions()[0]?.state.isr).toEqual([2, 4]);
+});
