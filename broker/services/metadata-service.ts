@@ -101,6 +101,8 @@ async function reached(
   await awaitRevision(options, revision(Math.max(request.minRevision, committed)), giveUpMs);
   // It arrives for all who wait at once, and each answer goes through every partition.
   await afterTurn(context);
+  // Who has given up asks again: an answer for each try would keep the next one waiting as well.
+  context.signal.throwIfAborted();
 }
 
 class MetadataStream {

@@ -82,6 +82,22 @@ it('who wait for one revision are answered in turns', async () => {
   expect(work.mostInOneTurn).toBeLessThanOrEqual(2);
 });
 
+it('who give up while they wait for their turn cost no answer', async () => {
+  const { work, seen, next, change, herd } = await metadataNode();
+  const request = { topics: [], minRevision: next.revision, linearizable: false };
+  const ask = async (options = {}) =>
+    herd[0]?.unary(metadataService.getMetadata, request, { ...deadline, ...options });
+  const giveUp = new AbortController();
+  const answers = herd.map(() => ask({ signal: giveUp.signal }));
+  await expect.poll(() => seen.waiting, patient).toBe(callers);
+  change();
+  await Promise.race(answers);
+  giveUp.abort();
+  // Behind the others in the line of their connection.
+  await ask();
+  expect(work.count).toBeLessThan(callers);
+});
+
 it('who watch the metadata are told of a change in turns', async () => {
   const { work, change, herd } = await metadataNode();
   const request = { revision: revision(0), topics: [], takesParts: false };
