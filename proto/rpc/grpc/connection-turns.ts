@@ -4,6 +4,8 @@
  * the callers have had their time waits for a later turn: timers and peers go first, so the node keeps its lease.
  * Of the connections that wait, the one that has had the least time is next. Going round by calls would let one with
  * many quick calls fall ever further behind; a whole turn for each would keep a heartbeat waiting for seconds.
+ * But a share among hundreds is less than a modest caller needs, and one pause of the process uses it up for seconds.
+ * So some turns go by age, to what has waited longest: a wait is bounded by what was there before it.
  *
  * Invariant: while something waits, only what waits begins a turn. No connection is more than a turn's time
  * ahead of or behind the level of those that are served, and its own work keeps its order; so no call starves another.
@@ -38,6 +40,8 @@ export class WaitingWork {
 const triesMax = 1_024;
 /** What a new connection is taken to have had: were it nothing, clients that dial again and again would always be next. */
 const newcomerMs = 5;
+/** One turn in so many goes by age. No more: one connection with a long line can have all of those. */
+const byAgeEvery = 4;
 
 /**
  * All connections of a server share the time of a turn. But messages that wait keep their memory: where that
@@ -59,17 +63,23 @@ export function turnsByConnection(
 
 interface Line {
   /** Few entries a call: it asks for its next message when it has the last. */
-  readonly works: (() => void)[];
+  readonly works: { readonly run: () => void; readonly ticket: number }[];
   /** Time that its work took after waiting; it counts only beside that of the others. */
   hadMs: number;
 }
+
+const hadMsOf = (line: Line): number => line.hadMs;
+const firstTicketOf = (line: Line): number => line.works[0]?.ticket ?? 0;
 
 class ConnectionTurns {
   readonly #clock: Clock;
   readonly #lines = new WeakMap<object, Line>();
   readonly #waiting = new Set<Line>();
   #waitingCount = 0;
-  /** The most that a line had had when it was next. */
+  #tickets = 0;
+  /** Those that something has waited for. */
+  #turns = 0;
+  /** The most that a line had had when it was next for having had the least. */
   #levelMs = 0;
   #served: { readonly line: Line; readonly sinceMs: number } | undefined;
   /** Undefined: nothing was done in this turn. */
@@ -86,7 +96,7 @@ class ConnectionTurns {
     this.#lines.set(connection, line);
     // Who has asked for little goes first, but saves up no more than a turn.
     line.hadMs = Math.max(line.hadMs, this.#levelMs - limits.rpcTurnMs);
-    line.works.push(work);
+    line.works.push({ run: work, ticket: this.#tickets++ });
     this.#waiting.add(line);
     this.#waitingCount++;
   }
@@ -103,6 +113,7 @@ class ConnectionTurns {
   #endTurn(): void {
     this.#begunMs = undefined;
     if (this.#waitingCount === 0) return;
+    this.#turns++;
     for (let left = Math.min(this.#waitingCount, triesMax); left > 0; left--)
       this.#clock.soon(() => {
         this.#charge();
@@ -113,21 +124,24 @@ class ConnectionTurns {
 
   #runNext(): void {
     let line: Line | undefined;
-    for (const one of this.#waiting) if (line === undefined || one.hadMs < line.hadMs) line = one;
+    const isByAge = this.#turns % byAgeEvery === 0;
+    const rank = isByAge ? firstTicketOf : hadMsOf;
+    for (const one of this.#waiting) if (line === undefined || rank(one) < rank(line)) line = one;
     if (line === undefined) return;
     const work = line.works.shift();
     this.#waitingCount--;
     if (line.works.length === 0) this.#waiting.delete(line);
-    this.#levelMs = Math.max(this.#levelMs, line.hadMs);
+    if (!isByAge) this.#levelMs = Math.max(this.#levelMs, line.hadMs);
     this.#served = { line, sinceMs: this.#clock.now() };
-    work?.();
+    work?.run();
   }
 
-  /** A turn at most: the process may have stood still meanwhile, which is not the fault of who was served. */
+  /** A turn ahead at most: the process may have stood still meanwhile, which is not the fault of who was served. */
   #charge(): void {
     if (this.#served === undefined) return;
     const { line, sinceMs } = this.#served;
     this.#served = undefined;
-    line.hadMs += Math.min(this.#clock.now() - sinceMs, limits.rpcTurnMs);
+    const tookMs = this.#clock.now() - sinceMs;
+    line.hadMs = Math.min(line.hadMs + tookMs, this.#levelMs + limits.rpcTurnMs);
   }
 }

@@ -114,9 +114,28 @@ it('does the quick calls of one connection ahead of the slow calls of many (F29)
   again();
   finish();
   expect(waits).toHaveLength(400);
-  // At first nothing is known of anybody: it waits for one call of each.
-  expect(Math.max(...waits)).toBeLessThan(10 * (numbers.length + 1));
+  // At first nothing is known of anybody: it waits for one call of each, and for the turns that go by age.
+  expect(Math.max(...waits)).toBeLessThan(10 * numbers.length * 1.5);
   expect(Math.max(...waits.slice(numbers.length))).toBeLessThan(100);
+});
+
+it('keeps up with a steady caller that needs more than its share beside a herd (F29)', () => {
+  const { clock, connection, finish } = countedTurns();
+  const [herdSize, slowMs, everyMs, calls] = [200, 3, 40, 250];
+  const steady = connection();
+  const waits: number[] = [];
+  let asked = 0;
+  for (const slow of Array.from({ length: herdSize }, connection)) {
+    const again = (): void => {
+      for (; asked < calls && asked * everyMs < clock.now(); asked++)
+        steady(0.5, (waitedMs) => waits.push(waitedMs));
+      if (waits.length < calls) slow(slowMs, () => clock.soon(again));
+    };
+    again();
+  }
+  finish();
+  expect(waits).toHaveLength(calls);
+  expect(Math.max(...waits)).toBeLessThan(2 * herdSize * slowMs);
 });
 
 it('serves a connection while ever new ones come (F29)', () => {
