@@ -2,33 +2,40 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import { brokerStops, type MetadataSource } from './metadata-source.ts';
 
-/** Rejects with STALE_METADATA if the revision has not arrived by then, with SHUTTING_DOWN once it cannot. */
+/**
+ * Rejects with STALE_METADATA if the revision has not arrived by then, with SHUTTING_DOWN once it cannot. Where a
+ * caller names the revision the wait has to end with its `signal`: nothing else bounds the calls that were given up.
+ */
 export function awaitRevision(
   { source, clock }: { readonly source: MetadataSource; readonly clock: Clock },
   wanted: Revision,
   giveUpMs: number,
+  signal?: AbortSignal,
 ): Promise<void> {
   if (source.image.revision >= wanted) return Promise.resolve();
   if (source.isOver) return Promise.reject(brokerStops());
+  if (signal?.aborted === true) return Promise.reject(signal.reason);
   return new Promise((resolve, reject) => {
-    const stop = source.watch(() => {
-      const hasArrived = source.image.revision >= wanted;
-      if (!hasArrived && !source.isOver) return;
+    const end = (error?: unknown): void => {
       stop();
       timer.cancel();
-      if (hasArrived) resolve();
-      else reject(brokerStops());
+      signal?.removeEventListener('abort', onAbort);
+      if (error === undefined) resolve();
+      else reject(error);
+    };
+    const onAbort = (): void => end(signal?.reason);
+    const stop = source.watch(() => {
+      if (source.image.revision >= wanted) end();
+      else if (source.isOver) end(brokerStops());
     });
     const timer = clock.after(Math.max(0, giveUpMs - clock.now()), () => {
-      stop();
       const facts = { revision: source.image.revision, minRevision: wanted };
-      reject(
-        new HighwaterError('STALE_METADATA', 'the revision asked for has not arrived here', {
-          facts,
-        }),
-      );
+      const text = 'the revision asked for has not arrived here';
+      end(new HighwaterError('STALE_METADATA', text, { facts }));
     });
+    if (signal !== undefined) listenForAbort(signal, onAbort);
   });
 }

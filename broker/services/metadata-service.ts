@@ -92,17 +92,18 @@ async function reached(
   context: RpcCallContext,
 ): Promise<void> {
   const { clock, controller } = options;
-  const { deadlineMs } = context;
+  const { deadlineMs, signal } = context;
   const giveUpMs = clock.now() + deadlineMs * 0.9;
   // Asked after the request came: whatever was answered to anybody before it is at or below this.
   const committed = request.linearizable
     ? (await controller.call(controlMethods.readCommitted, {}, deadlineMs)).revision
     : revision(0);
-  await awaitRevision(options, revision(Math.max(request.minRevision, committed)), giveUpMs);
+  const wanted = revision(Math.max(request.minRevision, committed));
+  await awaitRevision(options, wanted, giveUpMs, signal);
   // It arrives for all who wait at once, and each answer goes through every partition.
   await afterTurn(context);
   // Who has given up asks again: an answer for each try would keep the next one waiting as well.
-  context.signal.throwIfAborted();
+  signal.throwIfAborted();
 }
 
 class MetadataStream {

@@ -37,7 +37,11 @@ async function metadataNode() {
   const watch = source.watch.bind(source);
   source.watch = (callback) => {
     seen.waiting++;
-    return watch(callback);
+    const stop = watch(callback);
+    return () => {
+      seen.waiting--;
+      stop();
+    };
   };
   const services = { authorizer: openAuthorizer, clock: work.clock };
   registerMetadata(bed.server, { ...services, source, controller: undefined as never });
@@ -80,6 +84,18 @@ it('who wait for one revision are answered in turns', async () => {
   change();
   for (const answer of await Promise.all(answers)) expect(answer.topics).toHaveLength(1);
   expect(work.mostInOneTurn).toBeLessThanOrEqual(2);
+});
+
+it('who give up while they wait for a revision are not kept', async () => {
+  const { seen, next, herd } = await metadataNode();
+  const request = { topics: [], minRevision: next.revision, linearizable: false };
+  const giveUp = new AbortController();
+  const options = { ...deadline, signal: giveUp.signal };
+  const answers = herd.map((one) => one.unary(metadataService.getMetadata, request, options));
+  await expect.poll(() => seen.waiting, patient).toBe(callers);
+  giveUp.abort();
+  await Promise.allSettled(answers);
+  await expect.poll(() => seen.waiting, patient).toBe(0);
 });
 
 it('who give up while they wait for their turn cost no answer', async () => {
