@@ -136,7 +136,10 @@ export const errorTable = {
   STALE_GENERATION: refused('FAILED_PRECONDITION', 'The group has gone on to a later generation.'),
   GROUP_NOT_EMPTY: refused('FAILED_PRECONDITION', 'The group still has members.'),
   NOT_COORDINATOR: later('FAILED_PRECONDITION', 'This broker does not coordinate the group.'),
-  COORDINATOR_LOADING: later('UNAVAILABLE', 'The coordinator is still reading the group log.'),
+  COORDINATOR_LOADING: later(
+    'UNAVAILABLE',
+    'The coordinator is still reading the group log, or waits for another process of the same static member.',
+  ),
   // Controllers and membership
   NOT_CONTROLLER: later('UNAVAILABLE', 'This controller is not the active one.'),
   CONTROLLER_NOT_AVAILABLE: later('UNAVAILABLE', 'No active controller can be reached.'),
