@@ -38,7 +38,7 @@ export class KeptMessages {
   }
 }
 
-/** Other fields may be padding too. A short message lies in Node's pool, beside others. */
+/** Its other fields may be padding. A short message lies in Node's pool, beside others. */
 function messageBytesOf(batches: Buffer): number {
   const { byteLength } = batches.buffer;
   return byteLength > Buffer.poolSize ? byteLength : batches.length;

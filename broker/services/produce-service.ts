@@ -118,9 +118,11 @@ function produce(caller: Caller, request: ProduceRequest, done: Answer): void {
   // Level `none` waits for nothing, and its producer would never send it again.
   const isRefused = acks !== 'none' && writes.mustRefuse();
   const deadlineMs = nowMs + timeoutMs;
+  let namedBytes = 0;
+  for (const write of partitions) namedBytes += write.batchBytes;
   let at = 0;
   partitions.forEach((write, index) => {
-    const span = { at, end: at + write.batchBytes };
+    const span = { at, end: at + write.batchBytes, lastEnd: namedBytes };
     at = span.end;
     const decide = deciderOf(index, write.partition);
     try {
@@ -156,7 +158,8 @@ interface OneWrite {
   readonly principal: Principal;
   readonly write: PartitionWrite;
   readonly batches: MessageBatches;
-  readonly span: { readonly at: number; readonly end: number };
+  /** Its share of `batches`, and where that of the last partition ends. */
+  readonly span: { readonly at: number; readonly end: number; readonly lastEnd: number };
   readonly acks: Acks;
   readonly deadlineMs: number;
   /** Too many writes wait (row F34). */
@@ -252,11 +255,15 @@ function batchOf(one: OneWrite): Buffer {
   return batches.isCopied ? ownCopy(view) : view;
 }
 
-/** With both, one receipt would stand for two things of which one was dropped. */
+/** With both, or with bytes that are nobody's, a receipt would stand for two things of which one was dropped. */
 function whyUnclear({ write, batches: { bytes }, span }: OneWrite): string | undefined {
-  if (write.records.length > 0)
-    return write.batchBytes > 0 ? 'has records and batch_bytes: expected one of them' : undefined;
-  if (write.batchBytes === 0) return 'has neither records nor batch_bytes: expected one of them';
-  if (span.end <= bytes.length) return undefined;
+  const hasRecords = write.records.length > 0;
+  if (hasRecords && write.batchBytes > 0)
+    return 'has records and batch_bytes: expected one of them';
+  if (!hasRecords && write.batchBytes === 0)
+    return 'has neither records nor batch_bytes: expected one of them';
+  if (span.lastEnd < bytes.length)
+    return `is in a request whose batches has ${bytes.length} bytes: expected ${span.lastEnd}, the sum of batch_bytes`;
+  if (hasRecords || span.end <= bytes.length) return undefined;
   return `has a batch that ends at byte ${span.end} of batches, which has ${bytes.length}`;
 }

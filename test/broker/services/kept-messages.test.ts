@@ -43,7 +43,6 @@ async function producing() {
 }
 
 it.each([
-  ['padding', [writeOf(small)], [small, large]],
   ['a long field', [writeOf(small, { topic: 'x'.repeat(large.length) })], [small]],
   [
     'a refused batch',
@@ -72,7 +71,7 @@ it.each([
     const batches = Array.from({ length }, () => one);
     const partitions = batches.map((bytes) => writeOf(bytes));
     expect((await send(3, partitions, batches)).pieces).toBe(3);
-    await send(1, [writeOf(small)], [small, large]);
+    await send(1, [writeOf(small, { topic: 'x'.repeat(large.length) })], [small]);
     await send(1, [writeOf(large)], [large]);
     expect((await send(3, partitions, batches)).pieces).toBe(3);
   },

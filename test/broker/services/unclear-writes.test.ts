@@ -19,12 +19,19 @@ it.each([
     { records: [], batchBytes: length + 1 },
     `ends at byte ${length + 1} of batches, which has ${length}`,
   ],
-])('a write with %s is refused, and told why', async (_, write, why) => {
+  [
+    'bytes beyond its batch',
+    { records: [], batchBytes: length },
+    `batches has ${2 * length} bytes: expected ${length}`,
+    [bytes, bytes],
+  ],
+  ['records beside bytes of nobody', { records, batchBytes: 0 }, `has ${length} bytes: expected 0`],
+])('a write with %s is refused, and told why', async (_, write, why, batches = [bytes]) => {
   const { driver } = await leaderOfOne();
   const bed = produceBed(driver);
   const channel = await bed.start();
   const partitions = [{ topicId: topic, topic: '', partition: partitionNumber(0), ...write }];
-  const request = { requestId: 1, acks: 'none', timeoutMs: 0, batches: [bytes] } as const;
+  const request = { requestId: 1, acks: 'none', timeoutMs: 0, batches } as const;
   const answer = await bed.settled(
     channel.unary(produceService.produce, { ...request, partitions }, { deadlineMs: 1_000 }),
   );

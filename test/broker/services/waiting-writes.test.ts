@@ -79,7 +79,8 @@ it.each(['stream', 'call'] as const)('keeps no records of a %s that waits', asyn
 it('keeps no message for a duplicate that waits', async () => {
   const { driver, settle, sequenced, dial } = await stalledNode();
   const first = sequenced(0);
-  const padded = { ...first, batches: [...first.batches, Buffer.alloc(4e6)] };
+  const partitions = first.partitions.map((write) => ({ ...write, topic: 'x'.repeat(4e6) }));
+  const padded = { ...first, partitions };
   const heard: string[] = [];
   streamOf(dial('first'), heard).send(first);
   await settle();

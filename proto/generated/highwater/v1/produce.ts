@@ -13,7 +13,8 @@ export interface ProduceRequest {
   /** How long to wait for the level, from arrival; 0 means 30 seconds, and 120 are the most. */
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
-  /** The batches of all partitions, one after the other in their order. */
+  /** The batches of all partitions, one after the other in their order. With more bytes than their `batch_bytes`
+   * add up to, none is written. */
   readonly batches: readonly Uint8Array[];
 }
 
