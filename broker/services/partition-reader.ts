@@ -73,13 +73,13 @@ export class PartitionReader {
   /** For linearizable reads: given once, when reading begins, so that the end is not an old one. */
   readonly #proof: LeadershipProof;
   #isProved = false;
-  readonly #partitions: Pick<HostedPartitions, 'find'>;
+  readonly #partitions: HostedPartitions;
 
   constructor(
     found: { readonly topic: HostedTopic; readonly replica: PartitionDriver },
     read: PartitionRead,
     { level, proof }: ReadFreshness,
-    partitions: Pick<HostedPartitions, 'find'>,
+    partitions: HostedPartitions,
   ) {
     this.#partitions = partitions;
     this.#proof = proof;
@@ -181,7 +181,8 @@ export class PartitionReader {
 
   #refusal(): ReadStep | undefined {
     const needsLeader = this.#level === 'leader' || this.#level === 'linearizable';
-    if (needsLeader && this.replica.state.role.kind !== 'leader') return this.failed('NOT_LEADER');
+    if (needsLeader && this.replica.state.role.kind !== 'leader')
+      return this.failed('NOT_LEADER', this.#partitions.leaderFacts(this.#read));
     if (this.#fetched === undefined || !('error' in this.#fetched)) return undefined;
     return {
       kind: 'failed',

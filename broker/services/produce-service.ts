@@ -99,7 +99,13 @@ async function stored(
   const found = options.partitions.find(request);
   if (found.kind === 'failed') throw errorOf(found.failure);
   options.authorizer.authorize(principal, 'produce', { kind: 'topic', name: found.topic.name });
-  return awaitStored(found.replica, request, options.clock, context.signal);
+  try {
+    return await awaitStored(found.replica, request, options.clock, context.signal);
+  } catch (caught) {
+    if (!(caught instanceof HighwaterError) || caught.code !== 'NOT_LEADER') throw caught;
+    const facts = options.partitions.leaderFacts(request);
+    throw new HighwaterError(caught.code, caught.message, { facts });
+  }
 }
 
 /** Appends every partition's batch and calls back once all are decided. */

@@ -17,6 +17,6 @@ export function readerOf(
     found,
     { topicId, topic: '', partition, offset: offset(0), maxBytes: 0, ...read },
     { level: 'session', proof: undefined as never },
-    { find: () => ({ kind: 'hosted', ...found }) },
+    { find: () => ({ kind: 'hosted', ...found }), leaderFacts: () => ({}) },
   );
 }
