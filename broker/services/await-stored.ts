@@ -106,6 +106,9 @@ async function watchStored(
 function leaderOf({ state }: PartitionDriver, request: AwaitStoredRequest): Leader {
   const { role, log } = state;
   const { leaderEpoch } = request;
+  // Epochs begin at 1. Taken for an earlier one, it would be told that its records are lost.
+  if (leaderEpoch === 0)
+    throw new HighwaterError('INVALID_REQUEST', 'no leader_epoch: expected that of the receipt');
   if (role.kind !== 'leader' || role.epoch < leaderEpoch)
     throw new HighwaterError('NOT_LEADER', 'only the leader knows who has stored it');
   if (role.epoch === leaderEpoch || isHeld(log, request)) return role;

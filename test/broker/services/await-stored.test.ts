@@ -166,6 +166,12 @@ it('a leader that has not heard of the epoch of the receipt tells of no loss', a
   await expect(answer).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });
 
+it('who names no epoch is told so, and of no loss', async () => {
+  const { world, driver } = await leaderOfOne();
+  const answer = awaitStored(driver, { ...asked, leaderEpoch: leaderEpoch(0) }, world.clock);
+  await expect(answer).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
+});
+
 it('a caller that nobody knows is told of no topic', async () => {
   expect(await refusalOf({}, 'UNKNOWN_TOPIC')).toMatchObject({ code: 'UNAUTHENTICATED' });
 });

@@ -327,13 +327,14 @@ export interface AwaitStoredRequest {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** The receipt's epoch: fails with LEADERSHIP_LOST or POSITION_LOST if history went another way. */
+  /** The receipt's epoch, which must be given: fails with LEADERSHIP_LOST if history went another way. */
   readonly leaderEpoch: LeaderEpoch;
-  /** Exclusive end of what must have reached the level. */
+  /** Exclusive end of what must have reached the level: the receipt's `last_offset` + 1. */
   readonly endOffset: Offset;
   /** A level, or a count of replicas. */
   readonly acks: Acks;
   readonly replicas: number;
+  /** 0 does not wait, unlike that of a write; 120 seconds are the most. */
   readonly timeoutMs: number;
 }
 
