@@ -45,16 +45,21 @@ function emitEnum(type: Enum): string {
   const entries = Object.entries(type.values).map(
     ([key, id]) => [enumText(type, key), id] as const,
   );
+  const isClosed = type.comment?.endsWith(' @closed') === true;
+  const prose = type.comment?.replace(' @closed', '');
+  const [fate, later] = isClosed
+    ? ['is refused', `unknownValue('${type.name}', id)`]
+    : ['reads as unspecified', `'unspecified'`];
   return [
-    type.comment === null ? '' : `/** ${type.comment} */`,
+    prose === undefined ? '' : `/** ${prose} */`,
     `export type ${type.name} = ${entries.map(([text]) => `'${text}'`).join(' | ')};`,
     '',
     `const ${lowerFirst(type.name)}Texts: readonly (${type.name} | undefined)[] = [${texts(entries)}];`,
     `const ${lowerFirst(type.name)}Numbers: Readonly<Record<${type.name}, number>> = { ${entries.map(([text, id]) => `'${text}': ${id}`).join(', ')} };`,
     `export const ${type.name} = {`,
     `  toWire: (text: ${type.name}): number => ${lowerFirst(type.name)}Numbers[text],`,
-    `  /** A value of a later version reads as unspecified. */`,
-    `  fromWire: (id: number): ${type.name} => ${lowerFirst(type.name)}Texts[id] ?? 'unspecified',`,
+    `  /** A value of a later version ${fate}. */`,
+    `  fromWire: (id: number): ${type.name} => ${lowerFirst(type.name)}Texts[id] ?? ${later},`,
     '};',
     '',
   ].join('\n');
@@ -106,6 +111,7 @@ function imports(file: SchemaFile, body: string): string {
     'noBytes',
     'packed',
     'parts',
+    'unknownValue',
     'whole',
     'writeWhole',
   ]

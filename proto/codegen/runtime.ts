@@ -109,6 +109,11 @@ export function counted<Value>(value: Value): Value {
   return value;
 }
 
+/** Refuses a value of a closed enum: the default in its place may be less than was asked for. */
+export function unknownValue(name: string, id: number): never {
+  throw new HighwaterError('INVALID_REQUEST', `${name} ${id} is not known to this version`);
+}
+
 function refused(field: string, expected: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', `field ${field}: expected ${expected}`, {
     facts: { field },

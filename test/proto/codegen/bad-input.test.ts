@@ -1,9 +1,19 @@
 /** Rows F11 to F13 of the bad-input table, at every generated decoder's root: the shared ways of reading. */
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
+import { RaftEntryKind } from '../../../proto/generated/highwater/peer/v1/raft.ts';
 import { CreateTopicRequest } from '../../../proto/generated/highwater/v1/admin.ts';
 import { Failure } from '../../../proto/generated/highwater/v1/common.ts';
-import { PlainRecord, ProduceRequest } from '../../../proto/generated/highwater/v1/produce.ts';
+import {
+  FetchRequest,
+  FetchStreamRequest,
+  ListOffsetsRequest,
+} from '../../../proto/generated/highwater/v1/fetch.ts';
+import {
+  AwaitStoredRequest,
+  PlainRecord,
+  ProduceRequest,
+} from '../../../proto/generated/highwater/v1/produce.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 
@@ -49,6 +59,24 @@ describe('a message from outside', () => {
     ['with a field that passes the end of its message', [0x22, 0x02, 0x0a, 0x05, 0, 0, 0, 0, 0]],
   ])('%s is INVALID_REQUEST (F11)', (_what, bytes) => {
     expect(caughtFrom(() => ProduceRequest.decode(Buffer.from(bytes)))).toMatchObject(refusal);
+  });
+
+  it.each([
+    ['Produce', ProduceRequest, 2],
+    ['AwaitStored', AwaitStoredRequest, 6],
+    ['Fetch', FetchRequest, 5],
+    ['FetchStream', FetchStreamRequest, 4],
+    ['ListOffsets', ListOffsetsRequest, 2],
+  ])('that asks %s for a level of a later version gets no weaker one (F11)', (_, codec, id) => {
+    expect(() => codec.decode(Buffer.of(id * 8, 0))).not.toThrow();
+    expect(() => codec.decode(Buffer.of(id * 8, 4))).not.toThrow();
+    const caught = caughtFrom(() => codec.decode(Buffer.of(id * 8, 5)));
+    expect(caught).toMatchObject(refusal);
+    expect(String(caught)).toContain('5 is not known');
+  });
+
+  it('with a later value of another enum is left to who reads it', () => {
+    expect(RaftEntryKind.fromWire(99)).toBe('unspecified');
   });
 
   it('whose field has another wire type than the schema says is read without it (F11)', () => {
