@@ -127,6 +127,7 @@ export class MemberStream {
     try {
       const { group, member, instance, assignor, generation } = hello;
       this.#options.allow(group);
+      checkSameMember(this.#joined, hello);
       const names = { member, instance, host: hello.clientHost };
       for (const [what, name] of Object.entries(names)) checkClientName(what, name, 0);
       const shard = this.#options.coordinator.shardOf(group);
@@ -152,6 +153,13 @@ export class MemberStream {
     const text = `this broker is out of touch with the controllers, and ${error.message}`;
     return new HighwaterError('NOT_COORDINATOR', text, { cause: error });
   }
+}
+
+/** An assignment names no member: of two on one stream, each would take the other's for its own. */
+function checkSameMember(joined: Joined | undefined, { group, member }: MemberHello): void {
+  if (joined === undefined || (joined.group === group && joined.member === member)) return;
+  const text = `this stream is that of ${joined.member} in ${joined.group}: another member needs its own`;
+  throw new HighwaterError('INVALID_REQUEST', text);
 }
 
 /** Partitions by topic, as they travel. */

@@ -13,6 +13,7 @@ import { imageWithTopics, topicNumber } from '../group/group-builders.ts';
 /** A stream whose reader takes nothing until told, and a member that joined over it. */
 function joined(image: MetadataImage = emptyImage) {
   const sent: CoordinatorMessage['message'][] = [];
+  const refusals: unknown[] = [];
   let hasRoom = true;
   let line: MemberLine | undefined;
   const owned = { isTaken: false, told: 0, last: new Set<PartitionKey>() };
@@ -21,6 +22,7 @@ function joined(image: MetadataImage = emptyImage) {
       sent.push(message.message);
       return hasRoom;
     },
+    cancel: (error) => void refusals.push(error),
   } as RpcStream<CoordinatorMessage>;
   const shard = {
     join: (_group: string, _member: unknown, given: MemberLine) => (line = given),
@@ -41,6 +43,7 @@ function joined(image: MetadataImage = emptyImage) {
   handlers.onMessage({ message: { kind: 'hello', value: hello } });
   return {
     sent,
+    refusals,
     owned,
     handlers,
     assign: (generation: number) => line?.assign(generation, new Map()),
@@ -97,4 +100,14 @@ it('a member that names what it holds by the name of the topic has not let go of
   const value = { generation: 1, partitions: [held] };
   handlers.onMessage({ message: { kind: 'owned', value } });
   expect(owned.last).toEqual(new Set([partitionKey(topicNumber('a'), 1)]));
+});
+
+it.each([
+  [{ topics: ['other'] }, []],
+  [{ member: 'other' }, [{ code: 'INVALID_REQUEST' }]],
+  [{ group: 'other' }, [{ code: 'INVALID_REQUEST' }]],
+])('a stream speaks for one member: a second hello with %o is refused with %o', (more, refused) => {
+  const { handlers, refusals } = joined();
+  handlers.onMessage({ message: { kind: 'hello', value: { ...hello, ...more } } });
+  expect(refusals).toMatchObject(refused);
 });

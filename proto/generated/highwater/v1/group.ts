@@ -106,6 +106,7 @@ export const MemberMessage = {
   },
 };
 
+/** The first message of a stream. Said again, it changes the topics; another member or group needs its own stream. */
 export interface MemberHello {
   readonly group: string;
   /** Chosen by the client, unique; kept over reconnects. */
