@@ -144,8 +144,10 @@ export interface FetchStreamRequest {
   /** Partitions to begin, or to move to another offset. */
   readonly start: readonly PartitionRead[];
   readonly stop: readonly PartitionStop[];
-  /** Bytes that the server may send beyond what it was granted before. */
+  /** Bytes that the server may send beyond what it was granted before, at most 2^53 - 1. Without credit nothing
+   * is read; the last batch may pass it, which is taken from the next grant. */
   readonly creditBytes: number;
+  /** Of the partitions that begin with this message or later; unspecified keeps it, and at first means session. */
   readonly level: ReadLevel;
   /** Largest message the client takes; 0 means a little below 4 MiB. */
   readonly maxMessageBytes: number;
@@ -271,7 +273,8 @@ export interface PartitionBatches {
   /** Leader epoch of the record before it: the `offset_epoch` to go on with. Absent where neither the read nor
    * this replica tells it; never with batches. */
   readonly nextEpoch?: LeaderEpoch | undefined;
-  /** True when everything below the watermark at the time of this message was delivered. */
+  /** True when everything below the watermark at the time of this message was delivered, and with the last batch
+   * of a read that has an `end_offset`. */
   readonly caughtUp: boolean;
   /** Set if this partition failed; the stream goes on with the others. Where thousands fail in one Fetch, the
    * later ones have only their code. */

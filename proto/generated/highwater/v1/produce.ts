@@ -424,7 +424,7 @@ export const AwaitStoredResponse = {
 };
 
 export interface InitProducerRequest {
-  /** Absent for a new producer. */
+  /** Absent for a new producer. Without its epoch, or after epoch 32,767, the answer has a new id. */
   readonly producerId?: ProducerId | undefined;
   readonly producerEpoch?: ProducerEpoch | undefined;
 }
