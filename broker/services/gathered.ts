@@ -47,6 +47,8 @@ export class Gathered {
   readonly #reading: DiskRead[] = [];
   readonly #proofs: Promise<void>[] = [];
   readonly #parts = new Map<PartitionReader, { part: PartitionBatches; buffers: Buffer[] }>();
+  /** Who has left batches behind, of which the next would pass the partition's own bound. */
+  readonly #atBound = new Set<PartitionReader>();
   /** Who had nothing more to read at its last turn, and whether its replica is behind. */
   readonly #waiting = new Map<PartitionReader, { readonly isBehind: boolean }>();
 
@@ -130,6 +132,7 @@ export class Gathered {
     switch (step.kind) {
       case 'batches':
         this.#add(reader, step.part, this.#keep(step.read, step.isFromDisk));
+        if (isLastRead(step.part, share)) this.#atBound.add(reader);
         break;
       case 'failed':
         this.#hasFailure = true;
@@ -183,11 +186,10 @@ export class Gathered {
     this.#parts.set(reader, { part: { ...part, batchBytes }, buffers });
   }
 
-  /** Of the partition's own bound. Where a read has left batches behind, the next would bring one beyond it. */
+  /** Of the partition's own bound. */
   #shareLeft(reader: PartitionReader): number {
-    const part = this.#parts.get(reader)?.part;
-    if (part === undefined || reader.bytesMax === Number.POSITIVE_INFINITY) return reader.bytesMax;
-    return part.caughtUp ? reader.bytesMax - part.batchBytes : 0;
+    if (this.#atBound.has(reader)) return 0;
+    return reader.bytesMax - (this.#parts.get(reader)?.part.batchBytes ?? 0);
   }
 
   /** A read brings one batch at least, however large: where it might not fit, no other is on its way beside it. */
@@ -221,4 +223,13 @@ export class Gathered {
     const room = limits.clientMessageBytesMax - this.bytes;
     return { partitions: shortenedTo(partitions, room), batches };
   }
+}
+
+/**
+ * A read brings one batch at least, so none follows where this one was given all that was left of the partition's
+ * `share` and left batches behind, or brought a long batch of which no second fits.
+ */
+function isLastRead({ caughtUp, batchBytes }: PartitionBatches, share: number): boolean {
+  const readMax = limits.rpcMessageBytesTarget;
+  return !caughtUp && (share <= readMax || (batchBytes > readMax && 2 * batchBytes > share));
 }

@@ -227,3 +227,24 @@ it('a partition that is far behind takes no more of an answer than its read allo
   await settle();
   expect((await response).partitions.map(({ nextOffset }) => nextOffset)).toEqual([3, 3, 3]);
 });
+
+it.each([
+  [100_000, 15, 12],
+  [1_000_000, 2, 2],
+])(
+  'a bound above one read of the log is used up by batches of %i',
+  async (bytes, batches, next) => {
+    const leader = await leaderOfOne();
+    for (let at = 0; at < batches; at++) await leader.produce(1, bytes);
+    await leader.commit();
+    const { channel, settle } = await nodeOf([leader]);
+    const partitions = [{ ...read, topicId: nameOf(0), offset: offset(1), maxBytes: 2 ** 20 }];
+    const response = channel.unary(
+      fetchService.fetch,
+      { maxWaitMs: 0, minBytes: 1, maxBytes: 2 ** 22, level: 'leader', partitions },
+      { deadlineMs: 60_000 },
+    );
+    await settle();
+    expect((await response).partitions).toMatchObject([{ nextOffset: next }]);
+  },
+);
