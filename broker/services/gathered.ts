@@ -192,10 +192,14 @@ export class Gathered {
     return reader.bytesMax - (this.#parts.get(reader)?.part.batchBytes ?? 0);
   }
 
-  /** A read brings one batch at least, however large: where it might not fit, no other is on its way beside it. */
-  #mustReadAlone({ topic }: PartitionReader): boolean {
-    const most = this.bytes + this.#asked + topic.batchBytesMax;
-    return this.#asked > 0 && most > this.#messageBytesMax;
+  /**
+   * A read brings one batch at least, however large: where it might not fit, no other is on its way beside it. Nor
+   * does a later one take its place meanwhile, which a busy partition would do in every answer.
+   */
+  #mustReadAlone(next: PartitionReader): boolean {
+    const room = this.#messageBytesMax - this.bytes - this.#asked;
+    const mayNotFit = ({ topic }: PartitionReader): boolean => topic.batchBytesMax > room;
+    return this.#reading.some(({ reader }) => mayNotFit(reader) || mayNotFit(next));
   }
 
   /** In the order of the request: who named topics by name knows the parts by their place alone. */

@@ -35,12 +35,14 @@ export async function coldLeader() {
 
 type Hosted = Pick<Awaited<ReturnType<typeof leaderOfOne>>, 'world' | 'driver'>;
 
-/** A node that hosts all these partitions. */
-export async function nodeOf(leaders: readonly Hosted[], batchBytesMax: number = 2 ** 20) {
+/** A node that hosts all these partitions. `taken`: the largest batch of all topics, or of each. */
+export async function nodeOf(leaders: readonly Hosted[], taken: number | readonly number[] = []) {
   const bed = new MemoryBed();
   const partitions: HostedPartitions = {
     find: ({ topicId: id }) => {
-      const replica = leaders[Number(id.slice(-2))]?.driver;
+      const at = Number(id.slice(-2));
+      const replica = leaders[at]?.driver;
+      const batchBytesMax = typeof taken === 'number' ? taken : (taken[at] ?? 2 ** 20);
       const address = 'one-of-many-brokers.a-region.example:9092';
       const facts = { revision: 123_456, leader: 2, leaderEpoch: 12, address };
       if (replica === undefined)

@@ -42,3 +42,15 @@ it('no more is read in vain than one batch that does not fit', async () => {
   expect(stuck.hitCount).toBe(0);
   expect(filled(await response)).toEqual([nameOf(0)]);
 });
+
+it('a large batch on the disk that is asked for first does not lose its place to a busy topic', async () => {
+  const [large, busy] = await Promise.all([coldLeader(), warmLeader()]);
+  await large.produce(1, limits.clientMessageBytesMax - 500);
+  await large.commit();
+  const { channel, settle } = await nodeOf([large, busy], [limits.batchBytesMax]);
+  const partitions = reads.slice(0, 2).map((one, at) => ({ ...one, offset: offset(1 - at) }));
+  const request = { ...asked, partitions };
+  const response = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
+  for (let round = 0; round < 5; round++) await settle();
+  expect(filled(await response)).toEqual([nameOf(0)]);
+});
