@@ -19,7 +19,7 @@ import { type Move, type MovesState, pairOf, type Undone } from './moves-state.t
 import { changed, stepped, subjectOf } from './partition-step.ts';
 import { reassignmentSteps } from './reassignment.ts';
 import { everyClusterRule } from './rules.ts';
-import { lastResortFor, successorFor } from './successor.ts';
+import { successorAtStop, successorFor } from './successor.ts';
 
 /** Takes back what was not handed over in time, so that leader and controller agree again. */
 export function decideMoveTimeouts(
@@ -65,9 +65,11 @@ export function decideDrains(
     const reason = whyDrained(image, broker.nodeId);
     for (const hosted of partitionsOn(image, broker.nodeId)) {
       if (hosted.partition.leader !== broker.nodeId) continue;
+      const planned = successorFor(image, hosted.partition, plan.added, moves.missed);
       const successor =
-        successorFor(image, hosted.partition, plan.added, moves.missed) ??
-        (broker.state === 'stopping' ? lastResortFor(image, hosted.partition) : undefined);
+        broker.state === 'stopping'
+          ? successorAtStop(image, hosted.partition, planned, moves.missed)
+          : planned;
       if (successor === undefined || isPutOff(moves, doubtful, hosted, successor)) continue;
       if (!plan.add(hosted, successor, reason)) return plan.decided();
     }

@@ -35,13 +35,27 @@ export function successorFor(
 /**
  * Who takes over from a leader that stops, where there is no successor: one that is drained or to be dropped. It would
  * be elected behind the fence all the same, and then without what only the leader had. Not for a leader that runs on:
- * two that are drained would hand over to each other for ever.
+ * two that are drained would hand over to each other for ever. None of those that `missed` a move lately.
  */
 export function lastResortFor(
   image: Pick<MetadataImage, 'brokers'>,
   { replicas, isr, leader }: PartitionState,
+  missed?: ReadonlySet<NodeId>,
 ): NodeId | undefined {
-  return replicas.find((node) => node !== leader && isr.includes(node) && isServing(image, node));
+  return replicas.find(
+    (node) => node !== leader && isr.includes(node) && isServing(image, node) && !missed?.has(node),
+  );
+}
+
+/** The time of a stop is bounded: anybody is asked before one that has missed a move is asked again. */
+export function successorAtStop(
+  image: Pick<MetadataImage, 'brokers'>,
+  state: PartitionState,
+  planned: NodeId | undefined,
+  missed: ReadonlySet<NodeId>,
+): NodeId | undefined {
+  if (planned !== undefined && !missed.has(planned)) return planned;
+  return lastResortFor(image, state, missed) ?? planned ?? lastResortFor(image, state);
 }
 
 /** The successor of a planned move first, then the assigned order; who is to go, missed a move or gave way comes last. */

@@ -26,3 +26,28 @@ it.each(['drain', 'remove'] as const)(
     expect((await send()).offset).toBe(2n);
   },
 );
+
+it.each([[[4]], [[3, 4]]])(
+  'one that is too slow to take over is not asked until the time of the stop is up; drained: %j',
+  async (drained) => {
+    const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+    const { world, cluster, client } = await runningCluster(roles, 2_000);
+    const { time } = world;
+    const run = <Value>(promise: Promise<Value>) => time.complete(promise, 5_000);
+    await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
+    for (const node of drained) await run(client.admin.drain(node));
+    cluster.node(3)?.slowDown(2_500);
+    const producer = client.producer({ acks: 'leader' });
+    const write = (): void => {
+      void producer.send({ topic: 't', value: 'v' });
+      time.clock.after(100, write);
+    };
+    write();
+    await time.advance(200);
+
+    cluster.node(2)?.restart();
+    const leader = () => cluster.partitions()[0]?.state.leader;
+    await time.runUntil(() => leader() === 4, 3_000);
+    expect(leader()).toBe(4);
+  },
+);
