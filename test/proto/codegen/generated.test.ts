@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
@@ -153,4 +153,14 @@ describe('generated code', () => {
     const many = Buffer.concat(Array.from({ length: 20_001 }, () => element));
     expect(() => ProduceRequest.decode(many)).toThrow('at most 20000 elements');
   });
+});
+
+it('the files for clients name one package of Go, without which its generator refuses them', () => {
+  const directory = join(proto, 'schema/highwater/v1');
+  for (const name of readdirSync(directory)) {
+    const { root } = protobuf.parse(readFileSync(join(directory, name), 'utf8'));
+    expect(root.lookup('highwater.v1')?.options, name).toMatchObject({
+      go_package: 'highwater/v1;highwaterv1',
+    });
+  }
 });
