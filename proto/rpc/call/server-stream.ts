@@ -49,7 +49,9 @@ export class ServerStream<Request, Response>
     );
     this.#incoming = new IncomingMessages(transport, method.request, {
       deliver: (message) => this.#call(() => this.#handlers.onMessage(message)),
-      refuse: (error) => this.cancel(error),
+      // The status is that of the whole stream: earlier messages may be applied, and get no answer now.
+      refuse: ({ code, message, facts, cause }) =>
+        this.cancel(new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' })),
     });
   }
 

@@ -112,7 +112,8 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
       stream.send(text('good'));
       stream.send(Buffer.from([0xff, 1]));
       stream.send(text('never'));
-      expect(await bed.settled(client.closed)).toMatchObject({ code: 'INVALID_REQUEST' });
+      const refusal = { code: 'INVALID_REQUEST', outcome: 'maybe-written' };
+      expect(await bed.settled(client.closed)).toMatchObject(refusal);
       expect(await bed.settled(probe.closed)).toMatchObject({ code: 'INVALID_REQUEST' });
       expect(probe.texts()).toEqual(['good']);
     });
