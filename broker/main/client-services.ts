@@ -73,8 +73,8 @@ export function serveClients(
     busyBytes: machine.groupBusyBytes,
   });
   registerProduce(registry, { partitions, authorizer, clock, producerIds, traffic });
-  const committed = async (deadlineMs: number) =>
-    (await controller.call(controlMethods.readCommitted, {}, deadlineMs)).revision;
+  const committed = async (deadlineMs: number, signal?: AbortSignal) =>
+    (await controller.call(controlMethods.readCommitted, {}, deadlineMs, signal)).revision;
   const proof = new LeadershipProof({ nodeId, source, clock, committed });
   registerFetch(registry, { partitions, authorizer, clock, traffic, proof });
   registerMetadata(registry, { source, authorizer, clock, controller });
@@ -87,9 +87,9 @@ export function serveClients(
     clock,
     image,
     isStale: () => source.isStale,
-    caughtUp: async (deadlineMs) => {
+    caughtUp: async (deadlineMs, signal) => {
       const giveUpMs = clock.now() + deadlineMs * 0.9;
-      await awaitRevision({ source, clock }, await committed(deadlineMs), giveUpMs);
+      await awaitRevision({ source, clock }, await committed(deadlineMs, signal), giveUpMs, signal);
     },
     find: (topicId, partition) => table()?.find(topicId, partitionNumber(partition)),
   });

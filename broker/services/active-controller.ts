@@ -22,11 +22,15 @@ export class ActiveController {
     this.#options = options;
   }
 
-  /** Asks again until there is an answer or a refusal; what is asked must bear that. */
+  /**
+   * Asks again until there is an answer or a refusal; what is asked must bear that. Not after `signal`: no bound
+   * counts a call that was given up, and its change would be made long after its caller has done something else.
+   */
   async call<Request, Response>(
     method: ControlMethod<Request, Response>,
     message: Request,
     deadlineMs: number,
+    signal?: AbortSignal,
   ): Promise<Response> {
     const { clock, links, source } = this.#options;
     // The caller is to hear of it before its own deadline.
@@ -36,6 +40,7 @@ export class ActiveController {
     let isUnsure = false;
     // A broker that stops reaches no controller any more: its caller is better off with another one.
     while (clock.now() < giveUpMs && !source.isOver) {
+      signal?.throwIfAborted();
       const active = source.activeController;
       if (active !== undefined) {
         try {

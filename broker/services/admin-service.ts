@@ -50,12 +50,12 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
   ): void =>
     registry.unary(method, (request, context) => {
       admin(authorizer, context);
-      return forward.change(method, request, context.deadlineMs);
+      return forward.change(method, request, context.deadlineMs, context.signal);
     });
   registry.unary(adminService.createTopic, async (request, context) => {
     admin(authorizer, context);
     refuseInternal(request.name);
-    return forward.change(adminService.createTopic, request, context.deadlineMs);
+    return forward.change(adminService.createTopic, request, context.deadlineMs, context.signal);
   });
   change(adminService.deleteTopic);
   change(adminService.alterTopic);

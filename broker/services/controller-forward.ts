@@ -18,6 +18,7 @@ export class ControllerForward {
     method: UnaryMethod<Request, Response>,
     request: Request,
     deadlineMs: number,
+    signal?: AbortSignal,
   ): Promise<Response> {
     // A client that named the change itself may also retry it through another broker.
     const requestId = request.requestId === '' ? this.#random.uuid() : request.requestId;
@@ -25,7 +26,7 @@ export class ControllerForward {
       path: method.path,
       request: Buffer.concat(method.request.encode({ ...request, requestId })),
     };
-    const answer = await this.#controller.call(controlMethods.forward, message, deadlineMs);
+    const answer = await this.#controller.call(controlMethods.forward, message, deadlineMs, signal);
     return method.response.decode(answer.response);
   }
 }

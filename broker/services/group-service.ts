@@ -36,7 +36,7 @@ export interface GroupServiceOptions {
   /** True while this broker is without its lease. */
   readonly isStale: () => boolean;
   /** Resolves once the image has everything that was committed before the call. */
-  readonly caughtUp: (deadlineMs: number) => Promise<void>;
+  readonly caughtUp: (deadlineMs: number, signal: AbortSignal) => Promise<void>;
   /** The replica of a partition, if it is here: lags are measured on it. */
   readonly find: (topicId: TopicId, partition: number) => PartitionDriver | undefined;
 }
@@ -60,7 +60,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   });
   registry.unary(groupService.commitOffsets, async (request, context) => {
     allowed(context, 'consume', request.group);
-    await knowsPlaces(options, request, context.deadlineMs);
+    await knowsPlaces(options, request, context);
     return commitOffsets(options, request);
   });
   registry.unary(groupService.fetchOffsets, async (request, context) => {
@@ -95,11 +95,11 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
 async function knowsPlaces(
   { image, caughtUp }: GroupServiceOptions,
   { member, offsets }: CommitOffsetsRequest,
-  deadlineMs: number,
+  { deadlineMs, signal }: RpcCallContext,
 ): Promise<void> {
   const isKnown = (one: OffsetCommit): boolean =>
     absenceOf(image(), keyNamed(image(), one)) === undefined;
-  if (member === '' && !offsets.every(isKnown)) await caughtUp(deadlineMs);
+  if (member === '' && !offsets.every(isKnown)) await caughtUp(deadlineMs, signal);
 }
 
 /** Why there is no such partition; undefined: there is. */

@@ -96,7 +96,7 @@ async function reached(
   const giveUpMs = clock.now() + deadlineMs * 0.9;
   // Asked after the request came: whatever was answered to anybody before it is at or below this.
   const committed = request.linearizable
-    ? (await controller.call(controlMethods.readCommitted, {}, deadlineMs)).revision
+    ? (await controller.call(controlMethods.readCommitted, {}, deadlineMs, signal)).revision
     : revision(0);
   const wanted = revision(Math.max(request.minRevision, committed));
   await awaitRevision(options, wanted, giveUpMs, signal);

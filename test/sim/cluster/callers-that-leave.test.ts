@@ -1,0 +1,62 @@
+/** Calls that need the controllers, and whose callers give up while there is none (F36). */
+import { expect, it } from 'vitest';
+import { noTopicId } from '../../../broker/services/hosted.ts';
+import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
+import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
+import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import { topicNamed } from '../../../proto/metadata/image.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { revision } from '../../../proto/model/offset.ts';
+import type { UnaryMethod } from '../../../proto/ports/rpc.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+async function withoutController() {
+  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { time } = world;
+  cluster.node(1)?.kill();
+  await time.advance(2_000);
+  const { connector } = cluster.clientMachine('own');
+  const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
+  const giveUp = async <Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    count = 1,
+  ): Promise<void> => {
+    const patience = new AbortController();
+    const options = { deadlineMs: 100_000, signal: patience.signal };
+    const calls = Array.from({ length: count }, () => channel.unary(method, request, options));
+    const ended = Promise.allSettled(calls);
+    await time.advance(200);
+    patience.abort();
+    await time.complete(ended, 1_000);
+    await time.advance(200);
+  };
+  return { time, cluster, client, giveUp };
+}
+
+it('a change that was given up is not made when a controller is back', async () => {
+  const { time, cluster, client, giveUp } = await withoutController();
+  const topic = { name: 't', partitions: 1, replicationFactor: 1, config: new Map() };
+  await giveUp(adminService.createTopic, {
+    ...topic,
+    ...{ requestId: '', assignment: [], validateOnly: false },
+  });
+  cluster.node(1)?.start();
+  await time.advance(5_000);
+  await time.complete(client.admin.createTopic({ name: 'later', assignment: [[2]] }), 30_000);
+  expect(topicNamed(cluster.image, 't')).toBeUndefined();
+});
+
+const place = { topicId: noTopicId, topic: 'unknown', partition: partitionNumber(0), note: '' };
+const commit = { group: 'g', member: '', generation: 0, offsets: [place] };
+const question = { topics: [], minRevision: revision(0), linearizable: true };
+
+it.each<[string, UnaryMethod<never, unknown>, unknown]>([
+  ['linearizable metadata', metadataService.getMetadata as never, question],
+  ['commits to an unknown topic', groupService.commitOffsets as never, commit],
+])('calls for %s that were given up are not kept', async (_, method, request) => {
+  const { time, giveUp } = await withoutController();
+  const before = time.pendingCount;
+  await giveUp(method, request as never, 100);
+  expect(time.pendingCount - before).toBeLessThan(50);
+});
