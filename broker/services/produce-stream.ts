@@ -19,10 +19,12 @@ import type { CallWrites } from './waiting-writes.ts';
 const pendingBytesMax = 16 * 1024 * 1024;
 
 export function serveStream(
-  stream: RpcStream<ProduceResponse>,
+  opened: RpcStream<ProduceResponse>,
   writes: CallWrites,
   produce: (request: ProduceRequest, done: Answer) => void,
 ): RpcStreamHandlers<ProduceRequest> {
+  // Let go of once it is closed: its writes may wait for minutes, and it keeps its connection (row F34).
+  let stream: RpcStream<ProduceResponse> | undefined = opened;
   let pendingBytes = 0;
   let unanswered = 0;
   let hasRoom = true;
@@ -30,6 +32,7 @@ export function serveStream(
   let isEnding = false;
   const isOver = (): boolean => isEnding && unanswered === 0;
   const regulate = (): void => {
+    if (stream === undefined) return;
     if (isOver()) return stream.end();
     const isFull = pendingBytes > (isPaused ? pendingBytesMax / 2 : pendingBytesMax);
     const mustPause = !hasRoom || isFull || writes.mustPause();
@@ -53,7 +56,7 @@ export function serveStream(
       produce(request, (response) => {
         pendingBytes -= bytes;
         unanswered--;
-        if (wantsAnswer || hasFailure(response)) hasRoom = stream.send(response);
+        if (wantsAnswer || hasFailure(response)) hasRoom = stream?.send(response) ?? true;
         regulate();
       });
       regulate();
@@ -65,7 +68,10 @@ export function serveStream(
     // Who sends no more still waits for the answers.
     onEnd: endOnceAnswered,
     onStopping: endOnceAnswered,
-    onClose: () => stream.end(),
+    onClose() {
+      stream?.end();
+      stream = undefined;
+    },
   };
 }
 

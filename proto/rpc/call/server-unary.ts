@@ -2,6 +2,7 @@
  * One request and its answer as the handler sees them, bounded by a deadline that the server keeps.
  */
 import { HighwaterError } from '../../model/errors.ts';
+import { invariant } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock, Timer } from '../../ports/clock.ts';
 import type { RpcCallContext, UnaryHandler, UnaryMethod } from '../../ports/rpc.ts';
@@ -34,7 +35,8 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
   readonly #options: ServerUnaryOptions;
   readonly #timer: Timer;
   #request: Buffer | undefined;
-  #hasStarted = false;
+  /** Undefined until the handler has begun. */
+  #awaiting: Awaiting<Response> | undefined;
   #isClosed = false;
 
   constructor(
@@ -67,31 +69,27 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
 
   onHalfClose(): void {
     if (this.#isClosed) return;
-    void this.#answer();
+    const { load, defects } = this.#options;
+    const call: OpenCall<Response> = {
+      start: () => this.#start(),
+      answer: (response) => this.#answer(response),
+      cancel: (error) => this.cancel(error),
+    };
+    this.#awaiting = { call, path: this.#method.path, load, defects };
+    void serve(this.#awaiting);
   }
 
   onGone(): void {
     this.#close(new HighwaterError('CANCELLED', 'the caller has gone'));
   }
 
-  /** Never rejects: whatever the handler does ends as a status. */
-  async #answer(): Promise<void> {
-    this.#hasStarted = true;
-    try {
-      const response = await this.#start();
-      if (this.#isClosed) return;
-      const parts = this.#method.response.encode(response);
-      // The handler has done its work, whatever becomes of the answer.
-      measured(parts, 'maybe-written');
-      this.#transport.write([parts], () => {});
-      this.#transport.close(okStatus);
-      this.#close(undefined);
-    } catch (thrown) {
-      this.#fail(thrown);
-    } finally {
-      // Not when the caller goes: the handler has the request until it is done.
-      this.#options.load.set(0);
-    }
+  #answer(response: Response): void {
+    const parts = this.#method.response.encode(response);
+    // The handler has done its work, whatever becomes of the answer.
+    measured(parts, 'maybe-written');
+    this.#transport.write([parts], () => {});
+    this.#transport.close(okStatus);
+    this.#close(undefined);
   }
 
   /** Apart from what awaits the answer, which would keep the request for longer than its handler does. */
@@ -128,20 +126,12 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
     }
   }
 
-  #fail(thrown: unknown): void {
-    if (isAnswer(thrown)) {
-      this.cancel(thrown);
-      return;
-    }
-    reportDefect(this.#options.defects, this.#method.path, thrown);
-    this.cancel(new HighwaterError('INTERNAL', 'internal error'));
-  }
-
   #expire(): void {
-    const what = this.#hasStarted ? 'the answer was not ready' : 'the request was not complete';
+    const hasStarted = this.#awaiting !== undefined;
+    const what = hasStarted ? 'the answer was not ready' : 'the request was not complete';
     this.cancel(
       new HighwaterError('DEADLINE_EXCEEDED', `${what} within the deadline`, {
-        outcome: this.#hasStarted ? 'maybe-written' : 'not-written',
+        outcome: hasStarted ? 'maybe-written' : 'not-written',
       }),
     );
   }
@@ -150,6 +140,45 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#timer.cancel();
+    if (this.#awaiting !== undefined) this.#awaiting.call = undefined;
     this.#options.onClosed(this, error);
   }
+}
+
+/**
+ * What waits for a handler. It lets go of a call that is over: a write may wait for minutes after its caller has
+ * gone, and the call keeps its stream and its connection (row F34).
+ */
+interface Awaiting<Response> {
+  call: OpenCall<Response> | undefined;
+  readonly path: string;
+  readonly load: LoadShare;
+  readonly defects: DefectSink;
+}
+
+interface OpenCall<Response> {
+  start(): Promise<Response>;
+  answer(response: Response): void;
+  cancel(error: HighwaterError): void;
+}
+
+/** Never rejects: whatever the handler does ends as a status. */
+async function serve<Response>(awaiting: Awaiting<Response>): Promise<void> {
+  try {
+    const response = await started(awaiting);
+    awaiting.call?.answer(response);
+  } catch (thrown) {
+    if (!isAnswer(thrown)) reportDefect(awaiting.defects, awaiting.path, thrown);
+    const error = isAnswer(thrown) ? thrown : new HighwaterError('INTERNAL', 'internal error');
+    awaiting.call?.cancel(error);
+  } finally {
+    // Not when the caller goes: the handler has the request until it is done.
+    awaiting.load.set(0);
+  }
+}
+
+/** Apart from what waits, whose frame would keep the call. */
+function started<Response>({ call }: Awaiting<Response>): Promise<Response> {
+  invariant(call !== undefined, 'a call that is over is not begun');
+  return call.start();
 }

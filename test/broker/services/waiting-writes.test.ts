@@ -11,8 +11,10 @@ import {
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { RpcChannel } from '../../../proto/ports/rpc.ts';
+import { ServerStream } from '../../../proto/rpc/call/server-stream.ts';
+import { ServerUnary } from '../../../proto/rpc/call/server-unary.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
-import { liveBufferBytes, liveHeapBytes } from '../../support/live-heap.ts';
+import { liveBufferBytes, liveCount, liveHeapBytes } from '../../support/live-heap.ts';
 import { batch } from '../log/batches.ts';
 import { topic } from '../log/log-world.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
@@ -92,6 +94,26 @@ it('keeps no message for a duplicate that waits', async () => {
 });
 
 const one = { records: [{ headers: [] }] };
+
+it('keeps no call and no stream for a write whose caller has gone', async () => {
+  const { driver, settle, request, dial } = await stalledNode();
+  const channel = dial('c');
+  const kept = (): number[] => [liveCount(ServerUnary), liveCount(ServerStream)];
+  const before = kept();
+  for (let at = 0; at < 10; at++) {
+    const patience = new AbortController();
+    const options = { deadlineMs: 60_000, signal: patience.signal };
+    channel.unary(produceService.produce, request([one]), options).catch(() => undefined);
+    const stream = streamOf(channel);
+    stream.send(request([one]));
+    await settle();
+    patience.abort();
+    stream.cancel();
+  }
+  await settle();
+  for (const [at, count] of kept().entries()) expect(count - (before[at] ?? 0)).toBeLessThan(5);
+  expect(driver.log.endOffset).toBe(21);
+});
 
 it('stops reading who has most of what waits, reads the others, and goes on once it is decided', async () => {
   const { driver, commit, settle, request, dial } = await stalledNode();
