@@ -41,7 +41,7 @@ export interface FetchStreamOptions {
   readonly proof: LeadershipProof;
   /** Of all readers. */
   readonly unsent: UnsentReads;
-  /** Partitions that it follows or has yet to refuse. */
+  /** Partitions that it follows, has yet to refuse, or has stopped while their proof is awaited. */
   readonly load: LoadShare;
 }
 
@@ -62,6 +62,8 @@ export class FetchStream {
   readonly #ready = new Set<Followed>();
   /** Their bytes have come from the disk. */
   readonly #fetched = new Set<Followed>();
+  /** Stopped while they waited for a proof, which keeps them for seconds where no controller answers. */
+  readonly #unproved = new Set<Followed>();
   #diskBytes = 0;
   /** Of partitions that are not read, or no longer; they leave in messages of their own. */
   readonly #notices: PartitionBatches[] = [];
@@ -116,7 +118,7 @@ export class FetchStream {
   /** Notices count too: they wait while the reader does not read. */
   #count(): number {
     const count = this.#followed.size + this.#notices.length;
-    this.#options.load.set(count);
+    this.#options.load.set((this.#isClosed ? 0 : count) + this.#unproved.size);
     return count;
   }
 
@@ -246,6 +248,7 @@ export class FetchStream {
           this.#await(followed);
           break;
         case 'proving':
+          followed.stopWaiting = () => this.#unproved.add(followed);
           this.#awaitDisk(followed, step.done);
           break;
         case 'reading':
@@ -275,6 +278,8 @@ export class FetchStream {
 
   #awaitDisk(followed: Followed, done: Promise<void>): void {
     void done.then(() => {
+      followed.stopWaiting = undefined;
+      if (this.#unproved.delete(followed)) this.#count();
       if (this.#followed.get(followed.key) === followed) this.#fetched.add(followed);
       else this.#takeTurn(followed);
       this.#schedule();
@@ -285,7 +290,7 @@ export class FetchStream {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const key of [...this.#followed.keys()]) this.#stop(key);
-    this.#options.load.set(0);
+    this.#count();
     this.#unsent.release();
     this.#stream.end();
   }

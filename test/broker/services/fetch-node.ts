@@ -5,6 +5,7 @@ import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import { registerFetch } from '../../../broker/services/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/services/hosted.ts';
+import type { LeadershipProof } from '../../../broker/services/leadership-proof.ts';
 import { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -36,7 +37,11 @@ export async function coldLeader() {
 type Hosted = Pick<Awaited<ReturnType<typeof leaderOfOne>>, 'world' | 'driver'>;
 
 /** A node that hosts all these partitions. `taken`: the largest batch of all topics, or of each. */
-export async function nodeOf(leaders: readonly Hosted[], taken: number | readonly number[] = []) {
+export async function nodeOf(
+  leaders: readonly Hosted[],
+  taken: number | readonly number[] = [],
+  proof?: Pick<LeadershipProof, 'give'>,
+) {
   const bed = new MemoryBed();
   const partitions: HostedPartitions = {
     find: ({ topicId: id }) => {
@@ -52,7 +57,7 @@ export async function nodeOf(leaders: readonly Hosted[], taken: number | readonl
     leaderFacts: () => ({}),
   };
   const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
-  registerFetch(bed.server, { ...services, partitions, proof: undefined as never });
+  registerFetch(bed.server, { ...services, partitions, proof: proof as LeadershipProof });
   const settle = async (ms = 10): Promise<void> => {
     await bed.time.advance(ms);
     for (const { world } of leaders) await world.settle();
