@@ -81,7 +81,10 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
   }
 }
 
-/** Who was not asked any more, for another one or because its replica is dropped, has missed nothing. */
+/**
+ * Who was not asked any more, for another one or because its replica is dropped, has missed nothing. One that is to be
+ * dropped and is still in sync has had its time like any other.
+ */
 function noteOutcome(
   { missed, undone }: MovesState,
   move: Move,
@@ -94,7 +97,7 @@ function noteOutcome(
     missed.delete(successor);
     undone.delete(pairOf(move));
   } else if (after.leader !== move.leader || after.successor !== undefined) return;
-  else if (stayingReplicas(after).includes(successor)) {
+  else if (after.isr.includes(successor) || stayingReplicas(after).includes(successor)) {
     missed.add(successor);
     undone.set(pairOf(move), undoneAfter(undone.get(pairOf(move)), move, nowMs));
   }

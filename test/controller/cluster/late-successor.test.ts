@@ -193,3 +193,15 @@ describe('a successor that is always too late', () => {
     expect(asksByMinute(stop, false).at(-1)).toBe(60_000 / defaultUpkeep.moveTimeoutMs);
   });
 });
+
+describe('a successor that a reassignment is to drop', () => {
+  it('is not asked again after its time, where the leader stops and another is in sync', () => {
+    const world = fourBrokers();
+    reassign(world, 1, 4);
+    world.heartbeat(1, { wantsShutdown: true });
+    world.settle();
+    expect(world.partition('orders')).toMatchObject({ successor: 2, removing: [2, 3] });
+    leaderAfter(world, defaultUpkeep.moveTimeoutMs);
+    expect(world.partition('orders').successor).toBe(3);
+  });
+});
