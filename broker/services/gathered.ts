@@ -40,15 +40,11 @@ export class Gathered {
   /** Bytes that are being read from the disk: with those that are here, no more than were asked for. */
   #asked = 0;
   #hasFailure: boolean;
-  /** More was there than the answer takes. */
-  #isFull = false;
   /** A batch was read that does not fit: it is held uncounted, so nothing is read after it. */
   #hasReadInVain = false;
   readonly #reading: DiskRead[] = [];
   readonly #proofs: Promise<void>[] = [];
   readonly #parts = new Map<PartitionReader, { part: PartitionBatches; buffers: Buffer[] }>();
-  /** Who has left batches behind, of which the next would pass the partition's own bound. */
-  readonly #atBound = new Set<PartitionReader>();
   /** Who had nothing more to read at its last turn, and whether its replica is behind. */
   readonly #waiting = new Map<PartitionReader, { readonly isBehind: boolean }>();
 
@@ -68,11 +64,11 @@ export class Gathered {
   /** The answer waits for nothing more. */
   get isEnough(): boolean {
     return (
-      this.bytes >= this.#bytesMin ||
-      this.#isFull ||
+      this.bytes >= Math.min(this.#bytesMin, this.#bytesMax) ||
+      this.#hasReadInVain ||
       this.#hasFailure ||
       !this.#unsent.mayRead() ||
-      this.readers.every((reader) => reader.isDone)
+      this.readers.every((reader) => this.#shareLeft(reader) <= 0)
     );
   }
 
@@ -84,7 +80,7 @@ export class Gathered {
       // Who waits for a proof of leadership has had no turn yet.
       if (this.#proofs.length > 0) await Promise.all(this.#proofs.splice(0));
       else if (this.isEnough) return;
-      left = left.filter((reader) => !reader.isDone && !this.#waiting.has(reader));
+      left = left.filter((reader) => this.#shareLeft(reader) > 0 && !this.#waiting.has(reader));
     }
   }
 
@@ -112,19 +108,11 @@ export class Gathered {
     }
   }
 
-  /** One step of the reader; true if it brought batches. */
+  /** One step of the reader; true if its turn goes on. */
   #take(reader: PartitionReader): boolean {
-    if (reader.isDone) return false;
     const share = this.#shareLeft(reader);
-    if (share <= 0) {
-      this.#isFull = true;
-      return false;
-    }
     const room = this.#hasReadInVain ? 0 : this.#bytesMax - this.bytes - this.#asked;
-    if (room <= 0) {
-      this.#isFull ||= this.#asked === 0;
-      return false;
-    }
+    if (share <= 0 || room <= 0) return false;
     const step = reader.step({
       bytesMax: Math.min(room, share, limits.rpcMessageBytesTarget),
       room: this.bytes === 0 ? Number.POSITIVE_INFINITY : this.#messageBytesMax - this.bytes,
@@ -132,15 +120,13 @@ export class Gathered {
     switch (step.kind) {
       case 'batches':
         this.#add(reader, step.part, this.#keep(step.read, step.isFromDisk));
-        if (isLastRead(step.part, share)) this.#atBound.add(reader);
-        break;
+        return !isLastRead(step.part, share);
       case 'failed':
         this.#hasFailure = true;
         this.#add(reader, step.part, []);
         break;
       case 'too-large':
         this.#hasReadInVain = true;
-        this.#isFull = true;
         break;
       case 'wait':
         this.#waiting.set(reader, step);
@@ -151,7 +137,7 @@ export class Gathered {
       case 'reading':
         this.#book(reader, step.done, step.bytesWanted);
     }
-    return step.kind === 'batches';
+    return false;
   }
 
   #book(reader: PartitionReader, done: Promise<void>, bytesWanted: number): void {
@@ -186,9 +172,9 @@ export class Gathered {
     this.#parts.set(reader, { part: { ...part, batchBytes }, buffers });
   }
 
-  /** Of the partition's own bound. */
+  /** Of the partition's own bound; nothing at the end that was asked for. */
   #shareLeft(reader: PartitionReader): number {
-    if (this.#atBound.has(reader)) return 0;
+    if (reader.isDone) return 0;
     return reader.bytesMax - (this.#parts.get(reader)?.part.batchBytes ?? 0);
   }
 
@@ -214,7 +200,7 @@ export class Gathered {
       const taken = this.#parts.get(reader);
       const waiting = this.#waiting.get(reader);
       if (taken !== undefined) {
-        partitions.push(taken.part);
+        partitions.push(asOfNow(reader, taken.part));
         batches.push(...taken.buffers);
       } else if (waiting?.isBehind === true) {
         const late = reader.failed('NOT_CAUGHT_UP');
@@ -230,10 +216,18 @@ export class Gathered {
 }
 
 /**
- * A read brings one batch at least, so none follows where this one was given all that was left of the partition's
- * `share` and left batches behind, or brought a long batch of which no second fits.
+ * A read brings one batch at least, so a turn ends where this one was given all that was left of the partition's
+ * `share` and left batches behind, or brought a long batch of which no second fits. The batch that passes the share
+ * comes in a later round, if the minimum needs it: the others have had their turn by then.
  */
 function isLastRead({ caughtUp, batchBytes }: PartitionBatches, share: number): boolean {
   const readMax = limits.rpcMessageBytesTarget;
   return !caughtUp && (share <= readMax || (batchBytes > readMax && 2 * batchBytes > share));
+}
+
+/** More may have been written while the answer waited, and found no room in it. */
+function asOfNow(reader: PartitionReader, part: PartitionBatches): PartitionBatches {
+  const highWatermark = reader.replica.watermark;
+  if (highWatermark <= part.highWatermark) return part;
+  return { ...part, highWatermark, caughtUp: part.caughtUp && reader.isDone };
 }

@@ -219,7 +219,7 @@ it('a partition that is far behind takes no more of an answer than its read allo
   const response = channel.unary(
     fetchService.fetch,
     {
-      ...{ maxWaitMs: 60_000, minBytes: 7_500, maxBytes: 7_500, level: 'leader' },
+      ...{ maxWaitMs: 60_000, minBytes: 1, maxBytes: 7_500, level: 'leader' },
       partitions: reads.slice(0, 3).map((one) => ({ ...one, offset: offset(1), maxBytes: 2_500 })),
     },
     { deadlineMs: 60_000 },
