@@ -113,9 +113,12 @@ export class Gathered {
     const share = this.#shareLeft(reader);
     const room = this.#hasReadInVain ? 0 : this.#bytesMax - this.bytes - this.#asked;
     if (share <= 0 || room <= 0) return false;
+    const fitting =
+      this.bytes === 0 ? Number.POSITIVE_INFINITY : this.#messageBytesMax - this.bytes;
+    const isBesideDisk = this.#asked > 0;
     const step = reader.step({
       bytesMax: Math.min(room, share, limits.rpcMessageBytesTarget),
-      room: this.bytes === 0 ? Number.POSITIVE_INFINITY : this.#messageBytesMax - this.bytes,
+      room: isBesideDisk ? room : fitting,
     });
     switch (step.kind) {
       case 'batches':
@@ -126,7 +129,9 @@ export class Gathered {
         this.#add(reader, step.part, []);
         break;
       case 'too-large':
-        this.#hasReadInVain = true;
+        // It goes behind those that are being read: a busy partition would take their room in every answer.
+        if (isBesideDisk) this.#book(reader, Promise.resolve(), step.bytes);
+        else this.#hasReadInVain = true;
         break;
       case 'wait':
         this.#waiting.set(reader, step);

@@ -59,3 +59,17 @@ it('a fetch that waits does not miss what came for one partition while the disk 
   for (let round = 0; round < 3; round++) await settle();
   expect(received).toEqual([nameOf(0), nameOf(1)]);
 });
+
+it('what is being read for one partition keeps its room, though a later one in memory fills an answer', async () => {
+  const [cold, busy] = await Promise.all([coldLeader(), leaderOfOne()]);
+  await busy.produce(1, 2_000);
+  await busy.commit();
+  const { channel, settle } = await nodeOf([cold, busy]);
+  const partitions = reads
+    .slice(0, 2)
+    .map((one, at) => ({ ...one, offset: offset(at), maxBytes: 500 }));
+  const request = { ...asked, maxBytes: 1_000, partitions };
+  const response = channel.unary(fetchService.fetch, request, inTime);
+  for (let round = 0; round < 3; round++) await settle();
+  expect(filled(await response)).toEqual([nameOf(0), nameOf(1)]);
+});
