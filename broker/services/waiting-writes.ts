@@ -1,6 +1,6 @@
 /**
  * Batches that wait for their acknowledgement, all producers of a node together (row F34). Their bytes are the
- * log's; each keeps some hundred more until it is decided, also where its caller has gone.
+ * log's; each keeps up to some 2 KB more until it is decided, also where its caller has gone.
  *
  * Only a connection with more than an equal share is held back or refused, so one that fills the bound shuts out
  * nobody. Refused is what a pause cannot stop: unary calls, and the next message of each further stream.
