@@ -28,6 +28,12 @@ interface DiskRead {
   readonly booked: number;
 }
 
+interface Waiting {
+  readonly isBehind: boolean;
+  /** At that turn: it may move while the disk is read for others. */
+  readonly watermark: number;
+}
+
 export class Gathered {
   bytes = 0;
   readonly readers: readonly PartitionReader[];
@@ -46,7 +52,7 @@ export class Gathered {
   readonly #proofs: Promise<void>[] = [];
   readonly #parts = new Map<PartitionReader, { part: PartitionBatches; buffers: Buffer[] }>();
   /** Who had nothing more to read at its last turn, and whether its replica is behind. */
-  readonly #waiting = new Map<PartitionReader, { readonly isBehind: boolean }>();
+  readonly #waiting = new Map<PartitionReader, Waiting>();
 
   constructor({ minBytes, maxBytes }: FetchRequest, opened: Opened, unsent: UnsentShare) {
     this.#opened = opened;
@@ -134,7 +140,7 @@ export class Gathered {
         else this.#hasReadInVain = true;
         break;
       case 'wait':
-        this.#waiting.set(reader, step);
+        this.#waiting.set(reader, { isBehind: step.isBehind, watermark: reader.replica.watermark });
         break;
       case 'proving':
         this.#proofs.push(step.done);
@@ -212,7 +218,8 @@ export class Gathered {
         if (late.kind === 'failed') partitions.push(late.part);
       } else {
         // Without a turn, since the answer was full, it is not known to be at the end.
-        partitions.push(reader.emptyPart(waiting !== undefined || reader.isDone));
+        const isAtEnd = waiting !== undefined && reader.replica.watermark <= waiting.watermark;
+        partitions.push(reader.emptyPart(isAtEnd || reader.isDone));
       }
     }
     const room = limits.clientMessageBytesMax - this.bytes;

@@ -73,3 +73,19 @@ it('what is being read for one partition keeps its room, though a later one in m
   for (let round = 0; round < 3; round++) await settle();
   expect(filled(await response)).toEqual([nameOf(0), nameOf(1)]);
 });
+
+it('a partition that was written to while the disk was read for another is not told to be caught up', async () => {
+  const [idle, cold] = await Promise.all([leaderOfOne(), coldLeader()]);
+  await idle.commit();
+  const stuck = cold.world.disk.faults.add(onOperation('read'), hang);
+  const { channel, settle } = await nodeOf([idle, cold]);
+  const partitions = reads.slice(0, 2).map((one, at) => ({ ...one, offset: offset(1 - at) }));
+  const response = channel.unary(fetchService.fetch, { ...asked, minBytes: 1, partitions }, inTime);
+  await settle();
+  await idle.produce(1, 10);
+  await idle.commit();
+  stuck.remove();
+  for (let round = 0; round < 3; round++) await settle();
+  const behind = { nextOffset: 1, highWatermark: 2, caughtUp: false };
+  expect((await response).partitions).toMatchObject([behind, { caughtUp: true }]);
+});
