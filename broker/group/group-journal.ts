@@ -130,14 +130,15 @@ export class GroupJournal {
       this.#collect(part, at === parts.length - 1 ? done : () => undefined);
   }
 
-  /** Fails everything that is not committed. */
+  /** Fails everything that is not committed. What the log has taken stays there: the next leader may commit it. */
   close(error: HighwaterError): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
-    const waiting = [...this.#flights.flat(), ...this.#collected.map((entry) => entry.done)];
-    this.#flights.length = 0;
-    this.#collected = [];
-    for (const done of waiting) done(error);
+    const [appended, collected] = [this.#flights.splice(0).flat(), this.#collected.splice(0)];
+    const { code, message, facts } = error;
+    const unsure = new HighwaterError(code, message, { facts, outcome: 'maybe-written' });
+    for (const done of appended) done(unsure);
+    for (const { done } of collected) done(error);
   }
 
   /** How many wait for the last batch, if too few replicas are in sync to commit it. */

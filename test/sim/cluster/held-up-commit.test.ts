@@ -1,7 +1,10 @@
 /** The log of a group loses its followers under a commit, as it mostly does where members commit all the time. */
 import { expect, it } from 'vitest';
 import { groupPartitionOf, groupsTopicOf } from '../../../broker/group/internal-topic.ts';
+import { noTopicId } from '../../../broker/services/hosted.ts';
+import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { nextRecord } from '../../client/support/next-record.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -27,4 +30,38 @@ it('the member keeps its partitions meanwhile, and the commit is done once they 
   expect([consumer.assignment.length, isCommitted]).toEqual([1, false]);
   for (const node of followers) node.start();
   expect(await time.runUntil(() => isCommitted, 10_000)).toBe(true);
+});
+
+it('it is not called unwritten by a coordinator that stops meanwhile', async () => {
+  const { world, cluster, client } = await runningCluster(
+    ['controller', 'broker', 'broker', 'broker'],
+    2_000,
+  );
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  await run(client.admin.createTopic({ name: 't', partitions: 1 }));
+  await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
+  const [connector, options] = [cluster.clientMachine('w').connector, { deadlineMs: 30_000 }];
+  const any = connector.connect(cluster.addresses[0] ?? '', 'control');
+  const found = await run(any.unary(groupService.findCoordinator, { group: 'g' }, options));
+  const channel = connector.connect(`${found.host}:${found.port}`, 'control');
+  const followers = cluster.brokers.filter(({ id }) => id !== found.nodeId);
+
+  for (const node of followers) node.kill();
+  const place = { topicId: noTopicId, topic: 't', partition: partitionNumber(0) };
+  const position = { offset: offset(7), leaderEpoch: leaderEpoch(1) };
+  const offsets = [{ ...place, position, note: '' }];
+  const commit = { group: 'g', member: '', generation: 0, offsets };
+  const answer = channel
+    .unary(groupService.commitOffsets, commit, options)
+    .catch((error: unknown) => error);
+  await time.advance(4_000);
+  cluster.node(found.nodeId)?.restart();
+  const refusal = await run(answer);
+  await time.advance(10_000);
+  for (const node of followers) node.start();
+  await time.advance(10_000);
+  const { partitions } = await run(client.groups.describe('g'));
+  expect(partitions).toMatchObject([{ committed: 7n }]);
+  expect(refusal).toMatchObject({ code: 'NOT_COORDINATOR', outcome: 'maybe-written' });
 });
