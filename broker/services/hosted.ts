@@ -1,5 +1,6 @@
 /** What the services need of the node: hosted replicas, and names and settings of topics. */
 import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
@@ -30,4 +31,14 @@ export interface HostedPartitions {
   find(name: PartitionName): HostedPartition;
   /** Who leads, for a client that asked the wrong broker. */
   leaderFacts(name: PartitionName): Readonly<Record<string, string>>;
+}
+
+/** What was caught; a replica's NOT_LEADER then tells where to go, which the replica does not know. */
+export function namingLeader(
+  caught: unknown,
+  partitions: HostedPartitions,
+  name: PartitionName,
+): unknown {
+  if (!(caught instanceof HighwaterError) || caught.code !== 'NOT_LEADER') return caught;
+  return new HighwaterError(caught.code, caught.message, { facts: partitions.leaderFacts(name) });
 }

@@ -16,7 +16,7 @@ import { latestOffset } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { shortenedTo } from './failed-parts.ts';
 import { failureFrom, failureOf } from './failure.ts';
-import type { HostedPartitions } from './hosted.ts';
+import { type HostedPartitions, namingLeader } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 
 /** Each holds a piece of a file: one question may name as many partitions as a topic has. */
@@ -72,7 +72,8 @@ async function answerQuery(
       ...(await positionOf(replica, query, options)),
     };
   } catch (caught) {
-    return { topicId, partition, failure: failureFrom(caught) };
+    const failure = failureFrom(namingLeader(caught, options.partitions, query));
+    return { topicId, partition, failure };
   }
 }
 

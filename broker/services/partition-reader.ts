@@ -15,7 +15,7 @@ import type { LogRead } from '../log/log-reader.ts';
 import { decideRead, type Position, type ReadVerdict } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { failureFrom, failureOf } from './failure.ts';
-import type { HostedPartitions, HostedTopic } from './hosted.ts';
+import { type HostedPartitions, type HostedTopic, namingLeader } from './hosted.ts';
 import type { LeadershipProof } from './leadership-proof.ts';
 
 /** What an answer says of one partition beside its batches, also of most that have failed. */
@@ -195,7 +195,7 @@ export class PartitionReader {
       await this.#proof.give(this.replica);
       this.#isProved = true;
     } catch (error) {
-      this.#fetched = { error };
+      this.#fetched = { error: namingLeader(error, this.#partitions, this.#read) };
     }
   }
 

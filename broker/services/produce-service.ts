@@ -31,7 +31,7 @@ import type { ProduceResult } from '../replication/core/effects.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
-import type { HostedPartition, HostedPartitions } from './hosted.ts';
+import { type HostedPartition, type HostedPartitions, namingLeader } from './hosted.ts';
 import { KeptMessages, type MessageBatches } from './kept-messages.ts';
 import { encodePlainRecords } from './plain-records.ts';
 import { type Answer, receiptOf, refusalOf } from './produce-outcome.ts';
@@ -102,9 +102,7 @@ async function stored(
   try {
     return await awaitStored(found.replica, request, options.clock, context.signal);
   } catch (caught) {
-    if (!(caught instanceof HighwaterError) || caught.code !== 'NOT_LEADER') throw caught;
-    const facts = options.partitions.leaderFacts(request);
-    throw new HighwaterError(caught.code, caught.message, { facts });
+    throw namingLeader(caught, options.partitions, request);
   }
 }
 

@@ -5,6 +5,7 @@ import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { registerFetch } from '../../../broker/services/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/services/hosted.ts';
 import { LeadershipProof } from '../../../broker/services/leadership-proof.ts';
+import type { Failure } from '../../../proto/generated/highwater/v1/common.ts';
 import {
   type FetchResponse,
   fetchService,
@@ -43,7 +44,7 @@ async function deposedLeader() {
       topic: { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 },
       replica: driver,
     }),
-    leaderFacts: () => ({}),
+    leaderFacts: () => ({ leader: '2' }),
   };
   const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
   registerFetch(bed.server, { ...services, partitions: hosted, proof });
@@ -52,12 +53,12 @@ async function deposedLeader() {
 
 type Deposed = Awaited<ReturnType<typeof deposedLeader>>;
 
-const ways: Record<string, (asked: Deposed, level: ReadLevel) => Promise<string | undefined>> = {
+const ways: Record<string, (asked: Deposed, level: ReadLevel) => Promise<Failure | undefined>> = {
   async fetch({ bed, channel }, level) {
     const bounds = { maxWaitMs: 0, minBytes: 1, maxBytes: 0 };
     const request = { partitions: [read], ...bounds, level };
     const answer = channel.unary(fetchService.fetch, request, { deadlineMs: 1_000 });
-    return (await bed.settled(answer)).partitions[0]?.failure?.code;
+    return (await bed.settled(answer)).partitions[0]?.failure;
   },
   async 'fetch stream'({ bed, channel }, level) {
     const answers: FetchResponse[] = [];
@@ -66,13 +67,13 @@ const ways: Record<string, (asked: Deposed, level: ReadLevel) => Promise<string 
     stream.send({ creditBytes: 1_000, level, maxMessageBytes: 0, start: [read], stop: [] });
     await bed.time.advance(100);
     expect(answers).not.toEqual([]);
-    return answers[0]?.partitions[0]?.failure?.code;
+    return answers[0]?.partitions[0]?.failure;
   },
   async 'question for the end'({ bed, channel }, level) {
     const query = { ...place, at: { kind: 'latest', value: true } as const };
     const request = { partitions: [query], level };
     const answer = channel.unary(fetchService.listOffsets, request, { deadlineMs: 1_000 });
-    return (await bed.settled(answer)).partitions[0]?.failure?.code;
+    return (await bed.settled(answer)).partitions[0]?.failure;
   },
 };
 
@@ -81,6 +82,7 @@ it.each(Object.entries(ways))(
   async (_, ask) => {
     const deposed = await deposedLeader();
     expect(await ask(deposed, 'leader')).toBeUndefined();
-    expect(await ask(deposed, 'linearizable')).toBe('NOT_LEADER');
+    const refusal = await ask(deposed, 'linearizable');
+    expect([refusal?.code, refusal?.facts.get('leader')]).toEqual(['NOT_LEADER', '2']);
   },
 );
