@@ -75,8 +75,10 @@ class EventStream {
       this.#asked = { reader, follows: request.follow, hasCaughtUp: false };
       if (!this.#isRunning) void this.#run();
     },
-    // Without this a client that sends its one request and half-closes would get no answer.
-    onEnd: () => undefined,
+    // Who sends its one request and half-closes still waits for the answer.
+    onEnd: () => {
+      if (this.#asked === undefined) this.#stream.end();
+    },
     onDrain: () => this.#drained?.(),
     onClose: () => {
       this.#isClosed = true;

@@ -159,3 +159,14 @@ it('keeps no pages for who does not read, and goes on with what the journal has 
   expect([told.at(-1), closedWith]).toEqual(['last', []]);
   await bed.close();
 });
+
+it('ends for who has ended its side without asking, and answers who asked before', async () => {
+  (await asking()).end();
+  await bed.time.advance(1_000);
+  expect(closedWith).toEqual(['end']);
+  (await asking({})).end();
+  record('a');
+  await bed.time.advance(1_000);
+  expect([told, closedWith]).toEqual([['a'], ['end']]);
+  await bed.close();
+});
