@@ -125,8 +125,10 @@ async function commitOffsets(
     const key = keyNamed(image(), one);
     const absence = member === '' || key === undefined ? absenceOf(image(), key) : undefined;
     if (key === undefined || absence !== undefined || one.position === undefined) {
-      const code = absence ?? 'INVALID_REQUEST';
-      results[index] = { topicId, partition, failure: failureOf(code) };
+      const message = 'no position: expected that of the next record to handle';
+      const failure =
+        absence === undefined ? failureOf('INVALID_REQUEST', { message }) : failureOf(absence);
+      results[index] = { topicId, partition, failure };
       return [];
     }
     const note = shortened(one.note);

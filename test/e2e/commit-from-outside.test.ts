@@ -32,6 +32,24 @@ test('a commit from outside a group is refused where the topic has no such parti
   expect(partitions.map(({ partition }) => partition)).toEqual([0]);
 });
 
+test('a commit without a position is told what it lacks', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  await using client = await connect({ brokers: cluster.brokers });
+  await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+  await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
+  const channel = new GrpcConnector({ clock: nodeClock }).connect(cluster.brokers[0] ?? '', 'test');
+  const place = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
+  const commit = { group: 'billing', member: '', generation: 0, offsets: [{ ...place, note: '' }] };
+  const { results } = await channel.unary(groupService.commitOffsets, commit, {
+    deadlineMs: 5_000,
+  });
+  await channel.close();
+  expect(results[0]?.failure).toMatchObject({
+    code: 'INVALID_REQUEST',
+    message: 'no position: expected that of the next record to handle',
+  });
+});
+
 test('a group tells nothing of a topic that was deleted, also once another has its name', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
