@@ -63,8 +63,8 @@ export interface LinkService {
 }
 
 export interface LinkRequests {
-  /** Calls that are not answered yet. */
-  readonly waitingCount: number;
+  /** Calls that are not answered yet, also beyond their deadline: so long they count at the other side. */
+  readonly unansweredCount: number;
   call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage>;
   /** False: wait before sending more bulk; the notice itself is accepted. */
   notify(method: number, message: LinkMessageOut): boolean;
@@ -123,6 +123,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   /** What was sent before still leaves then, even if the link comes up only later. */
   #isClosedHere = false;
   #closed: LinkCloseReason | undefined;
+  unansweredCount = 0;
   stream: LinkStream | undefined;
   service: LinkService;
   /** Known once the link is up. */
@@ -131,10 +132,6 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   constructor(service: LinkService | undefined, options: LinkRequestsOptions) {
     this.service = service ?? {};
     this.#options = options;
-  }
-
-  get waitingCount(): number {
-    return this.#waiting.size;
   }
 
   call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage> {
@@ -155,6 +152,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
         reject(new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${Math.round(ms)} ms`));
       });
       this.#waiting.set(callId, { timer, resolve, reject });
+      this.unansweredCount += 1;
       this.#send({ kind: envelopeKind.call, method, callId, deadlineMs: ms }, message);
     });
   }
@@ -207,6 +205,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     const error = envelope.kind === envelopeKind.error ? decodeError(message.header) : undefined;
     const call = this.#waiting.get(envelope.callId);
     this.#waiting.delete(envelope.callId);
+    this.unansweredCount -= 1;
     this.stream?.consumed(message.payload.length);
     if (call === undefined) return; // It came after the deadline.
     call.timer.cancel();
