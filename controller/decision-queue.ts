@@ -7,6 +7,9 @@
  * confirms a refusal: who has lost its lead may refuse what a later controller has granted. A leadership
  * that ends leaves every undecided request with an unknown outcome; the image they were decided on is
  * dropped.
+ *
+ * What clients ask for waits behind everything else, and has a bound of its own: a heartbeat that waited
+ * behind the changes of all brokers' clients would come back after the lease that it was to renew.
  */
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import { encodeRecords, type MetadataRecord } from '../proto/metadata/records.ts';
@@ -51,7 +54,8 @@ const waitingMax = 10_000;
 
 export class DecisionQueue {
   readonly #ground: DecisionGround;
-  readonly #waiting: Waiting[] = [];
+  readonly #ofCluster: Waiting[] = [];
+  readonly #ofClients: Waiting[] = [];
   #isRunning = false;
 
   constructor(ground: DecisionGround) {
@@ -59,15 +63,11 @@ export class DecisionQueue {
   }
 
   decide<Response>(decide: Decision<Response>): Promise<Committed<Response>> {
-    if (!this.#ground.isActive) return Promise.reject(notActive());
-    if (this.#waiting.length >= waitingMax)
-      return Promise.reject(
-        new HighwaterError('OVERLOADED', 'too many changes wait for the quorum'),
-      );
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ decide, resolve: resolve as Waiting['resolve'], reject });
-      if (!this.#isRunning) void this.#run();
-    });
+    return this.#join(this.#ofCluster, decide);
+  }
+
+  decideForClient<Response>(decide: Decision<Response>): Promise<Committed<Response>> {
+    return this.#join(this.#ofClients, decide);
   }
 
   /** Resolves once a majority has confirmed that what was decided without a change still holds. */
@@ -75,11 +75,24 @@ export class DecisionQueue {
     await this.#ground.confirm();
   }
 
+  #join<Response>(line: Waiting[], decide: Decision<Response>): Promise<Committed<Response>> {
+    if (!this.#ground.isActive) return Promise.reject(notActive());
+    if (line.length >= waitingMax)
+      return Promise.reject(
+        new HighwaterError('OVERLOADED', 'too many changes wait for the quorum'),
+      );
+    return new Promise((resolve, reject) => {
+      line.push({ decide, resolve: resolve as Waiting['resolve'], reject });
+      if (!this.#isRunning) void this.#run();
+    });
+  }
+
   async #run(): Promise<void> {
     this.#isRunning = true;
-    while (this.#waiting.length > 0) {
+    while (this.#ofCluster.length + this.#ofClients.length > 0) {
       if (!this.#ground.isActive) {
-        for (const { reject } of this.#waiting.splice(0)) reject(notActive());
+        for (const line of [this.#ofCluster, this.#ofClients])
+          for (const { reject } of line.splice(0)) reject(notActive());
         break;
       }
       await this.#runBatch();
@@ -89,9 +102,10 @@ export class DecisionQueue {
 
   async #runBatch(): Promise<void> {
     const batch = new Batch(this.#ground.image);
-    while (this.#waiting.length > 0 && batch.count < batchMax && !batch.isSealed) {
-      const next = this.#waiting.shift();
-      if (next !== undefined) batch.add(next);
+    while (batch.count < batchMax && !batch.isSealed) {
+      const next = this.#ofCluster.shift() ?? this.#ofClients.shift();
+      if (next === undefined) break;
+      batch.add(next);
     }
     if (batch.bytes === 0) {
       const at = this.#ground.image.revision;

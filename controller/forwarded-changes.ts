@@ -84,7 +84,7 @@ export async function decideForwarded(
       { facts: { path: message.path } },
     );
   }
-  const committed = await queue.decide((image) => change.decide(image, message.request));
+  const committed = await queue.decideForClient((image) => change.decide(image, message.request));
   // Who has lost its lead may find done already what a later controller has undone.
   if (!committed.isChange) await queue.confirm();
   return { response: change.stamp(committed.response, committed.revision) };

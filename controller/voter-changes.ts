@@ -102,7 +102,8 @@ export class VoterChanges {
     if (request.remove) await this.#remove(request.nodeId);
     else await quorum.addVoter(await this.#voterAt(request));
     try {
-      return (await queue.decide((present) => this.#remembered(present, request))).revision;
+      const noted = await queue.decideForClient((present) => this.#remembered(present, request));
+      return noted.revision;
     } catch (cause) {
       // As where this controller has removed itself. A refusal would say that nothing was changed.
       const text = 'the quorum has changed its voters, and that is not noted in the metadata yet';

@@ -60,3 +60,10 @@ it('changes with short deadlines leave room for the heartbeats of their broker',
   expect(withoutLease).toEqual([]);
   expect(failures).toContain('OVERLOADED');
 });
+
+it('changes that come through many brokers do not hold up heartbeats', async () => {
+  const flood = { through: 8, count: 700, everyMs: 1_000, deadlineMs: 10_000 };
+  const { withoutLease, failures } = await flooded(flood);
+  expect(withoutLease).toEqual([]);
+  expect(failures).toContain('OVERLOADED');
+});
