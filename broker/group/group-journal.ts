@@ -6,7 +6,7 @@
  * read anew, since some of what failed may be in the log all the same.
  */
 import type { ErrorCode } from '../../proto/model/errors.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { asMaybeWritten, HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -135,8 +135,7 @@ export class GroupJournal {
     if (this.#failure !== undefined) return;
     this.#failure = error;
     const [appended, collected] = [this.#flights.splice(0).flat(), this.#collected.splice(0)];
-    const { code, message, facts } = error;
-    const unsure = new HighwaterError(code, message, { facts, outcome: 'maybe-written' });
+    const unsure = asMaybeWritten(error);
     for (const done of appended) done(unsure);
     for (const { done } of collected) done(error);
   }

@@ -1,6 +1,6 @@
 /** From failures as they come to the error that a caller gets. */
 import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
-import { HighwaterError, isErrorCode } from '../../proto/model/errors.ts';
+import { asMaybeWritten, HighwaterError, isErrorCode } from '../../proto/model/errors.ts';
 
 /**
  * The end of several attempts that make one change. What ends the last one says nothing of the earlier: if one of
@@ -8,9 +8,7 @@ import { HighwaterError, isErrorCode } from '../../proto/model/errors.ts';
  */
 export function endOfAttempts(isUnsure: boolean, caught: unknown): HighwaterError {
   const error = HighwaterError.from(caught);
-  if (!isUnsure || error.mayHaveBeenApplied) return error;
-  const { code, message, facts, cause } = error;
-  return new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' });
+  return !isUnsure || error.mayHaveBeenApplied ? error : asMaybeWritten(error);
 }
 
 /** True if the caller is refused for who it is, before anybody has looked at what it asks. */

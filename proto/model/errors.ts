@@ -240,3 +240,8 @@ export function isErrorCode(text: string): text is ErrorCode {
 export function isUnknownPlace({ code }: { readonly code: string }): boolean {
   return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
 }
+
+/** The same error for one who knows more than its maker: something before it may have been applied. */
+export function asMaybeWritten({ code, message, facts, cause }: HighwaterError): HighwaterError {
+  return new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' });
+}

@@ -1,5 +1,5 @@
 /** A stream as its handler sees it, from the caller's first header to the status that ends it. */
-import { HighwaterError } from '../../model/errors.ts';
+import { asMaybeWritten, HighwaterError } from '../../model/errors.ts';
 import type {
   RpcCallContext,
   RpcStream,
@@ -50,8 +50,7 @@ export class ServerStream<Request, Response>
     this.#incoming = new IncomingMessages(transport, method.request, {
       deliver: (message) => this.#call(() => this.#handlers.onMessage(message)),
       // The status is that of the whole stream: earlier messages may be applied, and get no answer now.
-      refuse: ({ code, message, facts, cause }) =>
-        this.cancel(new HighwaterError(code, message, { facts, cause, outcome: 'maybe-written' })),
+      refuse: (error) => this.cancel(asMaybeWritten(error)),
     });
   }
 
