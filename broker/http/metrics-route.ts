@@ -1,5 +1,4 @@
 /** `/metrics`, for Prometheus. They name topics, so they are for those who may read the cluster. */
-
 import type { IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/ports/clock.ts';

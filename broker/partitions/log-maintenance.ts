@@ -4,7 +4,6 @@
  * pace; a replica decides for itself, since all three only touch what lies below its watermark. And it is
  * told when the disk is full; a replica that this has stopped is opened again once there is room.
  */
-
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/ports/clock.ts';

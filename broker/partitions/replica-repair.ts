@@ -10,7 +10,6 @@
  * A compacted log is copied from its beginning: this replica may still hold a record whose newer
  * version it lost, and the leader no longer has the mark that would delete it.
  */
-
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import { isFromBeforeLoss } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';

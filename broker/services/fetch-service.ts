@@ -1,5 +1,4 @@
 /** Reads: one answer after a bounded wait, and a stream. */
-
 import {
   type FetchRequest,
   type FetchResponse,

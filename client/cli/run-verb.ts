@@ -1,5 +1,4 @@
 /** Runs one verb: arguments in, exit code out, every failure told in one place. */
-
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';

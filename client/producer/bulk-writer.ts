@@ -3,7 +3,6 @@
  * there is no room, or once in a while for the next turn of the event loop; what fails is told by the next
  * `write` and by `flush`.
  */
-
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/ports/clock.ts';

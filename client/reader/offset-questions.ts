@@ -2,7 +2,6 @@
  * Questions about offsets to the leaders of partitions. Those that come up in one turn go to each
  * broker in one call: whoever opens a topic of a thousand partitions asks each leader once.
  */
-
 import {
   fetchService,
   type OffsetAnswer,

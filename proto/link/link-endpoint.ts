@@ -11,7 +11,6 @@
  * incarnation of the peer dials here. Whoever re-opens its stream whenever it closes therefore needs
  * no pacing of its own for peers that cannot be reached.
  */
-
 import { invariant } from '../model/invariant.ts';
 import type { Clock } from '../ports/clock.ts';
 import type {
