@@ -17,7 +17,7 @@ import type { PartitionTable } from '../partitions/partition-table.ts';
 import { ActiveController } from '../services/active-controller.ts';
 import { addressedCalls } from '../services/addressed-calls.ts';
 import { registerAdmin } from '../services/admin-service.ts';
-import { awaitRevision } from '../services/await-revision.ts';
+import { awaitCommitted } from '../services/await-revision.ts';
 import { ControllerForward } from '../services/controller-forward.ts';
 import { registerEvents } from '../services/event-stream.ts';
 import { registerFetch } from '../services/fetch-service.ts';
@@ -73,8 +73,8 @@ export function serveClients(
     busyBytes: machine.groupBusyBytes,
   });
   registerProduce(registry, { partitions, authorizer, clock, producerIds, traffic });
-  const committed = async (deadlineMs: number, signal?: AbortSignal) =>
-    (await controller.call(controlMethods.readCommitted, {}, deadlineMs, signal)).revision;
+  const committed = async (deadlineMs: number) =>
+    (await controller.call(controlMethods.readCommitted, {}, deadlineMs)).revision;
   const proof = new LeadershipProof({ nodeId, source, clock, committed });
   registerFetch(registry, { partitions, authorizer, clock, traffic, proof });
   registerMetadata(registry, { source, authorizer, clock, controller });
@@ -87,10 +87,8 @@ export function serveClients(
     clock,
     image,
     isStale: () => source.isStale,
-    caughtUp: async (deadlineMs, signal) => {
-      const giveUpMs = clock.now() + deadlineMs * 0.9;
-      await awaitRevision({ source, clock }, await committed(deadlineMs, signal), giveUpMs, signal);
-    },
+    caughtUp: (deadlineMs, signal) =>
+      awaitCommitted({ source, clock, controller }, deadlineMs, signal),
     find: (topicId, partition) => table()?.find(topicId, partitionNumber(partition)),
   });
   return coordinator;

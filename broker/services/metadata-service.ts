@@ -10,7 +10,6 @@ import {
   metadataService,
   type WatchMetadataRequest,
 } from '../../proto/generated/highwater/v1/metadata.ts';
-import { controlMethods } from '../../proto/link/control-methods.ts';
 import { hasForgotten } from '../../proto/metadata/forgotten-history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -28,7 +27,7 @@ import type {
 import { ConnectionLoad, type LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer } from '../access/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
-import { awaitRevision } from './await-revision.ts';
+import { awaitCommitted, awaitRevision } from './await-revision.ts';
 import { partsOf } from './metadata-parts.ts';
 import { brokerStops, type MetadataSource } from './metadata-source.ts';
 import { deltaUpdate, snapshotUpdate, type TopicFilter } from './metadata-view.ts';
@@ -91,15 +90,10 @@ async function reached(
   request: GetMetadataRequest,
   context: RpcCallContext,
 ): Promise<void> {
-  const { clock, controller } = options;
   const { deadlineMs, signal } = context;
-  const giveUpMs = clock.now() + deadlineMs * 0.9;
-  // Asked after the request came: whatever was answered to anybody before it is at or below this.
-  const committed = request.linearizable
-    ? (await controller.call(controlMethods.readCommitted, {}, deadlineMs, signal)).revision
-    : revision(0);
-  const wanted = revision(Math.max(request.minRevision, committed));
-  await awaitRevision(options, wanted, giveUpMs, signal);
+  const giveUpMs = options.clock.now() + deadlineMs * 0.9;
+  if (request.linearizable) await awaitCommitted(options, deadlineMs, signal);
+  await awaitRevision(options, request.minRevision, giveUpMs, signal);
   // It arrives for all who wait at once, and each answer goes through every partition.
   await afterTurn(context);
   // Who has given up asks again: an answer for each try would keep the next one waiting as well.
