@@ -121,16 +121,15 @@ function produce(caller: Caller, request: ProduceRequest, done: Answer): void {
   const deciderOf = gather(caller, { requestId, count: partitions.length, nowMs }, done);
   // Level `none` waits for nothing, and its producer would never send it again.
   const isRefused = acks !== 'none' && writes.mustRefuse();
-  const deadlineMs = nowMs + timeoutMs;
-  let namedBytes = 0;
-  for (const write of partitions) namedBytes += write.batchBytes;
+  const namedBytes = partitions.reduce((sum, write) => sum + write.batchBytes, 0);
+  const asked = { batches, namedBytes, acks, deadlineMs: nowMs + timeoutMs, isRefused };
   let at = 0;
   partitions.forEach((write, index) => {
-    const span = { at, end: at + write.batchBytes, lastEnd: namedBytes };
+    const span = { at, end: at + write.batchBytes };
     at = span.end;
     const decide = deciderOf(index, write.partition);
     try {
-      append({ options, principal, write, batches, span, acks, deadlineMs, isRefused }, decide);
+      append({ options, principal, asked, write, span }, decide);
     } catch (caught) {
       decide(write.topicId, { kind: 'failure', value: failureFrom(caught) });
     }
@@ -157,21 +156,29 @@ function gather(
   };
 }
 
-interface OneWrite {
-  readonly options: ProduceServiceOptions;
-  readonly principal: Principal;
-  readonly write: PartitionWrite;
+/** What the writes of one request have in common. */
+interface Asked {
   readonly batches: MessageBatches;
-  /** Its share of `batches`, and where that of the last partition ends. */
-  readonly span: { readonly at: number; readonly end: number; readonly lastEnd: number };
+  /** What their `batch_bytes` add up to. */
+  readonly namedBytes: number;
   readonly acks: Acks;
   readonly deadlineMs: number;
   /** Too many writes wait (row F34). */
   readonly isRefused: boolean;
 }
 
+interface OneWrite {
+  readonly options: ProduceServiceOptions;
+  readonly principal: Principal;
+  readonly asked: Asked;
+  readonly write: PartitionWrite;
+  /** Its share of the batches. */
+  readonly span: { readonly at: number; readonly end: number };
+}
+
 function append(one: OneWrite, decide: Decide): void {
-  const { options, write, acks, deadlineMs } = one;
+  const { options, write } = one;
+  const { batches, acks, deadlineMs, isRefused } = one.asked;
   const found = options.partitions.find(write);
   if (found.kind === 'failed')
     return decide(write.topicId, { kind: 'failure', value: found.failure });
@@ -189,8 +196,7 @@ function append(one: OneWrite, decide: Decide): void {
       value: failureOf(header.code, { message: header.reason, outcome: 'not-written' }),
     });
   }
-  if (one.isRefused)
-    return decide(topic.topicId, { kind: 'failure', value: tooMany(found, header) });
+  if (isRefused) return decide(topic.topicId, { kind: 'failure', value: tooMany(found, header) });
   const endBefore = replica.state.log.end;
   replica.produce(
     batch,
@@ -201,7 +207,7 @@ function append(one: OneWrite, decide: Decide): void {
   // No answer tells whether the log has taken it now: a duplicate may time out as the first one did.
   if (replica.state.log.end <= endBefore) return;
   options.traffic.produced(batch.length, header.recordCount);
-  if (write.records.length === 0) one.batches.appendedBytes += batch.length;
+  if (write.records.length === 0) batches.appendedBytes += batch.length;
 }
 
 /** A duplicate would wait too, so it is refused too; but it never hears `not-written` (rule 6.9). */
@@ -250,7 +256,8 @@ function epochFailure(one: OneWrite, current: number | undefined): Failure | und
 
 /** The batch of this partition: a view or a copy of its part of the message, or made of its plain records. */
 function batchOf(one: OneWrite): Buffer {
-  const { write, batches, span, options } = one;
+  const { write, span, options } = one;
+  const { batches } = one.asked;
   const unclear = whyUnclear(one);
   if (unclear !== undefined)
     throw new HighwaterError('INVALID_REQUEST', `partition ${write.partition} ${unclear}`);
@@ -260,14 +267,15 @@ function batchOf(one: OneWrite): Buffer {
 }
 
 /** With both, or with bytes that are nobody's, a receipt would stand for two things of which one was dropped. */
-function whyUnclear({ write, batches: { bytes }, span }: OneWrite): string | undefined {
+function whyUnclear({ asked, write, span }: OneWrite): string | undefined {
+  const { bytes } = asked.batches;
   const hasRecords = write.records.length > 0;
   if (hasRecords && write.batchBytes > 0)
     return 'has records and batch_bytes: expected one of them';
   if (!hasRecords && write.batchBytes === 0)
     return 'has neither records nor batch_bytes: expected one of them';
-  if (span.lastEnd < bytes.length)
-    return `is in a request whose batches has ${bytes.length} bytes: expected ${span.lastEnd}, the sum of batch_bytes`;
+  if (asked.namedBytes < bytes.length)
+    return `is in a request whose batches has ${bytes.length} bytes: expected ${asked.namedBytes}, the sum of batch_bytes`;
   if (hasRecords || span.end <= bytes.length) return undefined;
   return `has a batch that ends at byte ${span.end} of batches, which has ${bytes.length}`;
 }
