@@ -135,9 +135,6 @@ function nobodyToAsk(cause: HighwaterError | undefined): HighwaterError {
 
 /** What several attempts say together: an answer rather than silence, and unsure if one of them is. */
 function told(before: HighwaterError | undefined, error: HighwaterError): HighwaterError {
-  const said = moreTelling(before, error);
   const isUnsure = before?.mayHaveBeenApplied === true || error.mayHaveBeenApplied;
-  if (said.mayHaveBeenApplied === isUnsure) return said;
-  const { code, message, facts } = said;
-  return new HighwaterError(code, message, { cause: said, facts, outcome: 'maybe-written' });
+  return endOfAttempts(isUnsure, moreTelling(before, error));
 }
