@@ -3,6 +3,7 @@ import {
   type FetchRequest,
   type FetchResponse,
   fetchService,
+  type ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -14,7 +15,7 @@ import type { Traffic } from '../metrics/traffic.ts';
 import { FetchStream } from './fetch-stream.ts';
 import { Gathered } from './gathered.ts';
 import type { HostedPartitions } from './hosted.ts';
-import type { LeadershipProof } from './leadership-proof.ts';
+import { type Prover, proverUntil } from './leadership-proof.ts';
 import { registerListOffsets } from './list-offsets.ts';
 import { watchMoves } from './moved-within.ts';
 import { openReader } from './partition-reader.ts';
@@ -27,7 +28,7 @@ export interface FetchServiceOptions {
   readonly authorizer: Authorizer;
   readonly clock: Clock;
   readonly traffic: Traffic;
-  readonly proof: LeadershipProof;
+  readonly proof: Prover;
 }
 
 /** Registers `Fetch`, `FetchStream` and `ListOffsets`. */
@@ -58,10 +59,9 @@ async function fetchOnce(
   context: RpcCallContext,
 ): Promise<FetchResponse> {
   const { signal } = context;
-  const level = request.level === 'unspecified' ? 'session' : request.level;
-  const opened = request.partitions.map((read) =>
-    openReader(options.partitions, read, { level, proof: options.proof }),
-  );
+  const level: ReadLevel = request.level === 'unspecified' ? 'session' : request.level;
+  const freshness = { level, proof: proverUntil(signal, options.proof) };
+  const opened = request.partitions.map((read) => openReader(options.partitions, read, freshness));
   const gathered = new Gathered(request, opened, options.share);
   for (const { topic } of gathered.readers)
     options.authorizer.authorize(options.principal, 'consume', { kind: 'topic', name: topic.name });

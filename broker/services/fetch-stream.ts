@@ -6,7 +6,6 @@
  * Invariant: for one stream no more than `diskReadsMax` reads, for `diskBytesMax` and one read together, are on
  * their way from the disk or wait to be sent, however many partitions the reader has to catch up on.
  */
-
 import type {
   FetchResponse,
   FetchStreamRequest,
@@ -27,7 +26,7 @@ import { takeFitting } from './failed-parts.ts';
 import { failureFrom } from './failure.ts';
 import { checkFollowed } from './followed-bound.ts';
 import type { HostedPartitions } from './hosted.ts';
-import type { LeadershipProof } from './leadership-proof.ts';
+import type { Prover } from './leadership-proof.ts';
 import { openReader, PartitionReader, partBytesMax, unreadPart } from './partition-reader.ts';
 import type { UnsentReads, UnsentShare } from './unsent-reads.ts';
 
@@ -38,10 +37,10 @@ export interface FetchStreamOptions {
   /** Of its call: one write wakes all readers of a partition. */
   readonly soon: RpcCallContext['soon'];
   readonly traffic: Traffic;
-  readonly proof: LeadershipProof;
+  readonly proof: Prover;
   /** Of all readers. */
   readonly unsent: UnsentReads;
-  /** Partitions that it follows, has yet to refuse, or has stopped while their proof is awaited. */
+  /** Partitions that it follows or has yet to refuse. */
   readonly load: LoadShare;
 }
 
@@ -62,8 +61,6 @@ export class FetchStream {
   readonly #ready = new Set<Followed>();
   /** Their bytes have come from the disk. */
   readonly #fetched = new Set<Followed>();
-  /** Stopped while they waited for a proof, which keeps them for seconds where no controller answers. */
-  readonly #unproved = new Set<Followed>();
   #diskBytes = 0;
   /** Of partitions that are not read, or no longer; they leave in messages of their own. */
   readonly #notices: PartitionBatches[] = [];
@@ -118,7 +115,7 @@ export class FetchStream {
   /** Notices count too: they wait while the reader does not read. */
   #count(): number {
     const count = this.#followed.size + this.#notices.length;
-    this.#options.load.set((this.#isClosed ? 0 : count) + this.#unproved.size);
+    this.#options.load.set(this.#isClosed ? 0 : count);
     return count;
   }
 
@@ -248,12 +245,12 @@ export class FetchStream {
           this.#await(followed);
           break;
         case 'proving':
-          followed.stopWaiting = () => this.#unproved.add(followed);
-          this.#awaitDisk(followed, step.done);
+          followed.stopWaiting = step.withdraw;
+          this.#resumeAfter(followed, step.done);
           break;
         case 'reading':
           this.#book(followed, step.bytesWanted);
-          this.#awaitDisk(followed, step.done);
+          this.#resumeAfter(followed, step.done);
           break;
         case 'too-large':
           // It begins the next message.
@@ -276,10 +273,8 @@ export class FetchStream {
     });
   }
 
-  #awaitDisk(followed: Followed, done: Promise<void>): void {
+  #resumeAfter(followed: Followed, done: Promise<void>): void {
     void done.then(() => {
-      followed.stopWaiting = undefined;
-      if (this.#unproved.delete(followed)) this.#count();
       if (this.#followed.get(followed.key) === followed) this.#fetched.add(followed);
       else this.#takeTurn(followed);
       this.#schedule();

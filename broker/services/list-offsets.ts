@@ -17,7 +17,7 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { shortenedTo } from './failed-parts.ts';
 import { failureFrom, failureOf } from './failure.ts';
 import { type HostedPartitions, namingLeader } from './hosted.ts';
-import type { LeadershipProof } from './leadership-proof.ts';
+import { type Prover, proverUntil } from './leadership-proof.ts';
 
 /** Each holds a piece of a file: one question may name as many partitions as a topic has. */
 const timeLookupsMax = 8;
@@ -25,14 +25,15 @@ const timeLookupsMax = 8;
 export interface ListOffsetsOptions {
   readonly partitions: HostedPartitions;
   readonly authorizer: Authorizer;
-  readonly proof: LeadershipProof;
+  readonly proof: Prover;
 }
 
 export function registerListOffsets(registry: RpcRegistry, options: ListOffsetsOptions): void {
   const lookups = new FewAtOnce(timeLookupsMax);
   registry.unary(fetchService.listOffsets, async (request, context) => {
     const principal = options.authorizer.principalOf(context);
-    const turns = { ...options, lookups, signal: context.signal };
+    const { signal } = context;
+    const turns = { ...options, lookups, signal, proof: proverUntil(signal, options.proof) };
     const answers = request.partitions.map((query) =>
       answerQuery(turns, principal, request, query),
     );
@@ -65,7 +66,7 @@ async function answerQuery(
       const facts = options.partitions.leaderFacts(query);
       return { topicId, partition, failure: failureOf('NOT_LEADER', { message, facts }) };
     }
-    if (request.level === 'linearizable') await options.proof.give(replica);
+    if (request.level === 'linearizable') await options.proof.ask(replica).done;
     return {
       topicId: topic.topicId,
       partition,

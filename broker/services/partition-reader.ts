@@ -16,7 +16,7 @@ import { decideRead, type Position, type ReadVerdict } from '../replication/core
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { failureFrom, failureOf } from './failure.ts';
 import { type HostedPartitions, type HostedTopic, namingLeader } from './hosted.ts';
-import type { LeadershipProof } from './leadership-proof.ts';
+import type { AskedProof, Prover } from './leadership-proof.ts';
 
 /** What an answer says of one partition beside its batches, also of most that have failed. */
 export const partBytesMax = 256;
@@ -34,7 +34,7 @@ export type ReadStep =
   /** Nothing yet; `isBehind`: the replica has not reached what the reader has seen. */
   | { readonly kind: 'wait'; readonly isBehind: boolean }
   /** A proof comes from the controllers: ask again once it resolves. */
-  | { readonly kind: 'proving'; readonly done: Promise<void> }
+  | ({ readonly kind: 'proving' } & AskedProof)
   /** The same for bytes from the disk, which are held until then. A longer batch passes `bytesWanted`. */
   | { readonly kind: 'reading'; readonly done: Promise<void>; readonly bytesWanted: number }
   /** The next batch has more bytes than there is room for; it is kept for the next step. */
@@ -52,7 +52,7 @@ export interface ReadRoom {
 /** How fresh a read must be, and who proves it. */
 export interface ReadFreshness {
   readonly level: ReadLevel;
-  readonly proof: LeadershipProof;
+  readonly proof: Prover;
 }
 
 export class PartitionReader {
@@ -71,7 +71,7 @@ export class PartitionReader {
   /** How often the log had been cut when that was asked for. */
   #cuts = 0;
   /** For linearizable reads: given once, when reading begins, so that the end is not an old one. */
-  readonly #proof: LeadershipProof;
+  readonly #proof: Prover;
   #isProved = false;
   readonly #partitions: HostedPartitions;
 
@@ -102,8 +102,7 @@ export class PartitionReader {
     if (this.#cuts !== this.replica.state.log.cuts) this.#dropCut();
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
-    if (this.#level === 'linearizable' && !this.#isProved)
-      return { kind: 'proving', done: this.#prove() };
+    if (this.#level === 'linearizable' && !this.#isProved) return this.#prove();
     const position: Position | undefined =
       this.#epoch === undefined ? undefined : { offset: this.#next, epoch: this.#epoch };
     const verdict = decideRead(this.replica.judgedState, {
@@ -190,9 +189,14 @@ export class PartitionReader {
     };
   }
 
-  async #prove(): Promise<void> {
+  #prove(): ReadStep {
+    const { done, withdraw } = this.#proof.ask(this.replica);
+    return { kind: 'proving', done: this.#awaitProof(done), withdraw };
+  }
+
+  async #awaitProof(proof: Promise<void>): Promise<void> {
     try {
-      await this.#proof.give(this.replica);
+      await proof;
       this.#isProved = true;
     } catch (error) {
       this.#fetched = { error: namingLeader(error, this.#partitions, this.#read) };

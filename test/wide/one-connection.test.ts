@@ -5,7 +5,6 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { coldLeader, nameOf, nodeOf, read } from '../broker/services/fetch-node.ts';
-import { deferred } from '../proto/rpc/stream-probe.ts';
 
 const atEnd = { ...read, topicId: nameOf(0), offset: offset(1) };
 const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
@@ -63,32 +62,4 @@ it('lets a stream go where those of its connection pile up too many partitions t
   (await unread()).resume();
   await settle(1_000);
   expect(closedWith).toEqual([]);
-});
-
-it('counts reads that were given up, and streams that are gone, until their proofs have ended (F31)', async () => {
-  const round = deferred<void>();
-  const leaders = times(99, await coldLeader());
-  const { channel, settle } = await nodeOf(leaders, undefined, { give: () => round.promise });
-  const closedWith: unknown[] = [];
-  const asked = { stop: [], creditBytes: 1, level: 'linearizable', maxMessageBytes: 0 } as const;
-  const open = () =>
-    channel.stream(fetchService.fetchStream, {
-      onMessage() {},
-      onClose: (error) => void closedWith.push(error?.code),
-    });
-  const start = leaders.map((_, at) => ({ ...atEnd, topicId: nameOf(at) }));
-  const restless = open();
-  for (let begun = 0; begun <= limits.connectionReadPartitionsMax; begun += start.length) {
-    restless.send({ ...asked, start });
-    await settle();
-  }
-  expect(closedWith).toEqual(['OVERLOADED']);
-  open().send({ ...asked, start });
-  await settle();
-  expect(closedWith).toEqual(['OVERLOADED', 'OVERLOADED']);
-  round.resolve();
-  await settle();
-  open().send({ ...asked, start });
-  await settle();
-  expect(closedWith).toHaveLength(2);
 });

@@ -5,7 +5,7 @@ import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import { registerFetch } from '../../../broker/services/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/services/hosted.ts';
-import type { LeadershipProof } from '../../../broker/services/leadership-proof.ts';
+import type { Prover } from '../../../broker/services/leadership-proof.ts';
 import { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -40,7 +40,7 @@ type Hosted = Pick<Awaited<ReturnType<typeof leaderOfOne>>, 'world' | 'driver'>;
 export async function nodeOf(
   leaders: readonly Hosted[],
   taken: number | readonly number[] = [],
-  proof?: Pick<LeadershipProof, 'give'>,
+  proof?: Prover,
 ) {
   const bed = new MemoryBed();
   const partitions: HostedPartitions = {
@@ -57,7 +57,7 @@ export async function nodeOf(
     leaderFacts: () => ({}),
   };
   const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
-  registerFetch(bed.server, { ...services, partitions, proof: proof as LeadershipProof });
+  registerFetch(bed.server, { ...services, partitions, proof: proof as Prover });
   const settle = async (ms = 10): Promise<void> => {
     await bed.time.advance(ms);
     for (const { world } of leaders) await world.settle();

@@ -22,6 +22,7 @@ describe('a proof of leadership', () => {
   let rounds: ((committed: Revision | Promise<never>) => void)[];
   let proof: LeadershipProof;
   let moved: () => void;
+  let withdraw: () => void;
   const leader = { kind: 'leader', epoch: leaderEpoch(4), epochStart: offset(10) };
   let replica: { role: object; watermark: number; rules: Rules };
   let outcome: string | undefined;
@@ -52,7 +53,9 @@ describe('a proof of leadership', () => {
         return () => undefined;
       },
     };
-    proof.give(asks as unknown as ProvedReplica).then(
+    const asking = proof.ask(asks as unknown as ProvedReplica);
+    withdraw = asking.withdraw;
+    asking.done.then(
       () => {
         outcome = 'led';
       },
@@ -142,6 +145,15 @@ describe('a proof of leadership', () => {
     await committed(known.image.revision);
     await time.advance(6_000);
     expect(outcome).toBe('NOT_CAUGHT_UP');
+  });
+
+  it('is not waited for any more where it is withdrawn before a new leader knows', async () => {
+    replica.watermark = 9;
+    await asked();
+    await committed(known.image.revision);
+    withdraw();
+    await time.advance(1);
+    expect([outcome, time.pendingCount]).toEqual(['CANCELLED', 0]);
   });
 
   it('is given again after a round that has failed', async () => {

@@ -1,0 +1,64 @@
+/** Linearizable reads that are given up while no controller answers: no bound counts them (row F31). */
+import { expect, it } from 'vitest';
+import { LeadershipProof } from '../../broker/services/leadership-proof.ts';
+import { PartitionReader } from '../../broker/services/partition-reader.ts';
+import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
+import { nodeId } from '../../proto/model/ids.ts';
+import { type Revision, revision } from '../../proto/model/offset.ts';
+import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
+import type { RpcChannel } from '../../proto/ports/rpc.ts';
+import { ServerUnary } from '../../proto/rpc/call/server-unary.ts';
+import { coldLeader, count, nodeOf, reads } from '../broker/services/fetch-node.ts';
+import { KnownMetadata } from '../broker/services/known-metadata.ts';
+import { deferred } from '../proto/rpc/stream-probe.ts';
+import { liveCount } from '../support/live-heap.ts';
+
+const level = 'linearizable';
+const streamed = { level, creditBytes: 1, maxMessageBytes: 0, start: reads, stop: [] } as const;
+const unheard = { onMessage() {}, onClose() {} };
+const ignore = (): void => undefined;
+
+/** Each asks, and gives up with the signal. */
+const ways: Record<string, (channel: RpcChannel, signal: AbortSignal) => void> = {
+  'a fetch'(channel, signal) {
+    const request = { partitions: reads, maxWaitMs: 0, minBytes: 1, maxBytes: 0, level } as const;
+    channel.unary(fetchService.fetch, request, { deadlineMs: 60_000, signal }).catch(ignore);
+  },
+  'a question for the end'(channel, signal) {
+    const at = { kind: 'latest', value: true } as const;
+    const request = { partitions: reads.map((read) => ({ ...read, at })), level } as const;
+    channel.unary(fetchService.listOffsets, request, { deadlineMs: 60_000, signal }).catch(ignore);
+  },
+  'a stream that is gone'(channel, signal) {
+    const stream = channel.stream(fetchService.fetchStream, unheard);
+    stream.send(streamed);
+    signal.addEventListener('abort', () => stream.cancel());
+  },
+  'partitions that a stream has stopped'(channel, signal) {
+    const stream = channel.stream(fetchService.fetchStream, unheard);
+    stream.send(streamed);
+    signal.addEventListener('abort', () => stream.send({ ...streamed, start: [], stop: reads }));
+  },
+};
+
+it.each(Object.entries(ways))('keeps nothing of %s', async (_, ask) => {
+  const round = deferred<Revision>();
+  const proof = new LeadershipProof({
+    nodeId: nodeId(1),
+    source: new KnownMetadata(),
+    clock: new VirtualTime().clockFor('leader'),
+    committed: () => round.promise,
+  });
+  const leaders = new Array(count).fill(await coldLeader());
+  const { channel, settle } = await nodeOf(leaders, undefined, proof);
+  const kept = (): number => liveCount(PartitionReader) + liveCount(ServerUnary);
+  const before = kept();
+  const patience = new AbortController();
+  for (let calls = 0; calls < 10; calls++) ask(channel, patience.signal);
+  await settle();
+  expect(kept() - before).toBeGreaterThanOrEqual(10);
+  patience.abort();
+  await settle();
+  expect(kept() - before).toBeLessThan(5);
+  round.resolve(revision(0));
+});
