@@ -20,6 +20,8 @@ interface Heard extends Session {
 
 /** A gap between two ticks longer than this is a stall of this process, not of its members. */
 const stallMs = 1_000;
+/** So long ago that every session is over. */
+const finishedMs = Number.NEGATIVE_INFINITY;
 
 export class MemberSessions {
   readonly #groups = new Map<string, Map<string, Heard>>();
@@ -41,10 +43,10 @@ export class MemberSessions {
     this.#of(group, member, nowMs);
   }
 
-  /** The member's stream spoke. */
+  /** The member's stream spoke. One that has left may send heartbeats until that ends: they do not bring it back. */
   heard(group: string, member: string, nowMs: number): void {
     const heard = this.#groups.get(group)?.get(member);
-    if (heard !== undefined) heard.heardMs = nowMs;
+    if (heard !== undefined && heard.heardMs !== finishedMs) heard.heardMs = nowMs;
   }
 
   /** The stream closed, if it still is the member's. */
@@ -68,7 +70,7 @@ export class MemberSessions {
   /** Nothing more is expected of the member: its session is over. */
   finish(group: string, member: string): void {
     const heard = this.#groups.get(group)?.get(member);
-    if (heard !== undefined) heard.heardMs = Number.NEGATIVE_INFINITY;
+    if (heard !== undefined) heard.heardMs = finishedMs;
   }
 
   /** The member is no more; its line is to be ended. */

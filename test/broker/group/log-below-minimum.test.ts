@@ -120,3 +120,21 @@ it('a member that comes back again and again behind such a change has its partit
   log.acknowledge();
   expect(line.told.at(-1)).toEqual([1, 2_000]);
 });
+
+it('who leaves while the log takes nothing goes once it does, though it sends heartbeats until its stream ends', async () => {
+  const { time, log, shard } = await world();
+  const [leaving, staying] = [new Line(), new Line()];
+  shard.join('g', joining('m1', ['a']), leaving);
+  shard.join('g', joining('m2', ['a']), staying);
+  await time.advance(1);
+  log.acknowledge();
+  log.isTaking = false;
+  shard.leave('g', 'm1');
+  shard.heard('g', 'm1');
+  log.isTaking = true;
+  shard.tick();
+  await time.advance(1);
+  log.acknowledge();
+  expect(staying.told.at(-1)?.[1]).toBe(4);
+  expect(leaving.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
+});
