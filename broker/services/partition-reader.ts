@@ -89,7 +89,8 @@ export class PartitionReader {
     this.#read = read;
     this.#level = level;
     this.#next = read.offset;
-    this.#epoch = read.offsetEpoch;
+    // No leader has epoch 0: a position says so where its epoch is not known, and may be given back as it came.
+    this.#epoch = read.offsetEpoch === 0 ? undefined : read.offsetEpoch;
   }
 
   /** True once the bounded read is complete. */

@@ -69,7 +69,7 @@ export const Failure = {
 /** A place in a partition's history: an offset alone does not say which history it belongs to. */
 export interface Position {
   readonly offset: Offset;
-  /** Leader epoch of the record before the offset. */
+  /** Leader epoch of the record before the offset; 0 where it is not known. */
   readonly leaderEpoch: LeaderEpoch;
 }
 

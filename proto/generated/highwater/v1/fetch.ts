@@ -71,7 +71,7 @@ export interface PartitionRead {
   readonly partition: PartitionNumber;
   /** The next record wanted. */
   readonly offset: Offset;
-  /** Leader epoch of the record before it, checked against the history. */
+  /** Leader epoch of the record before it, checked against the history unless it is 0. */
   readonly offsetEpoch?: LeaderEpoch | undefined;
   /** The session token for this partition: the replica must have reached it. */
   readonly token?: Position | undefined;
