@@ -4,7 +4,6 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch } from '../../proto/model/offset.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { checkedOptions, checkNames, invalidRequest } from '../connection/checked-input.ts';
-import { errorOfFailure } from '../connection/failure.ts';
 import { withJson } from '../connection/json-texts.ts';
 import { awaitTopic } from '../connection/known-topic.ts';
 import { commitNote, partitionsThen } from '../consumer/commit-note.ts';
@@ -78,13 +77,12 @@ export async function resetGroup(
       position: { offset: start.offset, leaderEpoch: start.epoch ?? leaderEpoch(0) },
       note: commitNote(beganWith),
     }));
-    const { results } = await line.call(
-      groupService.commitOffsets,
+    const refusals = await line.commit(
       { group, member: '', generation: 0, offsets: commits },
       deadlineMs - clock.now(),
     );
-    const failed = results.find((result) => result.failure !== undefined)?.failure;
-    if (failed !== undefined) throw errorOfFailure(failed);
+    const refusal = refusals.find((one) => one !== undefined);
+    if (refusal !== undefined) throw refusal;
   }
   return places.map(({ partition, start }) => {
     const from = before.get(partition);

@@ -2,12 +2,15 @@
  * The way to the coordinator of a group: found through any broker, used until it fails, found again.
  * Questions and commits go to the same broker as the member's stream.
  */
-import { groupService } from '../../proto/generated/highwater/v1/group.ts';
+import {
+  type CommitOffsetsRequest,
+  groupService,
+} from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/ports/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { type BackoffBounds, drawBackoff } from '../connection/backoff.ts';
-import { endOfAttempts, moreTelling } from '../connection/failure.ts';
+import { endOfAttempts, errorOfFailure, moreTelling } from '../connection/failure.ts';
 import { pause } from '../connection/waiting.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 
@@ -54,16 +57,47 @@ export class GroupLine {
     this.#parts.metadata.suspect();
   }
 
-  /**
-   * Asks the coordinator, whoever that is by then, until it answers or time is up. One that is busy keeps nothing of
-   * what it refuses and has to read it all again: the more partitions a request names, the longer it is left alone.
-   */
+  /** The answer of the coordinator to a request that names so many partitions. */
   async call<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     timeoutMs: number,
     partitions = 0,
   ): Promise<Response> {
+    return (await this.#attempts(method, request, timeoutMs, partitions)).response;
+  }
+
+  /** For each offset why it was refused, if it was. An earlier attempt, whose answer was lost, may have committed it. */
+  async commit(
+    request: CommitOffsetsRequest,
+    timeoutMs: number,
+  ): Promise<(HighwaterError | undefined)[]> {
+    const { response, isUnsure } = await this.#attempts(
+      groupService.commitOffsets,
+      request,
+      timeoutMs,
+      request.offsets.length,
+    );
+    return response.results.map(
+      ({ failure }) => failure && endOfAttempts(isUnsure, errorOfFailure(failure)),
+    );
+  }
+
+  close(): void {
+    if (this.#channel !== undefined) this.#parts.channels.drop(this.#channel);
+    this.#channel = undefined;
+  }
+
+  /**
+   * Asks the coordinator, whoever that is by then, until it answers or time is up. One that is busy keeps nothing of
+   * what it refuses and has to read it all again: the more partitions a request names, the longer it is left alone.
+   */
+  async #attempts<Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    timeoutMs: number,
+    partitions: number,
+  ): Promise<{ readonly response: Response; readonly isUnsure: boolean }> {
     const { clock, random } = this.#parts.machine;
     const deadlineMs = clock.now() + timeoutMs;
     const leftMs = (): number => Math.max(1, deadlineMs - clock.now());
@@ -76,11 +110,12 @@ export class GroupLine {
         let bounds = backoff;
         try {
           channel = await this.coordinator(leftMs());
-          return await channel.unary(method, request, {
+          const response = await channel.unary(method, request, {
             deadlineMs: Math.min(attemptMs, leftMs()),
             headers: this.#parts.channels.headers,
             signal: this.#signal,
           });
+          return { response, isUnsure };
         } catch (caught) {
           const error = HighwaterError.from(caught);
           // What was asked of nobody yet is not done.
@@ -99,11 +134,6 @@ export class GroupLine {
     } catch (caught) {
       throw endOfAttempts(isUnsure, caught);
     }
-  }
-
-  close(): void {
-    if (this.#channel !== undefined) this.#parts.channels.drop(this.#channel);
-    this.#channel = undefined;
   }
 
   async #find(timeoutMs: number): Promise<RpcChannel> {

@@ -7,11 +7,10 @@
  * coordinator refuses one that comes after somebody else has held the partition. Where this member was given it anew
  * the coordinator would take it: there the commit has to continue what the group has by then.
  */
-import { groupService, type OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
+import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
-import { errorOfFailure } from '../connection/failure.ts';
 import { partitionKeyOf } from '../metadata/partition-names.ts';
 import { commitNote } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
@@ -140,16 +139,11 @@ export class OffsetCommitter {
           note: commitNote(owned.partitionsThen, epochs.below(upTo.offset)),
         }),
       );
-      const { results } = await this.#line.call(
-        groupService.commitOffsets,
-        { ...identity, offsets },
-        commitMsMax,
-        offsets.length,
-      );
+      const refusals = await this.#line.commit({ ...identity, offsets }, commitMsMax);
       batch.forEach((pending, index) => {
-        const failure = results[index]?.failure;
-        if (failure === undefined) done(pending);
-        else fail(pending, errorOfFailure(failure));
+        const refusal = refusals[index];
+        if (refusal === undefined) done(pending);
+        else fail(pending, refusal);
       });
     } catch (caught) {
       const error = HighwaterError.from(caught);

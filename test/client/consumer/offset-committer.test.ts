@@ -9,9 +9,9 @@ import { orders } from '../support/orders-topic.ts';
 it('a member lets go of very many partitions with their last commits before its session ends', async () => {
   let asked = 0;
   const line = {
-    call: async (_method: unknown, { offsets }: CommitOffsetsRequest) => {
+    commit: async ({ offsets }: CommitOffsetsRequest) => {
       asked++;
-      return { results: offsets.map(() => ({})) };
+      return offsets.map(() => undefined);
     },
   } as unknown as GroupLine;
   const identity = { group: 'billing', member: 'm', generation: 1 };
