@@ -233,7 +233,8 @@ export const MemberLeave = {
   },
 };
 
-/** Answered by one of the coordinator, unless the member does not read. */
+/** Answered by one of the coordinator, unless the member does not read. A member that gets no answers looks for
+ * the coordinator again, and holds nothing once its session has passed without one. */
 export interface MemberHeartbeat {
 }
 
