@@ -41,7 +41,7 @@ export interface AskedProof {
   /** Resolves if the replica led after the question, and knows where its log ends. */
   readonly done: Promise<void>;
   /** Rejects it, unless it is settled. */
-  withdraw(): void;
+  readonly withdraw: () => void;
 }
 
 /** Who is asked for proofs. */

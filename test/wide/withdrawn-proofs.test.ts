@@ -49,7 +49,8 @@ it.each(Object.entries(ways))('keeps nothing of %s', async (_, ask) => {
     clock: new VirtualTime().clockFor('leader'),
     committed: () => round.promise,
   });
-  const leaders = new Array(count).fill(await coldLeader());
+  const leader = await coldLeader();
+  const leaders = Array.from({ length: count }, () => leader);
   const { channel, settle } = await nodeOf(leaders, undefined, proof);
   const kept = (): number => liveCount(PartitionReader) + liveCount(ServerUnary);
   const before = kept();
