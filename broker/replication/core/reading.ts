@@ -10,7 +10,7 @@ import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offs
 import { epochEnd } from './divergence.ts';
 import type { PartitionState } from './state.ts';
 
-/** A place in a history: everything below `offset`, the last of it in `epoch`. */
+/** A place in a history: everything below `offset`, the last of it in `epoch`; 0, which no leader has: not known. */
 export interface Position {
   readonly epoch: LeaderEpoch;
   readonly offset: Offset;
@@ -92,7 +92,8 @@ function isSettledLeader(state: PartitionState): boolean {
  * Above the watermark the history may itself be cut, so it proves nothing there.
  */
 function divergedAt(state: PartitionState, position: Position | undefined): Offset | undefined {
-  if (position === undefined || !state.rules.checksHistory) return undefined;
+  if (position === undefined || position.epoch === 0 || !state.rules.checksHistory)
+    return undefined;
   const { log, role, watermark } = state;
   const { history } = log;
   const isLater = role.kind === 'leader' || role.kind === 'follower';
@@ -116,7 +117,7 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
  */
 function replacedAt(state: PartitionState, token: Position | undefined): Offset | undefined {
   const { log, watermark, rules } = state;
-  if (token === undefined || !rules.checksHistory) return undefined;
+  if (token === undefined || token.epoch === 0 || !rules.checksHistory) return undefined;
   const isKept = token.offset > log.start && token.offset <= watermark;
   const isReplaced = isKept && !log.history.some(({ epoch }) => epoch === token.epoch);
   return isReplaced ? offset(token.offset - 1) : undefined;

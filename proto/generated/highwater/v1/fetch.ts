@@ -84,7 +84,7 @@ export interface PartitionRead {
    * offset knows what was sent before it did. */
   readonly tag?: number | undefined;
   /** A leader epoch that had begun when `end_offset` was told to be the end. Where that end was cut off
-   * since, the read fails with POSITION_LOST instead of waiting for it. */
+   * since, the read fails with POSITION_LOST instead of waiting for it. 0: not known. */
   readonly endEpoch?: LeaderEpoch | undefined;
 }
 

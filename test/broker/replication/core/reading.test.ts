@@ -43,6 +43,15 @@ test('a position may be told with a later epoch than that of its record, which i
   expect(decideRead(state, { ...read(2), position }).kind).toBe('serve');
 });
 
+test.each(['token', 'end'])('with epoch 0 the %s is waited for, and never lost', (as) => {
+  const state = follower(3);
+  started(state, 3);
+  replicated(state, 3, 5, 5);
+  const request = (end: number) => ({ ...read(0), [as]: read(0, [0, end]).token });
+  expect(decideRead(state, request(4)).kind).toBe('serve');
+  expect(decideRead(state, request(6)).kind).toBe(as === 'token' ? 'wait' : 'serve');
+});
+
 test('a history above the watermark proves nothing', () => {
   const state = follower(3);
   started(state, 3);
