@@ -39,6 +39,8 @@ interface Joined {
   readonly member: string;
   /** What it holds, as it said last, until the shard has taken that. */
   owned: MemberOwned | undefined;
+  /** The shard ends its stream: an end without an error tells that the leave is committed. */
+  isLeaving: boolean;
 }
 
 const sessionMsDefault = 15_000;
@@ -65,7 +67,9 @@ export class MemberStream {
       this.#waiting = undefined;
       if (waiting !== undefined) this.#send(waiting);
     },
-    onEnd: () => this.#stream.end(),
+    onEnd: () => {
+      if (this.#joined?.isLeaving !== true) this.#stream.end();
+    },
     onClose: () => {
       const joined = this.#joined;
       this.#joined = undefined;
@@ -111,6 +115,7 @@ export class MemberStream {
             this.#send({ message: { kind: 'heartbeat', value: {} } });
         });
       case 'leave':
+        joined.isLeaving = true;
         return shard.leave(group, member);
     }
   }
@@ -141,7 +146,7 @@ export class MemberStream {
         sessionTimeoutMs: hello.sessionTimeoutMs === 0 ? sessionMsDefault : hello.sessionTimeoutMs,
       };
       shard.join(group, joining, this.#line);
-      this.#joined = { shard, group, member, owned: undefined };
+      this.#joined = { shard, group, member, owned: undefined, isLeaving: false };
     } catch (error) {
       this.#stream.cancel(this.#refusalOf(HighwaterError.from(error)));
     }
