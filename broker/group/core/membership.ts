@@ -209,7 +209,10 @@ function faultOf(group: GroupState, joining: Joining): string | undefined {
     return `a session of ${sessionTimeoutMs} ms; expected ${sessionMs.min} to ${sessionMs.max}`;
   if (joining.generation > Math.max(generationMax, group.generation))
     return `generation ${joining.generation}; expected at most ${generationMax}`;
-  if (!group.members.has(joining.member) && group.members.size >= membersMax)
+  const known = group.members.get(joining.member);
+  if (known && known.instance !== joining.instance && staticBefore(group, joining.instance))
+    return `instance ${JSON.stringify(joining.instance)} is that of another member`;
+  if (known === undefined && group.members.size >= membersMax)
     return `the group has ${membersMax} members, which is the most`;
   if (namesBytes(group, joining) > namesBytesMax)
     return `the names of the members and of what they subscribe to take more than ${namesBytesMax} bytes together`;

@@ -123,6 +123,15 @@ it('a static member that was away when it was replaced does not take its place b
   expect(sizes(after(left, back))).toEqual([4]);
 });
 
+it('a member does not take the instance of another beside it', () => {
+  let group = emptyGroup('g');
+  for (const member of ['m1', 'm2'])
+    group = after(group, decideJoin(group, joining(member, ['a'], { instance: member }), image));
+  const again = (instance: string) => decideJoin(group, joining('m1', ['a'], { instance }), image);
+  expect(again('m2')).toMatchObject({ code: 'INVALID_REQUEST' });
+  expect(again('free').kind).toBe('decided');
+});
+
 it('a member that comes back as it was changes nothing', () => {
   const group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', ['a']), image));
   expect(decideJoin(group, joining('m1', ['a']), image)).toEqual({ kind: 'decided', records: [] });
