@@ -44,6 +44,12 @@ export async function deleteRecords(
   }
   const { watermark } = replica;
   if (beforeOffset > watermark) {
+    // The leader before it may have acknowledged that much.
+    if (beforeOffset <= role.epochStart)
+      throw new HighwaterError(
+        'OFFSET_NOT_AVAILABLE',
+        'a new leader does not know its watermark yet',
+      );
     throw new HighwaterError(
       'OFFSET_OUT_OF_RANGE',
       `offset ${beforeOffset}: expected at most the watermark ${watermark}`,

@@ -1,13 +1,25 @@
 /** Who is told that records are deleted can rely on it, whoever leads next. */
 import { expect, it } from 'vitest';
+import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { deleteRecords } from '../../../broker/services/delete-records.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import type { HostedPartitions } from '../../../broker/services/hosted.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { leaderOfOne, report as reportTo } from '../replication/one-leader.ts';
+
+function askToDelete(clock: Clock, replica: PartitionDriver, before: number, meant?: TopicId) {
+  const topic = { topicId: replica.topicId, name: 'orders', batchBytesMax: 1 };
+  const partitions: HostedPartitions = {
+    find: () => ({ kind: 'hosted', topic, replica }),
+    leaderFacts: () => ({}),
+  };
+  const place = { topic: 'orders', partition: partitionNumber(0), beforeOffset: offset(before) };
+  return deleteRecords(partitions, { ...place, topicId: meant }, { clock, deadlineMs: 1_000 });
+}
 
 /**
  * Node 1 leads and 3 is in sync: three records are below the watermark, and the first two are to go; of a certain
@@ -17,14 +29,7 @@ async function deleting(meant?: TopicId) {
   const { world, driver, produce, commit } = await leaderOfOne();
   await produce(2);
   await commit();
-  const topic = { topicId: driver.topicId, name: 'orders', batchBytesMax: 1 };
-  const partitions: HostedPartitions = {
-    find: () => ({ kind: 'hosted', topic, replica: driver }),
-    leaderFacts: () => ({}),
-  };
-  const place = { topic: 'orders', partition: partitionNumber(0), beforeOffset: offset(1) };
-  const limits = { clock: world.clock, deadlineMs: 1_000 };
-  const answer = deleteRecords(partitions, { ...place, topicId: meant }, limits);
+  const answer = askToDelete(world.clock, driver, 1, meant);
   const report = (follower: number, logStart: number): void =>
     reportTo(driver, follower, 3, logStart);
   return { world, driver, answer, report };
@@ -67,6 +72,16 @@ it('another leader has to be asked again', async () => {
   driver.step({ kind: 'metadata', metadata: metadata({ leader: undefined, ...next }) });
   const failure = await world.run(rejection(answer));
   expect(failure).toMatchObject({ code: 'LEADERSHIP_LOST', outcome: 'maybe-written' });
+});
+
+it('a new leader does not call out of range what the one before may have acknowledged', async () => {
+  const { world, driver } = await leaderOfOne();
+  const next = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(2) };
+  driver.step({ kind: 'metadata', metadata: metadata(next) });
+  await world.settle();
+  const refusal = (before: number) => rejection(askToDelete(world.clock, driver, before));
+  expect(await refusal(1)).toMatchObject({ code: 'OFFSET_NOT_AVAILABLE', retriable: true });
+  expect(await refusal(2)).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' });
 });
 
 it('of a topic that was made again under the same name nothing is deleted', async () => {
