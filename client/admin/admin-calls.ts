@@ -88,8 +88,7 @@ export class AdminCalls {
       }
     } catch (caught) {
       // A refusal is the answer to all attempts, since they have one id. Who gives up has no answer, nor has
-      // who is denied: the id was not looked at, and each node has its own tokens.
-      // A call for a certain broker has no id.
+      // who is denied: the id was not looked at, and each node has its own tokens. A call for a certain broker has no id.
       const error = HighwaterError.from(caught);
       const isUnanswered =
         ['CANCELLED', 'CLOSED'].includes(error.code) || isDenial(error) || at !== undefined;
