@@ -22,6 +22,7 @@ import type { LinkCloseReason, LinkStream, LinkStreamHandlers } from '../../prot
 import type { Logger } from '../../proto/ports/logger.ts';
 import { decodeOpenAnswer } from './answer-codec.ts';
 import type { OpenStream, Report } from './core/effects.ts';
+import { FollowedStart } from './followed-start.ts';
 import type { Replica } from './replica.ts';
 
 export interface LeaderIntakeOptions {
@@ -37,6 +38,7 @@ export interface LeaderIntakeOptions {
 interface IntakeSlot {
   readonly number: number;
   readonly replica: Replica;
+  readonly start: FollowedStart;
   stream: number;
   /** The stored end that this stream has reported last; `none` before its first report. */
   storedTold: Offset | undefined | 'none';
@@ -72,7 +74,14 @@ export class LeaderIntake {
   open(replica: Replica, effect: OpenStream): void {
     let slot = this.#byReplica.get(replica);
     if (slot === undefined) {
-      slot = { number: this.#nextSlot++, replica, stream: effect.stream, storedTold: 'none' };
+      const start = new FollowedStart(replica, this.#options.logger);
+      slot = {
+        number: this.#nextSlot++,
+        replica,
+        start,
+        stream: effect.stream,
+        storedTold: 'none',
+      };
       this.#slots.set(slot.number, slot);
       this.#byReplica.set(replica, slot);
     }
@@ -182,7 +191,7 @@ export class LeaderIntake {
         watermark: highWatermark,
       });
       // Judged by the watermark that came with it.
-      this.#followStart(slot.replica, mark.logStart);
+      slot.start.told(mark.logStart, stream);
     }
     this.#giveCredit(payload.length, slow);
   }
@@ -232,16 +241,6 @@ export class LeaderIntake {
     void Promise.all(slow.map((replica) => replica.log.drained())).then(() =>
       this.#link.consumed(bytes),
     );
-  }
-
-  /** Records that the leader deleted go here too, as far as they are below the watermark. */
-  #followStart(replica: Replica, logStart: Offset): void {
-    if (logStart <= replica.log.startOffset || logStart > replica.watermark) return;
-    replica.deleteRecords(logStart).catch((error: unknown) => {
-      this.#options.logger.warn('delete-failed', 'Deleted records could not be removed here.', {
-        error,
-      });
-    });
   }
 
   /** A leader whose bytes cannot be trusted is left and asked again (row F25). */

@@ -33,5 +33,9 @@ export async function startedFollower() {
   };
   const sendBatch = (baseOffset: number, payload = 1_200): number =>
     sendBytes(baseOffset, batch({ baseOffset, payload, epoch: 1 }));
-  return { ...replica, leader, reports, openings, sendBytes, sendBatch };
+  const sendStart = (start: number, watermark: number): void =>
+    send({
+      watermarks: [{ ...place(), highWatermark: offset(watermark), logStart: offset(start) }],
+    });
+  return { ...replica, leader, reports, openings, sendBytes, sendBatch, sendStart };
 }
