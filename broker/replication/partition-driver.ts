@@ -15,6 +15,7 @@ import type { Input } from './core/inputs.ts';
 import { needsTicks } from './core/leader.ts';
 import { step } from './core/partition.ts';
 import type { PartitionState } from './core/state.ts';
+import { DeletionPause } from './deletion-pause.ts';
 import { PendingRequests, type ProduceOptions, waitFor } from './pending-requests.ts';
 import type { Replica, ReplicatedBatches } from './replica.ts';
 import type { ReplicaLog, ReplicaLogListener } from './replica-log.ts';
@@ -42,6 +43,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
   /** Whom this replica had a stream to. */
   #followed: NodeId | undefined;
   readonly #move = new AskedMove();
+  readonly #pause = new DeletionPause();
 
   constructor(
     identity: { readonly topicId: TopicId; readonly partition: PartitionNumber },
@@ -133,6 +135,8 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
 
   /** Deletes records for good; followers are told with the next watermark. */
   async deleteRecords(to: Offset): Promise<Offset> {
+    const pause = this.#pause.before(this.state, this.#node.clock);
+    if (pause !== undefined) await pause;
     const start = await this.log.deleteRecords(to);
     this.#startMoved();
     return start;

@@ -51,6 +51,15 @@ export function endNeedlessWait(state: PartitionState, leader: Leader): void {
     endWait(leader, awaited.node);
 }
 
+/** A follower that could join is there, and still has records that were deleted here. */
+export function isStartChased({ metadata, log }: PartitionState, leader: Leader): boolean {
+  return (metadata?.replicas ?? []).some(({ nodeId, isEligible }) => {
+    if (!isEligible || leader.committed.isr.includes(nodeId)) return false;
+    const progress = leader.followers.get(nodeId);
+    return progress !== undefined && progress.phase !== 'closed' && progress.logStart < log.start;
+  });
+}
+
 function endWait(leader: Leader, node: NodeId): void {
   leader.awaited = undefined;
   // To have reached a watermark that stood still for it shows nothing: it is judged anew once that has moved.
