@@ -17,10 +17,9 @@ export class FollowedStart {
     this.#logger = logger;
   }
 
-  /** The leader's start counts as far as it is below the watermark. */
+  /** A start beyond the own one counts as far as it is below the watermark. */
   told(start: Offset, stream: number): void {
-    const { log, watermark } = this.#replica;
-    if (start <= log.startOffset || start > watermark) return;
+    if (start > this.#replica.watermark) return;
     this.#next = { start, stream };
     if (!this.#isDeleting) void this.#delete();
   }

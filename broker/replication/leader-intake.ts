@@ -38,7 +38,8 @@ export interface LeaderIntakeOptions {
 interface IntakeSlot {
   readonly number: number;
   readonly replica: Replica;
-  readonly start: FollowedStart;
+  /** Made with the first deletion: every watermark tells a start, and most partitions never have a new one. */
+  start: FollowedStart | undefined;
   stream: number;
   /** The stored end that this stream has reported last; `none` before its first report. */
   storedTold: Offset | undefined | 'none';
@@ -74,14 +75,8 @@ export class LeaderIntake {
   open(replica: Replica, effect: OpenStream): void {
     let slot = this.#byReplica.get(replica);
     if (slot === undefined) {
-      const start = new FollowedStart(replica, this.#options.logger);
-      slot = {
-        number: this.#nextSlot++,
-        replica,
-        start,
-        stream: effect.stream,
-        storedTold: 'none',
-      };
+      const number = this.#nextSlot++;
+      slot = { number, replica, start: undefined, stream: effect.stream, storedTold: 'none' };
       this.#slots.set(slot.number, slot);
       this.#byReplica.set(replica, slot);
     }
@@ -190,6 +185,8 @@ export class LeaderIntake {
         bytes: nothing,
         watermark: highWatermark,
       });
+      if (mark.logStart <= slot.replica.log.startOffset) continue;
+      slot.start ??= new FollowedStart(slot.replica, this.#options.logger);
       // Judged by the watermark that came with it.
       slot.start.told(mark.logStart, stream);
     }
