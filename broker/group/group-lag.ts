@@ -12,6 +12,7 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import { horizonOf } from '../log/compaction/batch-rewrite.ts';
+import { isSettled } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import {
   type GroupState,
@@ -72,7 +73,7 @@ export async function lagsOf(
       member,
       ...(committed === undefined ? {} : { committedOffset: committed.offset }),
     };
-    const isKnown = replica !== undefined && isInSync(replica);
+    const isKnown = replica !== undefined && isCurrent(replica);
     lags.push(isKnown ? { ...lag, ...(await measured(replica, committed, wallMs)) } : lag);
   }
   return lags.sort((a, b) =>
@@ -80,9 +81,9 @@ export async function lagsOf(
   );
 }
 
-/** One that is being built, or has fallen behind, would tell a lag that is too small by all that it lacks. */
-function isInSync({ state: { self, metadata } }: PartitionDriver): boolean {
-  return metadata?.isr.includes(self) === true;
+/** One that is being built, has fallen behind or has an old watermark would tell a lag that is too small. */
+function isCurrent({ state }: PartitionDriver): boolean {
+  return state.metadata?.isr.includes(state.self) === true && isSettled(state);
 }
 
 async function measured(

@@ -72,19 +72,24 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
  */
 function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest): boolean {
   const { role } = state;
-  if (role.kind !== 'leader' || !isSettledLeader(state) || !state.isLeaseHeld) return false;
+  if (role.kind !== 'leader' || !isSettled(state) || !state.isLeaseHeld) return false;
   return [position, token, end].every((place) => place === undefined || place.epoch <= role.epoch);
 }
 
 /** Where reading "from the latest" begins; undefined: a new leader does not know (rule B1.8). */
 export function latestOffset(state: PartitionState): Offset | undefined {
-  const isUnsettled = state.role.kind === 'leader' && !isSettledLeader(state);
+  const isUnsettled = state.role.kind === 'leader' && !isSettled(state);
   if (isUnsettled && state.rules.awaitsOwnStart) return undefined;
   return state.watermark;
 }
 
-function isSettledLeader(state: PartitionState): boolean {
-  return state.role.kind === 'leader' && state.watermark >= state.role.epochStart;
+/**
+ * True once the watermark has reached the start of the epoch. Until then earlier leaders may have acknowledged
+ * more: after a restart it is the one from the disk, and stays so while too few are in sync.
+ */
+export function isSettled({ role, watermark }: PartitionState): boolean {
+  if (role.kind !== 'leader' && role.kind !== 'follower') return false;
+  return role.epochStart !== undefined && watermark >= role.epochStart;
 }
 
 /**

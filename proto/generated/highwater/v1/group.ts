@@ -859,7 +859,7 @@ export interface GroupLag {
   readonly partition: PartitionNumber;
   /** Absent: nothing was committed. */
   readonly committedOffset?: Offset | undefined;
-  /** Absent where the coordinator holds no replica of the partition that is in sync, and so are the lags. */
+  /** Absent where the coordinator holds no replica of the partition that is in sync and knows the watermark, and so are the lags. */
   readonly highWatermark?: Offset | undefined;
   readonly lagRecords?: number | undefined;
   readonly lagBytes?: number | undefined;

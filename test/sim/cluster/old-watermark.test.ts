@@ -1,0 +1,28 @@
+/** All nodes were killed, and too few are back for the watermark to move: the one from the disks is an old one. */
+import { expect, it } from 'vitest';
+import { runningCluster } from './calm-cluster.ts';
+
+/** Node 2 and node 3 have two acknowledged records below no watermark; node 4 is still away. */
+async function restarted() {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
+  const config = { 'min.insync.replicas': 3 };
+  await run(client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3, config }));
+  await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
+  const producer = client.producer({ acks: 'all' });
+  for (const value of ['a', 'b']) await run(producer.send({ topic: 't', value }));
+  for (const node of cluster.nodes) node.kill();
+  for (const id of [1, 2, 3]) cluster.node(id)?.start();
+  await world.time.advance(5_000);
+  return { world, client, run, startLast: () => cluster.node(4)?.start() };
+}
+
+it('a group is not told to lag by nothing', async () => {
+  const { world, client, run, startLast } = await restarted();
+  const lags = async () => (await run(client.groups.describe('g'))).partitions;
+  expect(await lags()).toMatchObject([{ highWatermark: undefined, lagRecords: undefined }]);
+  startLast();
+  await world.time.advance(2_000);
+  expect(await lags()).toMatchObject([{ highWatermark: 2n, lagRecords: 2n }]);
+});
