@@ -5,6 +5,7 @@ import type {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import type { BrokerImage, MetadataImage } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { hostPort } from '../../proto/model/host-port.ts';
 import type { MetadataSource } from './metadata-source.ts';
 
@@ -14,8 +15,13 @@ export function describeCluster(
   isDiskFull: boolean,
 ): DescribeClusterResponse {
   const { image, activeController } = source;
+  // Counted from nothing, all figures would be those of a healthy cluster.
+  if (image.clusterId === undefined) {
+    const text = 'no controller has told this broker of the cluster since its start';
+    throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', text);
+  }
   return {
-    clusterId: image.clusterId ?? '',
+    clusterId: image.clusterId,
     revision: image.revision,
     controller: activeController,
     term: source.term,
