@@ -239,8 +239,9 @@ export class FetchStream {
           break;
         case 'wait':
           if (!step.isBehind && !followed.isToldCaughtUp) {
-            followed.isToldCaughtUp = true;
-            partitions.push(followed.reader.emptyPart(true));
+            const part = followed.reader.emptyPart(true);
+            followed.isToldCaughtUp = part.caughtUp;
+            partitions.push(part);
           }
           this.#await(followed);
           break;

@@ -12,7 +12,12 @@ import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
 import type { LogRead } from '../log/log-reader.ts';
-import { decideRead, type Position, type ReadVerdict } from '../replication/core/reading.ts';
+import {
+  decideRead,
+  isSettled,
+  type Position,
+  type ReadVerdict,
+} from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { failureFrom, failureOf } from './failure.ts';
 import { type HostedPartitions, type HostedTopic, namingLeader } from './hosted.ts';
@@ -254,7 +259,7 @@ export class PartitionReader {
       logStartOffset: this.replica.log.startOffset,
       nextOffset: next,
       nextEpoch: this.#epoch ?? this.#committedEpochBefore(next),
-      caughtUp,
+      caughtUp: caughtUp && (this.isDone || isSettled(this.replica.state)),
       tag: this.#read.tag,
     };
   }

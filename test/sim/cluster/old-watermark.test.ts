@@ -26,3 +26,17 @@ it('a group is not told to lag by nothing', async () => {
   await world.time.advance(2_000);
   expect(await lags()).toMatchObject([{ highWatermark: 2n, lagRecords: 2n }]);
 });
+
+it.each([2, 3])('a reader of node %i has not caught up without the records', async (readFrom) => {
+  const { world, client, run, startLast } = await restarted();
+  const reader = client.reader({ topic: 't', readFrom, level: 'any' });
+  const offsets: bigint[] = [];
+  const reading = (async () => {
+    for await (const record of reader) offsets.push(record.offset);
+  })();
+  const seen = reader.caughtUp().then(() => [...offsets]);
+  await world.time.advance(1_000);
+  startLast();
+  expect(await run(seen)).toEqual([0n, 1n]);
+  await run(Promise.all([reader.close(), reading]));
+});

@@ -274,7 +274,7 @@ export interface PartitionBatches {
    * this replica tells it; never with batches. */
   readonly nextEpoch?: LeaderEpoch | undefined;
   /** True when everything below the watermark at the time of this message was delivered, and with the last batch
-   * of a read that has an `end_offset`. */
+   * of a read that has an `end_offset`. A watermark counts only once it has reached the start of the leader's epoch. */
   readonly caughtUp: boolean;
   /** Set if this partition failed; the stream goes on with the others. Where thousands fail in one Fetch, the
    * later ones have only their code. */
