@@ -28,7 +28,7 @@ export function onHandOverAsked(
   const { role } = state;
   if (role.kind !== 'leader' || asked.successor === state.self) return;
   const { successor, deadlineMs } = asked;
-  role.handOver = { successor, deadlineMs, sinceMs: role.servedMs, isReady: false };
+  role.handOver = { successor, deadlineMs, sinceMs: role.servedMs, readyAt: undefined };
   maybeFinishHandOver(state, role, effects);
 }
 
@@ -39,19 +39,21 @@ export function onHandOverCancelled(state: PartitionState): void {
   state.role.hasHandedOver = false;
 }
 
-/** Tells once that the successor has stored all there is. */
+/** Tells that the successor has stored all there is, once in each partition epoch: it counts in no other (rule B3.2). */
 export function maybeFinishHandOver(
   state: PartitionState,
   leader: Leader,
   effects: Effect[],
 ): void {
   const { handOver } = leader;
-  if (handOver === undefined || handOver.isReady) return;
+  const partitionEpoch = state.metadata?.partitionEpoch;
+  if (handOver === undefined || handOver.readyAt === partitionEpoch) return;
   const { successor } = handOver;
   const stored = leader.followers.get(successor)?.storedEnd;
   if (stored !== state.log.end || !leader.committed.isr.includes(successor)) return;
-  handOver.isReady = true;
-  if (leader.servedMs - handOver.sinceMs >= farMs) handOver.deadlineMs += roundMs;
+  const isFar = leader.servedMs - handOver.sinceMs >= farMs;
+  if (isFar && handOver.readyAt === undefined) handOver.deadlineMs += roundMs;
+  handOver.readyAt = partitionEpoch;
   leader.hasHandedOver = true;
   effects.push({ kind: 'hand-over-ready', successor, leaderEpoch: leader.epoch });
 }

@@ -232,8 +232,8 @@ interface HandOver {
   deadlineMs: number;
   /** When it began, in served time. */
   readonly sinceMs: number;
-  /** The driver was told that the successor is ready. */
-  isReady: boolean;
+  /** The partition epoch in which the driver was told last that the successor is ready. */
+  readyAt: PartitionEpoch | undefined;
 }
 
 /** Copies from the leader of its epoch. */

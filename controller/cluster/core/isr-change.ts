@@ -76,11 +76,12 @@ export function judgeProposal(
   const stale = leadershipFault(hosted, sender, proposal, rules);
   if (stale !== undefined) return stale;
   if (proposal.resigns) return resigned(hosted, sender, proposal, rules);
-  if (proposal.handedOverTo !== undefined) return handedOver(hosted, proposal.handedOverTo, rules);
   if (rules.comparesEpochs && proposal.partitionEpoch !== partition.partitionEpoch) {
     const facts = { given: proposal.partitionEpoch, partitionEpoch: partition.partitionEpoch };
     return refused('STALE_PARTITION_EPOCH', `${subjectOf(hosted)} has changed since`, facts);
   }
+  // Only on these epochs: a move may have been taken back and asked for again, with writes in between.
+  if (proposal.handedOverTo !== undefined) return handedOver(hosted, proposal.handedOverTo, rules);
   return (
     memberFault(image, hosted, proposal, rules) ??
     semiSyncFault(hosted, proposal) ??

@@ -2,7 +2,18 @@
 import { expect, test } from 'vitest';
 import { farMs, roundMs } from '../../../../broker/replication/core/hand-over.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { leader, nodes, only, produce, replies, report, stored, take, tick } from './builders.ts';
+import {
+  committed,
+  leader,
+  nodes,
+  only,
+  produce,
+  replies,
+  report,
+  stored,
+  take,
+  tick,
+} from './builders.ts';
 
 function handingOver(isr = nodes(1, 2, 3)) {
   const state = leader({ isr });
@@ -19,6 +30,14 @@ test('is ready once the successor has stored everything, and says so once', () =
   expect(only(report(state, 2, 0), 'hand-over-ready')).toEqual([]);
   expect(only(report(state, 2, 1), 'hand-over-ready')).toMatchObject([{ successor: 2 }]);
   expect(only(report(state, 3, 1), 'hand-over-ready')).toEqual([]);
+});
+
+test('and again when the partition has changed: the controller refuses what was said before', () => {
+  const state = handingOver();
+  report(state, 2, 1);
+  expect(only(take(state, committed(1)), 'hand-over-ready')).toEqual([]);
+  const shrunk = committed(2, { isr: nodes(1, 2) });
+  expect(only(take(state, shrunk), 'hand-over-ready')).toMatchObject([{ successor: 2 }]);
 });
 
 test('is not ready for a successor outside the in-sync set', () => {
