@@ -14,6 +14,7 @@ import { type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { cutLog, restartAt } from './log-cut.ts';
+import type { WaitingDeletion } from './log-deletion.ts';
 import { failLog } from './log-failure.ts';
 import type { LogKey } from './log-key.ts';
 import { type LogRead, LogReader, type ReadRequest } from './log-reader.ts';
@@ -43,6 +44,8 @@ export class LogLifecycle {
   isCutting = false;
   /** How often the end was cut: the same offsets may hold other records since. */
   cuts = 0;
+  /** The operation that was asked for last, if it is a deletion that has not begun. */
+  waitingDeletion: WaitingDeletion | undefined;
   /** Called when the log stops being idle, so that the directory checkpoints it. */
   readonly #onBusy: (life: LogLifecycle) => void;
   #hasChanged = false;
@@ -250,6 +253,7 @@ export class LogLifecycle {
 
   /** Runs work when all that was asked for before is done. */
   operation<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.waitingDeletion = undefined;
     const run = this.#operations.then(work);
     this.#operations = run.catch(() => undefined);
     return run;

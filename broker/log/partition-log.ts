@@ -17,7 +17,7 @@ import { logBatch } from './log-batch.ts';
 import { bytesBetween } from './log-bytes.ts';
 import type { LogConfig } from './log-config.ts';
 import type { ByteBudget, LogContext } from './log-context.ts';
-import { deleteBelow } from './log-cut.ts';
+import { deleteInTurn } from './log-deletion.ts';
 import { readFailure } from './log-failure.ts';
 import type { LogKey } from './log-key.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
@@ -221,7 +221,7 @@ export class PartitionLog {
 
   /** Records below `to` are gone; durable when it resolves. Not above the watermark. */
   deleteRecords(to: Offset): Promise<Offset> {
-    return this.#life.operation(() => deleteBelow(this.#life, to));
+    return deleteInTurn(this.#life, to);
   }
 
   /** Drops what the topic's retention no longer keeps, below the watermark; resolves to the log start. */

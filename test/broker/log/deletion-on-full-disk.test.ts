@@ -59,6 +59,17 @@ test('records are deleted as far as they are in files, and the rest is refused f
   expect(world.fatal).toBeUndefined();
 });
 
+test('of deletions that are made as one, only those are refused that reach beyond the files', async () => {
+  const world = await full();
+  const asked = [6, 10, 9, 7].map((to) => world.log().deleteRecords(offset(to)));
+  expect(await world.run(Promise.allSettled(asked))).toMatchObject([
+    { value: 6 },
+    { reason: { code: 'OFFSET_OUT_OF_RANGE' } },
+    { reason: { code: 'DISK_FULL' } },
+    { value: 8 },
+  ]);
+});
+
 test('a log whose records are deleted just as room comes is not taken for damaged after a crash', async () => {
   const world = await full();
   world.disk.faults.add(allOf(onOperation('sync'), onPath(/-0\/.*\.log$/)), slowBy(600));

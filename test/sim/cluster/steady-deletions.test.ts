@@ -26,7 +26,7 @@ async function rejoining(users: number, flushMs: number) {
   const used = Promise.all(Array.from({ length: users }, use));
   slower.slowDown(flushMs);
   slower.start();
-  return { time, client, isr, slower, used, deleted: () => deleted };
+  return { time, cluster, client, producer, isr, slower, used, deleted: () => deleted };
 }
 
 it.each([1, 3])('it joins the in-sync set beside %i that never pause', async (users) => {
@@ -34,6 +34,25 @@ it.each([1, 3])('it joins the in-sync set beside %i that never pause', async (us
   await time.runUntil(() => isr()?.length === 3, 8_000);
   expect([...slower.replicas][0]?.log.startOffset).toBeGreaterThanOrEqual(deleted());
   await time.complete(used, 5_000);
+});
+
+it('and beside deletions that come faster than the leader could make them one by one', async () => {
+  const { time, cluster, client, producer, isr, slower } = await rejoining(0, 30);
+  slower.kill();
+  cluster.node(2)?.slowDown(30);
+  const use = (): void => {
+    void producer
+      .send({ topic: 't', value: 'v' })
+      .then(({ offset: before }) =>
+        client.admin.deleteRecords({ topic: 't', partition: 0, before }),
+      );
+    time.clock.after(20, use);
+  };
+  use();
+  await time.advance(2_000);
+  slower.start();
+  await time.runUntil(() => isr()?.length === 3, 8_000);
+  expect(isr()).toHaveLength(3);
 });
 
 it('one that is too slow for that holds deletions up only now and then', async () => {
