@@ -37,6 +37,8 @@ export interface ClientOptions {
 }
 
 const connectTimeoutMsDefault = 10_000;
+/** A broker that knows nothing of the cluster says so once, and is left for the next only on an answer. */
+const askAgainMs = 250;
 
 export class Client implements AsyncDisposable {
   /** Topics, brokers, leaders, replicas, voters, features, events. */
@@ -69,7 +71,9 @@ export class Client implements AsyncDisposable {
     const isConnected = (): boolean => metadata.view.brokers.size > 0;
     // One denial is not the end: each node reads its own tokens, and another may know this one already.
     const isOver = (): boolean => isConnected() || metadata.firstDenial?.isOfAll === true;
-    await metadata.reached(isOver, deadlineMs, signal);
+    const soonMs = (): number => Math.min(deadlineMs, machine.clock.now() + askAgainMs);
+    while (!(await metadata.reached(isOver, soonMs(), signal)) && machine.clock.now() < deadlineMs)
+      metadata.suspect();
     if (isConnected()) return;
     const { hasCertificate = false } = machine;
     const brokers = options.brokers.join(', ');

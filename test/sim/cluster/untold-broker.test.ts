@@ -1,5 +1,6 @@
 /** A broker has started anew, and no controller has told it anything since. */
 import { expect, it } from 'vitest';
+import { openClient } from '../../../client/client.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -13,4 +14,18 @@ it('it does not describe a cluster in which no partition is offline', async () =
   expect(refusal).toMatchObject({ code: 'CONTROLLER_NOT_AVAILABLE' });
   cluster.node(1)?.start();
   expect(await run(client.admin.describeCluster())).toMatchObject({ partitions: 1 });
+});
+
+it('a new client does not stay with such brokers where another one knows the cluster', async () => {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster } = await runningCluster(roles, 2_000);
+  for (const id of [1, 2, 3]) cluster.node(id)?.kill();
+  for (const id of [2, 3]) cluster.node(id)?.start();
+  await world.time.advance(1_000);
+  // Each draws where it begins.
+  const opening = Array.from({ length: 12 }, (_, at) =>
+    openClient(cluster.clientMachine(`c${at}`), { brokers: cluster.addresses }),
+  );
+  const ends = await world.time.complete(Promise.allSettled(opening), 60_000);
+  expect(ends.filter(({ status }) => status === 'rejected')).toEqual([]);
 });
