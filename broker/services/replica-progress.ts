@@ -35,7 +35,8 @@ function progressOf(replica: TimedReplica): ReplicaProgress[] {
     return {
       nodeId,
       logEnd: progress.logEnd,
-      storedEnd: progress.storedEnd ?? log.start,
+      // A stored end is taken only from the start of the epoch on: until then the log end shows how it catches up.
+      storedEnd: progress.storedEnd ?? progress.logEnd,
       highWatermark: watermark,
       lagBytes: 0,
       lagMs: Math.round(nowMs - sinceMs),
@@ -62,17 +63,15 @@ export function followerLagsOf(replica: TimedReplica): FollowerLag[] {
   const rows = progressOf(replica);
   const followers = (metadata?.replicas ?? []).filter(({ nodeId }) => nodeId !== self);
   return followers.map(({ nodeId }) => {
-    const progress = role.followers.get(nodeId);
-    // A stored end is taken only from the start of the epoch on: until then the log end shows how it catches up.
-    const end = progress === undefined ? role.epochStart : (progress.storedEnd ?? progress.logEnd);
+    const row = rows.find((one) => one.nodeId === nodeId);
+    const end = row?.storedEnd ?? role.epochStart;
     const from = end > log.start ? end : log.start;
-    const ms = rows.find((row) => row.nodeId === nodeId)?.lagMs;
     const knownSinceMs = Math.max(replica.ledSinceMs, replica.additions?.get(nodeId)?.atMs ?? 0);
     return {
       nodeId,
       from,
       records: Math.max(0, log.end - from),
-      ms: ms ?? Math.round(replica.nowMs - knownSinceMs),
+      ms: row?.lagMs ?? Math.round(replica.nowMs - knownSinceMs),
     };
   });
 }

@@ -598,6 +598,7 @@ export const PartitionDescription = {
 export interface ReplicaProgress {
   readonly nodeId: NodeId;
   readonly logEnd: Offset;
+  /** A follower tells it only from the start of the leader's epoch on: until then this is its log end. */
   readonly storedEnd: Offset;
   readonly highWatermark: Offset;
   readonly lagBytes: number;
