@@ -289,6 +289,7 @@ export class BrokerRole {
       },
       (error: unknown) => this.#options.onFailure(error),
     );
+    this.source.begin();
   }
 
   #onLease(isHeld: boolean): void {

@@ -1,5 +1,9 @@
-/** The latest image and what goes with it, for the services that tell clients. */
-import type { MetadataImage } from '../../proto/metadata/image.ts';
+/**
+ * The latest image and what goes with it, for the services that tell clients. It is empty until the broker's
+ * registration is in it: a start goes through a snapshot and a history that may be months old, and a new client would
+ * place keys by the partitions of that time, and write to topics that have been made anew since.
+ */
+import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { RecentImages } from '../../proto/metadata/recent-images.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
@@ -14,6 +18,7 @@ export class ImageSource implements MetadataSource {
   readonly #membership: MembershipDriver;
   readonly #watchers = new Set<() => void>();
   readonly #recent = new RecentImages();
+  #hasBegun = false;
 
   constructor(image: () => MetadataImage, membership: MembershipDriver) {
     this.#image = image;
@@ -21,7 +26,7 @@ export class ImageSource implements MetadataSource {
   }
 
   get image(): MetadataImage {
-    return this.#image();
+    return this.#hasBegun ? this.#image() : emptyImage;
   }
 
   get isStale(): boolean {
@@ -42,7 +47,7 @@ export class ImageSource implements MetadataSource {
   }
 
   imageAt(revision: Revision): MetadataImage | undefined {
-    return this.#recent.at(revision);
+    return this.#hasBegun ? this.#recent.at(revision) : undefined;
   }
 
   /** Where a broker listens for other nodes. */
@@ -61,6 +66,12 @@ export class ImageSource implements MetadataSource {
   took(image: MetadataImage, { bytes, isSnapshot }: ImageChange): void {
     if (isSnapshot) this.#recent.restart(image);
     else this.#recent.add(image, bytes);
+  }
+
+  /** The image has the registration of this broker. */
+  begin(): void {
+    this.#hasBegun = true;
+    this.changed();
   }
 
   /** No other image will come. */

@@ -17,7 +17,7 @@ export function describeCluster(
   const { image, activeController } = source;
   // Counted from nothing, all figures would be those of a healthy cluster.
   if (image.clusterId === undefined) {
-    const text = 'no controller has told this broker of the cluster since its start';
+    const text = 'no controller has registered this broker since its start';
     throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', text);
   }
   return {

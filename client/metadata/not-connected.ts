@@ -16,7 +16,7 @@ export function notConnected(watch: MetadataWatch, attempt: Attempt): HighwaterE
   if (lastHeard !== undefined)
     return new HighwaterError(
       'CONTROLLER_NOT_AVAILABLE',
-      `${lastHeard} answered, but no controller has told it of the cluster since its start`,
+      `${lastHeard} answered, but no controller has registered it since its start`,
       { outcome: 'not-written' },
     );
   if (firstDenial === undefined) return noneAnswered(watch.lastError, attempt);

@@ -1574,7 +1574,7 @@ export const adminService = {
   /** Answered once no replica in sync has the records. ACK_TIMEOUT: they are deleted at the leader, perhaps not elsewhere. */
   deleteRecords: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteRecords', request: DeleteRecordsRequest, response: DeleteRecordsResponse } satisfies UnaryMethod<DeleteRecordsRequest, DeleteRecordsResponse>,
   describeTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopic', request: DescribeTopicRequest, response: DescribeTopicResponse } satisfies UnaryMethod<DescribeTopicRequest, DescribeTopicResponse>,
-  /** CONTROLLER_NOT_AVAILABLE: no controller has told this broker of the cluster since its start. */
+  /** CONTROLLER_NOT_AVAILABLE: no controller has registered this broker since its start. */
   describeCluster: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeCluster', request: DescribeClusterRequest, response: DescribeClusterResponse } satisfies UnaryMethod<DescribeClusterRequest, DescribeClusterResponse>,
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
   removeBroker: { kind: 'unary', path: '/highwater.v1.AdminService/RemoveBroker', request: RemoveBrokerRequest, response: RemoveBrokerResponse } satisfies UnaryMethod<RemoveBrokerRequest, RemoveBrokerResponse>,

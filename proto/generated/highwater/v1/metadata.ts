@@ -345,7 +345,8 @@ export const Partition = {
   },
 };
 
-/** Any broker answers from its own image of the metadata. */
+/** Any broker answers from its own image of the metadata. Until it is registered after its start that is the empty
+ * one, of revision 0 and `stale`. */
 export const metadataService = {
   /** The present state, once. */
   getMetadata: { kind: 'unary', path: '/highwater.v1.MetadataService/GetMetadata', request: GetMetadataRequest, response: MetadataUpdate } satisfies UnaryMethod<GetMetadataRequest, MetadataUpdate>,
