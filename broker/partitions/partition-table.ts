@@ -22,6 +22,7 @@ import type { PartitionLog } from '../log/partition-log.ts';
 import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
+import { CutEnds } from './cut-ends.ts';
 import { FormerReplicas } from './former-replicas.ts';
 import { inTurns } from './in-turns.ts';
 import { LeavingLogs } from './leaving-logs.ts';
@@ -43,6 +44,7 @@ export class PartitionTable {
   #hasForgotten = false;
   readonly maintenance: LogMaintenance;
   readonly #repair: ReplicaRepair;
+  readonly #cutEnds: CutEnds;
   readonly #former: FormerReplicas;
   readonly #leaving: LeavingLogs;
   readonly #news: BrokerNews;
@@ -52,6 +54,7 @@ export class PartitionTable {
   constructor(options: PartitionTableOptions) {
     this.#options = options;
     this.#repair = new ReplicaRepair(options.nodeId);
+    this.#cutEnds = new CutEnds(options.logs, options.node.clock, (one) => this.#tellAgain(one));
     const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys, false));
     this.#former = new FormerReplicas(open);
     this.#leaving = new LeavingLogs(options, open);
@@ -157,6 +160,7 @@ export class PartitionTable {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.followMoves(partition);
+    if (this.#cutEnds.awaits(driver)) return;
     if (!this.#repair.isWhole({ key: driver }, partition) || !driver.log.isDamaged) return;
     // The mark goes at once: the next change must not find a healthy replica with it.
     driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
@@ -211,16 +215,14 @@ export class PartitionTable {
   }
 
   async #openAgain(driver: PartitionDriver, hasForfeited: boolean): Promise<void> {
-    const { topicId, partition } = driver;
     this.#takeOut(driver);
-    await this.#open([{ topicId, partition }], hasForfeited);
+    await this.#open([{ topicId: driver.topicId, partition: driver.partition }], hasForfeited);
   }
 
   /** It may have left since, and another have its place. */
   #tellAgain(driver: PartitionDriver): void {
-    const isHere = this.find(driver.topicId, driver.partition) === driver;
-    const present = isHere ? this.#present(driver) : undefined;
-    if (present !== undefined) this.#tell(driver, present.topic, present.partition);
+    const present = this.#drivers.get(logName(driver)) === driver && this.#present(driver);
+    if (present) this.#tell(driver, present.topic, present.partition);
   }
 
   #configure(topic: TopicImage): void {
@@ -263,6 +265,7 @@ export class PartitionTable {
       const replica = { log, partition, isCompacted: topic.settings.compacts };
       const verdict = this.#repair.judge(replica);
       if (verdict === 'wait') continue;
+      if (verdict === 'cut') this.#cutEnds.note(log);
       if (verdict === 'cut') await this.#repair.cut(replica);
       const now = verdict === 'cut' ? this.#present(key) : present;
       if (now !== undefined) this.#host(log, now, this.#leaving.wasHeldUp(key) || isStart);

@@ -116,10 +116,12 @@ export class ControllerConversation {
   }
 
   answerPromise(driver: PartitionDriver, answer: Answer): void {
-    const { leaderEpoch, isSuspect } = answer;
+    const { leaderEpoch } = answer;
+    // The mark outlasts a place in the in-sync set that was proposed before the log was cut.
+    const isSuspect = answer.isSuspect || driver.log.isDamaged;
     const { topicId, partition } = driver;
     const isRepeated = this.#openRounds.get(driver) === leaderEpoch;
-    const good = goodPartOf(driver.log, answer);
+    const good = goodPartOf(driver.log, { ...answer, isSuspect });
     (isRepeated ? this.#repeated : this.#answers).push({
       topicId,
       partition,
