@@ -32,9 +32,10 @@ import { presenceOf, takeStampTurn } from './cluster/core/sessions.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
 import type { EventJournal } from './event-journal.ts';
-import { type AdminDecisions, decideForwarded } from './forwarded-changes.ts';
+import { type AdminDecisions, type Answer, decideForwarded } from './forwarded-changes.ts';
 import type { MetadataMachine } from './metadata-machine.ts';
 import type { Quorum } from './raft/driver.ts';
+import { UnappliedRequests } from './unapplied-requests.ts';
 import type { VoterChanges } from './voter-changes.ts';
 
 export interface ControlServiceOptions {
@@ -54,6 +55,7 @@ export interface ControlServiceOptions {
 
 /** The calls of the control conversation. */
 export function controlService(options: ControlServiceOptions): LinkService {
+  const unapplied = new UnappliedRequests<Answer>(options.queue);
   return {
     calls: new Map([
       answerOwn(controlMethods.register, (request) => register(options, request)),
@@ -64,7 +66,7 @@ export function controlService(options: ControlServiceOptions): LinkService {
       answerOwn(controlMethods.allocateProducerIds, (request) => allocate(options, request)),
       answerControl(controlMethods.readEvents, (request) => events(options, request)),
       answerControl(controlMethods.readCommitted, () => readCommitted(options)),
-      answerControl(controlMethods.forward, (request) => forward(options, request)),
+      answerControl(controlMethods.forward, (request) => forward(options, unapplied, request)),
     ]),
   };
 }
@@ -83,11 +85,12 @@ function answerOwn<Request extends { readonly nodeId: NodeId }, Response>(
 
 /** Decided on the image, or made by the quorum itself. */
 async function forward(
-  { admin, queue, voters }: ControlServiceOptions,
+  { admin, voters }: ControlServiceOptions,
+  unapplied: UnappliedRequests<Answer>,
   request: ForwardRequest,
 ): Promise<ForwardResponse> {
   const change = voters.calls.get(request.path);
-  if (change === undefined) return decideForwarded(admin, queue, request);
+  if (change === undefined) return decideForwarded(admin, unapplied, request);
   return { response: await change(request.request) };
 }
 

@@ -12,17 +12,18 @@ import { type Revision, revision } from '../proto/model/offset.ts';
 import type { UnaryMethod } from '../proto/ports/rpc.ts';
 import { decided, type Outcome } from './cluster/core/decision.ts';
 import { rememberedAnswer, remembering } from './cluster/core/requests.ts';
-import type { DecisionQueue } from './decision-queue.ts';
+import type { UnappliedRequests } from './unapplied-requests.ts';
 
 /** One change by its path: how it is read, decided and answered. */
 export interface ForwardedChange {
+  requestIdOf(request: Buffer): string;
   decide(image: MetadataImage, request: Buffer): Outcome<Answer>;
   /** The answer with the revision at which it was committed. */
   stamp(answer: Answer, committed: Revision): Buffer;
 }
 
 /** An encoded response, and where it was committed if that was earlier. */
-interface Answer {
+export interface Answer {
   readonly bytes: Uint8Array;
   readonly revision: Revision | undefined;
 }
@@ -46,6 +47,7 @@ export function forwarded<
   return [
     method.path,
     {
+      requestIdOf: (bytes) => method.request.decode(bytes).requestId,
       decide(image, bytes) {
         const request = method.request.decode(bytes);
         const before = rememberedAnswer(image, request.requestId);
@@ -73,7 +75,7 @@ export function forwarded<
 /** Decides one forwarded change and returns the client's answer as bytes. */
 export async function decideForwarded(
   changes: AdminDecisions,
-  queue: DecisionQueue,
+  requests: UnappliedRequests<Answer>,
   message: ForwardRequest,
 ): Promise<ForwardResponse> {
   const change = changes.get(message.path);
@@ -84,8 +86,9 @@ export async function decideForwarded(
       { facts: { path: message.path } },
     );
   }
-  const committed = await queue.decideForClient((image) => change.decide(image, message.request));
-  // Who has lost its lead may find done already what a later controller has undone.
-  if (!committed.isChange) await queue.confirm();
+  const requestId = change.requestIdOf(message.request);
+  const committed = await requests.decide(requestId, message, (image) =>
+    change.decide(image, message.request),
+  );
   return { response: change.stamp(committed.response, committed.revision) };
 }

@@ -2,7 +2,8 @@ import { expect, it } from 'vitest';
 import { adminDecisions } from '../../controller/admin-decisions.ts';
 import { createRounds } from '../../controller/cluster/core/rounds.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
-import { decideForwarded } from '../../controller/forwarded-changes.ts';
+import { type Answer, decideForwarded } from '../../controller/forwarded-changes.ts';
+import { UnappliedRequests } from '../../controller/unapplied-requests.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';
@@ -12,14 +13,14 @@ import { loneController } from './lone-controller.ts';
 /** Drains broker 1 or lets it serve again, as a broker passes it on. */
 function drains() {
   const { machine, ground } = loneController();
-  const queue = new DecisionQueue(ground);
+  const unapplied = new UnappliedRequests<Answer>(new DecisionQueue(ground));
   const options = { rounds: createRounds(0), random: new SeededRandom(1), voterLevels: () => [] };
   const decisions = adminDecisions(options);
   const { path, request, response } = adminService.drainBroker;
   const drain = async (requestId: string, undo: boolean) => {
     const bytes = Buffer.concat(request.encode({ requestId, nodeId: nodeId(1), undo }));
     const message = { path, request: bytes };
-    const answer = await decideForwarded(decisions, queue, message);
+    const answer = await decideForwarded(decisions, unapplied, message);
     return response.decode(answer.response);
   };
   return { machine, ground, drain };
@@ -45,4 +46,23 @@ it('a change that finds nothing to do is answered by a controller that a majorit
   const deposed = new HighwaterError('NOT_CONTROLLER', 'another one leads');
   Object.assign(ground, { confirm: () => Promise.reject(deposed) });
   await expect(drain('once more', false)).rejects.toMatchObject({ code: 'NOT_CONTROLLER' });
+});
+
+it('what no majority has confirmed is no answer: the next attempt is judged anew', async () => {
+  const { machine, ground, drain } = drains();
+  const confirm = ground.confirm.bind(ground);
+  const deposed = new HighwaterError('NOT_CONTROLLER', 'another one leads');
+  Object.assign(ground, { confirm: () => Promise.reject(deposed) });
+  await expect(drain('undo', true)).rejects.toMatchObject({ code: 'NOT_CONTROLLER' });
+  Object.assign(ground, { confirm });
+  await drain('drain', false);
+  await drain('undo', true);
+  expect(machine.image.brokers.get(nodeId(1))?.intent).toBe('serve');
+});
+
+it('another request under the id of one that changed nothing is applied', async () => {
+  const { machine, drain } = drains();
+  await drain('same', true);
+  await drain('same', false);
+  expect(machine.image.brokers.get(nodeId(1))?.intent).toBe('drain');
 });

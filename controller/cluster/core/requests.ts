@@ -17,8 +17,8 @@ export function rememberedAnswer(
 }
 
 /**
- * The decision with the memory of its answer in the same change. A refusal is not remembered: nothing
- * was applied, and a retry is judged anew. So is what changed nothing, unless it `wasDone` elsewhere.
+ * The decision with the memory of its answer in the same change. A refusal is not committed: nothing
+ * was applied. Nor is what changed nothing, unless it `wasDone` elsewhere.
  */
 export function remembering<Response>(
   outcome: Outcome<Response>,

@@ -20,9 +20,11 @@ async function clusterWith(replicas: readonly number[]) {
   const client = await run(clientOf(cluster));
   await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
   await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));
+  let commands = 0;
   const place = {
     addresses: [...cluster.addresses],
-    clientMachine: () => cluster.clientMachine('operator'),
+    // Machines of one name draw the same request ids.
+    clientMachine: () => cluster.clientMachine(`operator-${commands++}`),
     run,
   };
   const type = (verb: Verb, line: string) => runTyped(place, verb, line);
