@@ -39,6 +39,8 @@ export interface ClientOptions {
 const connectTimeoutMsDefault = 10_000;
 /** A broker that knows nothing of the cluster says so once, and is left for the next only on an answer. */
 const askAgainMs = 250;
+/** So long a broker in touch is looked for where a stale one has answered: two that are silent take that. */
+const searchMs = 3_500;
 
 export class Client implements AsyncDisposable {
   /** Topics, brokers, leaders, replicas, voters, features, events. */
@@ -74,10 +76,14 @@ export class Client implements AsyncDisposable {
     const soonMs = (): number => Math.min(deadlineMs, machine.clock.now() + askAgainMs);
     while (!(await metadata.reached(isOver, soonMs(), signal)) && machine.clock.now() < deadlineMs)
       metadata.suspect();
-    if (isConnected()) return;
-    const { hasCertificate = false } = machine;
-    const brokers = options.brokers.join(', ');
-    throw notConnected(metadata, { brokers, connectTimeoutMs, hasCertificate });
+    if (!isConnected()) {
+      const { hasCertificate = false } = machine;
+      const brokers = options.brokers.join(', ');
+      throw notConnected(metadata, { brokers, connectTimeoutMs, hasCertificate });
+    }
+    // Keys would be placed by the partitions that a topic had when that broker was cut off.
+    const searchEndMs = Math.min(deadlineMs, machine.clock.now() + searchMs);
+    await metadata.reached(() => !metadata.isSearching, searchEndMs, signal);
   }
 
   /** While no broker answers: why the last one did not. The client goes on trying. */

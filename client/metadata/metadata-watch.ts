@@ -3,7 +3,7 @@
  *
  * The stream is resumed by revision and moves to another broker when it breaks, when the broker says
  * that it is stale, and when the broker does not answer: a client that is in trouble asks again on the
- * stream (`suspect`), and an answer is due within `answerMs`, later after failures and on a slow link. While nobody
+ * stream (`suspect`), and an answer is due within a second, later after failures and on a slow link. While nobody
  * is in trouble nothing is sent. Invariant: the view never goes back, whichever broker it comes from (rule B6.9).
  */
 import {
@@ -18,17 +18,13 @@ import { drawBackoff } from '../connection/backoff.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { isDenial } from '../connection/failure.ts';
 import { ended } from '../connection/waiting.ts';
+import { AnswerPatience } from './answer-patience.ts';
 import { BrokerRotation } from './broker-rotation.ts';
 import { applyUpdate, type ClusterView, emptyView } from './cluster-view.ts';
+import { StaleMoves } from './stale-moves.ts';
 
-/** An answer on the stream is due within this. */
-const answerMs = 1_000;
-/** After failures so many times as long: a handshake and all metadata take time from far away. */
-const patienceMax = 8;
-/** So long a slow answer speaks of the link: one that a cut held up is not to delay every later failover. */
-const slowForMs = 30_000;
-/** A broker that says that it is stale is left, but not more often than this: all may be. */
-const staleMoveMs = 1_000;
+/** A stale broker has no news, and says only once that it is stale: one that was not left is asked again. */
+const staleStayMs = 5_000;
 const backoff = { minMs: 20, maxMs: 1_000 };
 
 export interface MetadataWatchOptions {
@@ -55,11 +51,8 @@ export class MetadataWatch {
   #answerTimer: Timer | undefined;
   #retryTimer: Timer | undefined;
   #failures = 0;
-  /** The last question, and how long its answer was given. */
-  #asked = { atMs: 0, dueMs: 0 };
-  /** What each slow answer asks for, and until when: a lesser one does not prolong a greater. */
-  #slow: { readonly dueMs: number; readonly untilMs: number }[] = [];
-  #movedForStaleMs = Number.NEGATIVE_INFINITY;
+  readonly #patience = new AnswerPatience();
+  readonly #staleMoves = new StaleMoves();
   #lastError: HighwaterError | undefined;
   #lastHeard: string | undefined;
   /** The broker that was tried last, if it has refused the credentials. */
@@ -81,6 +74,11 @@ export class MetadataWatch {
   /** The latest that is known. */
   get view(): ClusterView {
     return this.#view;
+  }
+
+  /** Whether a broker that was not asked yet may know much more than the view. */
+  get isSearching(): boolean {
+    return this.#staleMoves.isSearching;
   }
 
   /** Why the last attempt to follow a broker failed. */
@@ -156,6 +154,7 @@ export class MetadataWatch {
   #connect(): void {
     if (this.#isClosed) return;
     const address = this.#rotation.next();
+    this.#staleMoves.tried(address);
     const channel = this.#options.channels.to(address, 'control');
     const open: OpenStream = { address, channel, stream: undefined, parts: [] };
     this.#open = open;
@@ -179,28 +178,10 @@ export class MetadataWatch {
   #awaitAnswer(open: OpenStream): void {
     const { clock } = this.#options.machine;
     this.#answerTimer?.cancel();
-    const atMs = clock.now();
-    const wantedMs = Math.max(answerMs * (1 + this.#failures), this.#slowDueMs(atMs));
-    this.#asked = { atMs, dueMs: Math.min(wantedMs, answerMs * patienceMax) };
-    this.#answerTimer = clock.after(this.#asked.dueMs, () => {
+    this.#answerTimer = clock.after(this.#patience.asked(clock.now(), this.#failures), () => {
       this.#answerTimer = undefined;
       this.#leave(open, new HighwaterError('CONNECTION_LOST', `${open.address} does not answer`));
     });
-  }
-
-  #slowDueMs(nowMs: number): number {
-    this.#slow = this.#slow.filter(({ untilMs }) => nowMs < untilMs);
-    return Math.max(0, ...this.#slow.map(({ dueMs }) => dueMs));
-  }
-
-  /** A prompt answer takes nothing back: it may be news that was on its way before the question. */
-  #noteAnswer(): void {
-    const nowMs = this.#options.machine.clock.now();
-    const tookMs = nowMs - this.#asked.atMs;
-    // The timer is overdue as well: this process stood still, which says nothing of the link.
-    if (tookMs > this.#asked.dueMs) return;
-    const dueMs = 2 * tookMs;
-    if (dueMs > answerMs) this.#slow.push({ dueMs, untilMs: nowMs + slowForMs });
   }
 
   #onPart(open: OpenStream, part: MetadataUpdate): void {
@@ -216,7 +197,7 @@ export class MetadataWatch {
   }
 
   #onUpdate(open: OpenStream, update: MetadataUpdate): void {
-    if (this.#answerTimer !== undefined) this.#noteAnswer();
+    if (this.#answerTimer !== undefined) this.#patience.answered(this.#options.machine.clock.now());
     this.#answerTimer?.cancel();
     this.#answerTimer = undefined;
     const known = this.#view.clusterId;
@@ -233,11 +214,13 @@ export class MetadataWatch {
     }
     this.#failures = 0;
     this.#lastHeard = open.address;
-    const before = this.#view;
+    const { view: before, isSearching } = this;
     this.#view = applyUpdate(before, update);
     this.#options.channels.expect(this.#view);
     if (this.#view.brokers !== before.brokers) this.#learnBrokers();
-    if (this.#view !== before) for (const listener of [...this.#listeners]) listener();
+    this.#staleMoves.heard(update.stale, this.#rotation.addresses);
+    if (this.#view !== before || isSearching)
+      for (const listener of [...this.#listeners]) listener();
     if (update.stale) this.#leaveStale(open);
   }
 
@@ -254,12 +237,17 @@ export class MetadataWatch {
   }
 
   #leaveStale(open: OpenStream): void {
-    const now = this.#options.machine.clock.now();
-    if (now - this.#movedForStaleMs < staleMoveMs || this.#open !== open) return;
-    this.#movedForStaleMs = now;
+    const { clock } = this.#options.machine;
+    if (this.#open !== open) return;
+    if (!this.#staleMoves.moves(clock.now())) return this.#later(staleStayMs, () => this.suspect());
     this.#open = undefined;
     open.stream?.cancel();
     this.#connect();
+  }
+
+  #later(waitMs: number, retry: () => void): void {
+    this.#retryTimer?.cancel();
+    this.#retryTimer = this.#options.machine.clock.after(waitMs, retry);
   }
 
   #leave(open: OpenStream, error: HighwaterError): void {
@@ -279,9 +267,8 @@ export class MetadataWatch {
     this.#failures++;
     // Every broker is tried once before any pause: the first that lives answers at once.
     const rounds = Math.floor(this.#failures / this.#rotation.addresses.length);
-    const { clock, random } = this.#options.machine;
-    const waitMs = rounds === 0 ? 0 : drawBackoff(random, rounds, backoff);
-    this.#retryTimer = clock.after(waitMs, () => this.#connect());
+    const waitMs = rounds === 0 ? 0 : drawBackoff(this.#options.machine.random, rounds, backoff);
+    this.#later(waitMs, () => this.#connect());
     if (!isRefused || this.#lastHeard !== undefined) return;
     this.#firstDenials.set(open.address, error);
     for (const listener of [...this.#listeners]) listener();
