@@ -96,7 +96,11 @@ function tellFailure(caught: unknown, { verb, words, host, output }: Typed): num
   output.note(`highwater ${verb.name}: ${error.message} [${error.code}]`);
   if (error.code === 'INTERNAL' && caught instanceof Error) output.note(caught.stack ?? '');
   if (error.code === 'CONTROLLER_NOT_AVAILABLE') {
-    output.note('No controller is active: that takes a majority of the voters.');
+    output.note(
+      error.facts['unregistered'] === undefined
+        ? 'No controller is active: that takes a majority of the voters.'
+        : 'It reaches no active controller, which takes a majority of the voters, or it is refused: see /readyz and the log of that node.',
+    );
     return exitCodes.unreachable;
   }
   if (error.code !== 'CONNECTION_LOST') return exitCodes.failed;

@@ -17,7 +17,7 @@ export function notConnected(watch: MetadataWatch, attempt: Attempt): HighwaterE
     return new HighwaterError(
       'CONTROLLER_NOT_AVAILABLE',
       `${lastHeard} answered, but no controller has registered it since its start`,
-      { outcome: 'not-written' },
+      { outcome: 'not-written', facts: { unregistered: lastHeard } },
     );
   if (firstDenial === undefined) return noneAnswered(watch.lastError, attempt);
   const { address, error: cause } = firstDenial;

@@ -1,7 +1,10 @@
 /** A broker has started anew, and no controller has told it anything since. */
 import { expect, it } from 'vitest';
+import { clusterDescribeVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
 import { openClient } from '../../../client/client.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
 import { rejection } from '../../client/support/rejection.ts';
+import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('it does not describe a cluster in which no partition is offline', async () => {
@@ -28,4 +31,19 @@ it('a new client does not stay with such brokers where another one knows the clu
   );
   const ends = await world.time.complete(Promise.allSettled(opening), 60_000);
   expect(ends.filter(({ status }) => status === 'rejected')).toEqual([]);
+});
+
+it('a verb does not conclude from it that no controller is active', async () => {
+  const { world, cluster } = await runningCluster(['controller', 'broker'], 2_000);
+  cluster.node(2)?.kill();
+  world.network.cutBoth(nodeId(1), nodeId(2));
+  cluster.node(2)?.start();
+  const place = {
+    addresses: [...cluster.addresses],
+    clientMachine: () => cluster.clientMachine('operator'),
+    run: <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000),
+  };
+  const { err } = await runTyped(place, clusterDescribeVerb, '');
+  expect(err).not.toContain('No controller is active');
+  expect(err).toContain('/readyz');
 });
