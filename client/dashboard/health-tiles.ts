@@ -35,6 +35,31 @@ export class HealthTiles {
 
   update(): void {
     const { cluster, rates } = this.#state;
+    if (cluster.revision === 0) this.#showUnknown();
+    else this.#showPartitions();
+    const { controller, term, isStale } = cluster;
+    this.#controller.set(
+      controller === null ? 'none' : `node ${controller}`,
+      isStale ? 'out of touch, may be old' : `term ${term}, revision ${count(cluster.revision)}`,
+      controller === null || isStale ? 'warn' : 'good',
+    );
+    const sample = rates.samples.at(-1);
+    this.#writes.set(
+      `${bytes(sample?.writtenBytesPerSecond ?? 0)}/s`,
+      `${short(sample?.writtenRecordsPerSecond ?? 0)} records/s`,
+      'good',
+    );
+    this.#latency.set(milliseconds(sample?.p99Ms), `median ${milliseconds(sample?.p50Ms)}`, 'good');
+  }
+
+  /** Counted from no metadata, all figures would be those of a healthy cluster. */
+  #showUnknown(): void {
+    for (const tile of [this.#partitions, this.#leaderless, this.#below, this.#under])
+      tile.set('–', 'not known', this.#state.cluster.isStale ? 'warn' : 'good');
+  }
+
+  #showPartitions(): void {
+    const { cluster } = this.#state;
     const health = countHealth(cluster);
     this.#partitions.set(
       count(cluster.ordered.length),
@@ -61,19 +86,6 @@ export class HealthTiles {
       under > 0 ? 'in-sync set not full' : orLed('in-sync sets are full'),
       tone(under, 'warn'),
     );
-    const { controller, term, isStale } = cluster;
-    this.#controller.set(
-      controller === null ? 'none' : `node ${controller}`,
-      isStale ? 'out of touch, may be old' : `term ${term}, revision ${count(cluster.revision)}`,
-      controller === null || isStale ? 'warn' : 'good',
-    );
-    const sample = rates.samples.at(-1);
-    this.#writes.set(
-      `${bytes(sample?.writtenBytesPerSecond ?? 0)}/s`,
-      `${short(sample?.writtenRecordsPerSecond ?? 0)} records/s`,
-      'good',
-    );
-    this.#latency.set(milliseconds(sample?.p99Ms), `median ${milliseconds(sample?.p50Ms)}`, 'good');
   }
 }
 

@@ -25,17 +25,35 @@ const state: StateMessage = {
   })),
 };
 
-it.skipIf(browserPath === undefined)('a node that is not ready is not said to serve', async () => {
-  await using cluster = await startCluster({ nodes: 1 });
+/** The page of a node whose stream tells this. */
+async function pageOf(cluster: { readonly dashboards: readonly string[] }, told: StateMessage) {
   const browser = await launch();
   onTestFinished(() => browser.close());
   const url = cluster.dashboards[0] ?? '';
   const { page } = await openPage(browser, 'about:blank', { width: 1440, height: 1000 });
   await page.route('**/api/live', (route) =>
-    route.fulfill({ body: `data: ${JSON.stringify({ ...state, wallMs: Date.now() })}\n\n` }),
+    route.fulfill({ body: `data: ${JSON.stringify({ ...told, wallMs: Date.now() })}\n\n` }),
   );
   await page.goto(url);
+  return page;
+}
+
+it.skipIf(browserPath === undefined)('a node that is not ready is not said to serve', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  const page = await pageOf(cluster, state);
   const pills = page.locator('.card .pill');
   await pills.first().waitFor();
   expect(await pills.allTextContents()).toEqual(['serves', 'not ready']);
 });
+
+it.skipIf(browserPath === undefined)(
+  'a node without metadata calls no partition well',
+  async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const untold = { ...state, revision: 0, isStale: true, controller: null, nodes: [] };
+    const page = await pageOf(cluster, untold);
+    await page.getByText('out of touch, may be old').waitFor();
+    const notes = await page.locator('.tile-note').allTextContents();
+    expect(notes.slice(0, 4)).toEqual(Array(4).fill('not known'));
+  },
+);
