@@ -13,6 +13,7 @@ import type { NodeParts } from './running-node.ts';
 export interface NodeMetricsSource {
   readonly nodeId: NodeId;
   readonly clock: Clock;
+  /** Undefined until the node has met its cluster: it has nothing then, or a snapshot of any age. */
   image(): MetadataImage | undefined;
   /** Calls back with each image from when replicas are hosted: what a start reads is history. */
   followImages(callback: (image: MetadataImage) => void): void;
@@ -48,7 +49,10 @@ export function metricsSource(
   return {
     nodeId,
     clock,
-    image: () => broker?.image ?? controller?.image,
+    image() {
+      if (broker !== undefined) return broker.table && broker.image;
+      return readiness.isReady ? controller?.image : undefined;
+    },
     followImages(callback) {
       const tell = (): void => {
         if (broker?.table !== undefined) callback(broker.image);

@@ -1,6 +1,8 @@
 /** The metrics of a node: read from its parts when they are asked for, so that they cost nothing before. */
-import { partitionsOn } from '../../proto/metadata/image.ts';
+
+import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { watchLoop } from '../metrics/loop-delay.ts';
 import { MetricsRegistry } from '../metrics/registry.ts';
@@ -109,33 +111,43 @@ function loopDelay(): () => number {
   return measured;
 }
 
+/** Without a sample while the metadata is not known: 0 would say that all is well. */
 function addPartitionGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
-  const count = (matches: (health: PartitionHealth) => boolean): number => {
+  const gauge = (name: string, meaning: string, read: (image: MetadataImage) => number): void =>
+    registry.gauge(name, meaning, () => {
+      const image = source.image();
+      return image === undefined ? [] : read(image);
+    });
+  const count = (matches: (health: PartitionHealth) => boolean) => (image: MetadataImage) => {
     let found = 0;
-    for (const health of healthOf(source)) if (matches(health)) found++;
+    for (const health of healthOf(image, source.nodeId)) if (matches(health)) found++;
     return found;
   };
-  registry.gauge('highwater_partitions_led', 'Partitions that this node leads.', () =>
+  gauge(
+    'highwater_partitions_led',
+    'Partitions that this node leads.',
     count((one) => one.isLed),
   );
-  registry.gauge('highwater_partitions_hosted', 'Partitions with a replica here.', () =>
+  gauge(
+    'highwater_partitions_hosted',
+    'Partitions with a replica here.',
     count(() => true),
   );
   // Not of those here alone: every node that has a replica may be down.
-  registry.gauge(
+  gauge(
     'highwater_partitions_offline',
-    'Partitions of the whole cluster without a leader.',
-    () => source.image()?.leaderlessCount ?? 0,
+    'Partitions of the whole cluster without a leader. Like all counts of partitions from the metadata, absent after a start until the node has met its cluster.',
+    (image) => image.leaderlessCount,
   );
-  registry.gauge(
+  gauge(
     'highwater_partitions_under_replicated',
     'Partitions led here with fewer replicas in sync than they have while nothing moves.',
-    () => count((one) => one.isLed && one.isUnderReplicated),
+    count((one) => one.isLed && one.isUnderReplicated),
   );
-  registry.gauge(
+  gauge(
     'highwater_partitions_under_min_isr',
     'Partitions led here below min.insync.replicas: acks=all is refused.',
-    () => count((one) => one.isLed && one.isUnderMin),
+    count((one) => one.isLed && one.isUnderMin),
   );
 }
 
@@ -145,11 +157,8 @@ interface PartitionHealth {
   readonly isUnderMin: boolean;
 }
 
-function* healthOf(source: NodeMetricsSource): IterableIterator<PartitionHealth> {
-  const { nodeId } = source;
-  const present = source.image();
-  if (present === undefined) return;
-  for (const { topic, partition } of partitionsOn(present, nodeId)) {
+function* healthOf(image: MetadataImage, nodeId: NodeId): IterableIterator<PartitionHealth> {
+  for (const { topic, partition } of partitionsOn(image, nodeId)) {
     const { leader, isr } = partition;
     yield {
       isLed: leader === nodeId,

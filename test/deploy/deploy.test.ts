@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { sourceOfNewNode } from '../../broker/main/metrics-source.ts';
 import { nodeMetrics } from '../../broker/main/node-metrics.ts';
+import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
@@ -41,7 +42,8 @@ describe('the Grafana files', () => {
 });
 
 it('no alert takes it for a fault that there are no followers yet, or no certificates', async () => {
-  const ofNewNode = sourceOfNewNode(nodeId(1), nodeClock);
+  // It has met its cluster: that no node has is a fault.
+  const ofNewNode = { ...sourceOfNewNode(nodeId(1), nodeClock), image: () => emptyImage };
   const served = await nodeMetrics(ofNewNode).text();
   const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
   const unfounded = rules.filter((rule) => {

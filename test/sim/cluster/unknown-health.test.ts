@@ -1,0 +1,28 @@
+/** A node has started anew and reaches no quorum: it has no metadata, or an old snapshot. */
+import { expect, it } from 'vitest';
+import { runningCluster } from './calm-cluster.ts';
+import { scraperOf } from './scraper.ts';
+
+const gauges = ['led', 'hosted', 'offline', 'under_replicated', 'under_min_isr'];
+
+it.each([
+  ['a controller', 1, [0, 0, 0, 0, 0]],
+  ['a broker', 3, [1, 1, 0, 0, 0]],
+])('%s has no gauges of partitions until it knows the cluster', async (_, id, known) => {
+  const roles = ['controller', 'controller', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  await world.time.complete(client.admin.createTopic({ name: 't', partitions: 1 }), 30_000);
+  const metric = scraperOf(world);
+  const scrape = async () => {
+    await world.time.advance(5_000);
+    const values = [];
+    for (const node of cluster.nodes.filter((one) => one.id === id))
+      for (const name of gauges) values.push(await metric(node, `partitions_${name}`));
+    return values;
+  };
+  for (const node of cluster.nodes) node.kill();
+  for (const one of [1, 3]) cluster.node(one)?.start();
+  expect(await scrape()).toEqual(gauges.map(() => undefined));
+  cluster.node(2)?.start();
+  expect(await scrape()).toEqual(known);
+});
