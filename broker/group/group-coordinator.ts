@@ -75,7 +75,7 @@ export class GroupCoordinator {
     const { nodeId, image, table } = this.#options;
     const topic = groupsTopicOf(image());
     if (topic === undefined)
-      throw new HighwaterError('NOT_COORDINATOR', 'no group was ever used in this cluster');
+      throw new HighwaterError('NOT_COORDINATOR', 'this broker knows of no log of groups yet');
     const partition = partitionNumber(groupPartitionOf(group, topic));
     const replica = table()?.find(topic.topicId, partition);
     if (replica !== undefined) this.#look(replica);

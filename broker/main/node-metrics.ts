@@ -1,5 +1,4 @@
 /** The metrics of a node: read from its parts when they are asked for, so that they cost nothing before. */
-
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
