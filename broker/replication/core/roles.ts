@@ -27,8 +27,9 @@ export function onMetadata(
   const isOlder = before !== undefined && metadata.partitionEpoch < before.partitionEpoch;
   if (isOlder && state.rules.ignoresOlder) return;
   state.metadata = metadata;
-  // Without a leader the set is as it was before the damage was found.
-  if (metadata.leader !== undefined && metadata.isr.includes(state.self)) state.isSuspect = false;
+  // Without a leader the set is as it was before the damage was found, unless this very change lets it in.
+  const isCurrent = metadata.leader !== undefined || before?.isr.includes(state.self) === false;
+  if (isCurrent && metadata.isr.includes(state.self)) state.isSuspect = false;
   const hasNewRole =
     before === undefined ||
     metadata.leaderEpoch > before.leaderEpoch ||
