@@ -1565,7 +1565,8 @@ export const JournalEvent = {
 /** Administration. Any broker takes these and forwards changes to the active controller; a change with
  * a request_id is applied once, and a retry is answered as the first time. The id alone tells a retry, over all
  * callers and methods and for the last 10,000 changes: another change under the same id is answered as done and
- * not applied. Take a UUID for each, or leave it empty. */
+ * not applied. A refusal that is not retriable, a dry run and a change that found nothing to do may be answered as
+ * the first time too, whatever has changed since. Take a UUID for each question, or leave it empty. */
 export const adminService = {
   createTopic: { kind: 'unary', path: '/highwater.v1.AdminService/CreateTopic', request: CreateTopicRequest, response: CreateTopicResponse } satisfies UnaryMethod<CreateTopicRequest, CreateTopicResponse>,
   deleteTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteTopic', request: DeleteTopicRequest, response: DeleteTopicResponse } satisfies UnaryMethod<DeleteTopicRequest, DeleteTopicResponse>,
