@@ -40,6 +40,7 @@ const { values } = toolOptions(usage, {
     'going-back': { type: 'boolean', default: false },
     forgetting: { type: 'boolean', default: false },
     unclean: { type: 'boolean', default: false },
+    delayed: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },
     workers: { type: 'string' },

@@ -62,6 +62,7 @@ export class ClusterFaults {
     for (const from of this.#hosts())
       for (const to of this.#hosts()) this.#cluster.rpc.release(from, to);
     for (const node of nodes) {
+      for (const other of nodes) world.network.setDelay(node.id, other.id, this.#swarm);
       node.slowDown(0);
       node.disk.capacityBytes = roomyBytes;
       node.resume();
@@ -117,7 +118,28 @@ export class ClusterFaults {
         return this.#goBack(node);
       case 'jump-wall':
         return node.jumpWall(this.#upTo(20_000) - 10_000);
+      case 'delay':
+        return this.#delay([[node, other]]);
+      case 'delay-controller':
+        return this.#delayControllers(this.#leader() ?? node);
     }
+  }
+
+  /** It hears late what is asked of it, and its answers come when more has been decided. */
+  #delayControllers(node: SimNode): void {
+    const voters = this.#cluster.nodes.filter((one) => one.isVoter);
+    this.#delay(voters.flatMap((voter) => [[node, voter] as const, [voter, node] as const]));
+  }
+
+  #delay(ways: readonly (readonly [SimNode, SimNode])[]): void {
+    const { latencyMs, jitterMs } = this.#swarm;
+    const set = (ms: number): void => {
+      for (const [from, to] of ways)
+        this.#cluster.world.network.setDelay(from.id, to.id, { latencyMs: ms, jitterMs });
+    };
+    // Mostly long ones: a round trip has to outlast the controller's patience with a move.
+    set(200 + Math.max(this.#upTo(1_300), this.#upTo(1_300)));
+    this.#later(10_000, () => set(latencyMs));
   }
 
   #kill(node: SimNode): void {

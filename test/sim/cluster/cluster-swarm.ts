@@ -24,8 +24,8 @@ export const clusterFaultKinds = [
   'jump-wall',
 ] as const;
 /**
- * With `lose-disks`, which no promise covers, `full-disk` and `cut-off-leader`, which only some seeds have, and those of
- * storage that goes back.
+ * With `lose-disks`, which no promise covers, `full-disk` and `cut-off-leader`, which only some seeds have, those of
+ * storage that goes back, and delays.
  */
 export type ClusterFaultKind =
   | (typeof clusterFaultKinds)[number]
@@ -33,7 +33,9 @@ export type ClusterFaultKind =
   | 'full-disk'
   | 'cut-off-leader'
   | 'lose-cache'
-  | 'old-disk';
+  | 'old-disk'
+  | 'delay'
+  | 'delay-controller';
 
 export interface TopicPlan {
   readonly name: string;
@@ -97,6 +99,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly deletesRecords?: boolean;
   /** Page caches are lost, earlier copies of disks put back, and topics change when they flush. */
   readonly goesBack?: boolean;
+  /** Messages are late and nothing else happens: what was acknowledged at `leader` has to survive too. */
+  readonly isOnlyDelayed?: boolean;
   /** Of every node, by name; no seed draws any. */
   readonly settings?: Readonly<Record<string, string>>;
 }

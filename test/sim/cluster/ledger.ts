@@ -56,6 +56,11 @@ export class Ledger {
     this.#onPromised(record.place, offset, record.acks, record.epoch ?? 0);
   }
 
+  /** Nothing has happened that may cost what only a leader had: every record that was told an offset has to be there. */
+  promiseEveryLevel(): void {
+    this.promised = [...this.records.values()].filter(({ offset }) => offset !== undefined);
+  }
+
   /**
    * Takes back the promises that unclean elections have cost. A replica that was being copied may also lack a record of
    * a key that only a lost one had replaced.

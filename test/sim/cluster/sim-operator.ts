@@ -67,6 +67,7 @@ export class SimOperator {
       return this.#ask('delete records', () =>
         admin?.deleteRecords({ ...target, before: this.#deletable(target) }, limits),
       );
+    if (this.#swarm.isOnlyDelayed === true && this.#random.below(16) > 0) return this.#urge(target);
     if (this.#swarm.moving !== undefined && this.#random.below(5) > 0)
       return this.#move(target, brokers);
     const choice = this.#random.below(6);
@@ -92,6 +93,14 @@ export class SimOperator {
       default:
         return this.#ask('transfer controller', () => admin?.transferController(node, limits));
     }
+  }
+
+  /** Asks for the same successor until that leads, and waits for no end: a move that was taken back is soon asked for again. */
+  async #urge(target: Target): Promise<unknown> {
+    const state = this.#find(target)?.state;
+    const leader = state?.replicas.find((node) => node !== state.leader);
+    if (leader === undefined || state?.successor !== undefined) return undefined;
+    return this.#ask('urge', () => this.#client?.admin.elect(target, { leader, timeoutMs: 100 }));
   }
 
   /** Whatever runs is cancelled or replaced; the replicas stay as many as the faults of this run need. */

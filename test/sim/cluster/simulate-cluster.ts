@@ -10,6 +10,7 @@ import { ClusterClients } from './cluster-clients.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterSwarm, drawClusterSwarm } from './cluster-swarm.ts';
 import { converge, halted } from './convergence.ts';
+import { wasAllPlanned } from './delayed.ts';
 import { auditReplicas } from './final-audit.ts';
 import { forgetAndRecover } from './forgetting.ts';
 import { addLostVoters, loseAndRecoverQuorum } from './lost-quorum.ts';
@@ -28,6 +29,8 @@ export interface ClusterRunOptions {
 
 const formMs = 40_000;
 const safetyMs = 6_000;
+/** A move over slow links takes seconds. */
+const delayedMs = 40_000;
 const uncleanMs = 300_000;
 /** Every fourth seed goes on until nothing moves any more. */
 const calmEvery = 4;
@@ -50,7 +53,7 @@ export async function simulateCluster(
     void faults.run();
     if (swarm.forgetsMs !== undefined) await forgetAndRecover(cluster, swarm.forgetsMs);
     const unclean = swarm.unclean && new UncleanOperator(cluster, swarm.unclean);
-    if (unclean === undefined) await world.time.advance(safetyMs);
+    if (unclean === undefined) await world.time.advance(swarm.isOnlyDelayed ? delayedMs : safetyMs);
     else await world.time.complete(unclean.run(), uncleanMs);
     faults.heal();
     void unclean?.electWhereHalted();
@@ -61,6 +64,7 @@ export async function simulateCluster(
       world.reached.has('log-tail-cut') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, () => unclean === undefined && mayHalt());
+    if (swarm.isOnlyDelayed && wasAllPlanned(world)) clients.ledger.promiseEveryLevel();
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);
   } catch (caught) {

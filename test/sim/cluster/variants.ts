@@ -2,6 +2,7 @@
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { beyondBudget } from './beyond-budget.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
+import { delayedMessages } from './delayed.ts';
 import { deletingRecords } from './deleting.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
@@ -29,6 +30,10 @@ export const variants = {
   unclean: {
     does: 'replicas that are behind are elected uncleanly: only what they lacked may be lost',
     reshape: (swarm, random) => uncleanElections(swarm, random.fork('unclean')),
+  },
+  delayed: {
+    does: 'nothing breaks, but messages are late while leaders move: writes at leader survive too',
+    reshape: (swarm, random) => delayedMessages(swarm, random.fork('delayed')),
   },
 } as const satisfies Record<string, Reshaping>;
 

@@ -1,0 +1,46 @@
+/**
+ * Runs in which nothing breaks, but messages between nodes are late while leaders and replicas are moved all the time.
+ * Sessions outlast every delay, so changes of leaders are planned, and what was acknowledged at `leader` has to
+ * survive them too (rules 6.5, B3.20). Nobody stops: who cannot hand over in time may lose such writes.
+ */
+import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { World } from '../world.ts';
+import type { ClusterSwarm } from './cluster-swarm.ts';
+
+export function delayedMessages(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
+  const controllers = Array<'controller'>(random.below(4) === 0 ? 3 : 1).fill('controller');
+  return {
+    ...swarm,
+    isOnlyDelayed: true,
+    roles: [...controllers, 'broker', 'broker', 'broker'],
+    faults: ['delay', 'delay-controller'],
+    faultEveryMs: 1_000,
+    sessionMs: 10_000,
+    heartbeatMs: 1_000,
+    electionMs: 4_000,
+    topics: swarm.topics.slice(0, 1).map((topic) => ({
+      ...topic,
+      partitions: Math.min(2, topic.partitions),
+      replicationFactor: 2 + random.below(2),
+    })),
+    writers: [
+      { levels: ['leader'], everyMs: 40, valueBytes: 10 },
+      { levels: ['all', 'semi-sync', 'leader'], everyMs: 400, valueBytes: 10 },
+    ],
+    operatorEveryMs: 100,
+    readers: swarm.readers.slice(0, 1).map((from) => (typeof from === 'number' ? 'nearest' : from)),
+    groups: [],
+    churn: undefined,
+    compacted: undefined,
+    voters: undefined,
+    reshaping: undefined,
+  };
+}
+
+/**
+ * Not in about one run of thirty: a sudden delay makes a link silent, the next one is not there in time, and the
+ * session of its broker ends ahead of the lease (rule 6.8). A fence in steps begins as a stop does.
+ */
+export function wasAllPlanned({ reached }: World): boolean {
+  return !reached.has('broker-fenced') && !reached.has('broker-stopping');
+}
