@@ -29,7 +29,7 @@ import { LeavingLogs } from './leaving-logs.ts';
 import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
 import { openReplica, type ReplicaHost } from './open-replica.ts';
 import { brokersDiffer, keyOfHosted, logConfigOf, partitionMetadata } from './partition-facts.ts';
-import { ReplicaRepair } from './replica-repair.ts';
+import { ReplicaRepair, repairedReplica } from './replica-repair.ts';
 
 export interface PartitionTableOptions extends ReplicaHost, Pick<BrokerNewsOptions, 'toldAtOnce'> {
   readonly logs: LogDirectory;
@@ -261,12 +261,13 @@ export class PartitionTable {
       const log = present && logs.get(key);
       if (log === undefined || present === undefined || this.#former.isCutting(key)) continue;
       if (this.find(key.topicId, key.partition) !== undefined) continue;
-      const { topic, partition } = present;
-      const replica = { log, partition, isCompacted: topic.settings.compacts };
+      const replica = repairedReplica(log, present);
       const verdict = this.#repair.judge(replica);
       if (verdict === 'wait') continue;
-      if (verdict === 'cut') this.#cutEnds.note(log);
-      if (verdict === 'cut') await this.#repair.cut(replica);
+      if (verdict === 'cut') {
+        this.#cutEnds.note(log);
+        await this.#repair.cut(replica);
+      }
       const now = verdict === 'cut' ? this.#present(key) : present;
       if (now !== undefined) this.#host(log, now, this.#leaving.wasHeldUp(key) || isStart);
     }
@@ -277,14 +278,13 @@ export class PartitionTable {
     const topic = this.#image?.topics.get(key.topicId);
     const partition = topic?.partitions.get(key.partition);
     const isHere = partition?.replicas.includes(this.#options.nodeId) === true;
-    return topic !== undefined && isHere && !this.#leaving.has(key)
-      ? { topic, partition }
-      : undefined;
+    if (topic === undefined || !isHere || this.#leaving.has(key)) return undefined;
+    return { topic, partition };
   }
 
   #host(log: PartitionLog, { topic, partition }: HostedPartition, isStart: boolean): void {
     log.configure(logConfigOf(topic));
-    this.#repair.hosted({ log, partition, isCompacted: topic.settings.compacts });
+    this.#repair.hosted(repairedReplica(log, { topic, partition }));
     const { streams } = this.#former;
     const driver = openReplica(this.#options, log, { partition, isStart, streams });
     this.#drivers.set(logName(log.key), driver);

@@ -12,6 +12,7 @@
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import { isFromBeforeLoss } from '../../proto/metadata/eligibility.ts';
+import type { HostedPartition } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
@@ -25,6 +26,13 @@ export interface RepairedReplica {
   readonly log: PartitionLog;
   readonly partition: PartitionState;
   readonly isCompacted: boolean;
+}
+
+export function repairedReplica(
+  log: PartitionLog,
+  { topic, partition }: HostedPartition,
+): RepairedReplica {
+  return { log, partition, isCompacted: topic.settings.compacts };
 }
 
 export class ReplicaRepair {
