@@ -53,7 +53,8 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
   };
   const isRegistered = ({ node, start, driver }: SeenReplica): boolean =>
     cluster.node(node)?.starts === start &&
-    !driver.state.isSuspect &&
+    // With a mark of damage it answers as a suspect, in the in-sync set too (rule 6.6).
+    !(driver.state.isSuspect || driver.log.isDamaged) &&
     cluster.image.brokers.get(node)?.brokerEpoch === driver.state.brokerEpoch;
   const leases = new Leases(world);
   const watch = new ReplicaWatch(
