@@ -11,7 +11,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { errorOf } from './failure.ts';
+import { errorOf, watermarkUnknown } from './failure.ts';
 import { type HostedPartitions, noTopicId } from './hosted.ts';
 import { movedWithin } from './moved-within.ts';
 
@@ -45,11 +45,7 @@ export async function deleteRecords(
   const { watermark } = replica;
   if (beforeOffset > watermark) {
     // The leader before it may have acknowledged that much.
-    if (beforeOffset <= role.epochStart)
-      throw new HighwaterError(
-        'OFFSET_NOT_AVAILABLE',
-        'a new leader does not know its watermark yet',
-      );
+    if (beforeOffset <= role.epochStart) throw watermarkUnknown();
     throw new HighwaterError(
       'OFFSET_OUT_OF_RANGE',
       `offset ${beforeOffset}: expected at most the watermark ${watermark}`,

@@ -38,3 +38,8 @@ export function errorOf({ code, message, facts }: Failure): HighwaterError {
   const known = isErrorCode(code) ? code : 'INTERNAL';
   return new HighwaterError(known, message, { facts: Object.fromEntries(facts) });
 }
+
+/** What depends on where the log ends is asked again (rule B1.8). */
+export function watermarkUnknown(): HighwaterError {
+  return new HighwaterError('OFFSET_NOT_AVAILABLE', 'a new leader does not know its watermark yet');
+}

@@ -5,7 +5,6 @@ import {
   type OffsetAnswer,
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
@@ -15,7 +14,7 @@ import { epochAt } from '../log/core/epoch-history.ts';
 import { latestOffset } from '../replication/core/reading.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { shortenedTo } from './failed-parts.ts';
-import { failureFrom, failureOf } from './failure.ts';
+import { failureFrom, failureOf, watermarkUnknown } from './failure.ts';
 import { type HostedPartitions, namingLeader } from './hosted.ts';
 import { type Prover, proverUntil } from './leadership-proof.ts';
 
@@ -97,11 +96,7 @@ async function positionOf(
     // Of a new leader that is no answer: the record may lie where its watermark is not yet.
     if (latest !== undefined) return {};
   }
-  if (latest === undefined)
-    throw new HighwaterError(
-      'OFFSET_NOT_AVAILABLE',
-      'a new leader does not know its watermark yet',
-    );
+  if (latest === undefined) throw watermarkUnknown();
   return { position: place(replica, latest) };
 }
 
