@@ -146,7 +146,7 @@ export class PartitionTable {
       const driver = this.find(topicId, key.partition);
       if (driver === undefined) added.push(key);
       else {
-        if (this.#mustLeave(driver, topic, partition)) {
+        if (this.#mustLeave(driver, { topic, partition })) {
           this.#takeOut(driver);
           added.push(key);
         }
@@ -167,10 +167,10 @@ export class PartitionTable {
   }
 
   /** It is copied anew, or has bad bytes and was hosted only as long as nobody led. */
-  #mustLeave(driver: PartitionDriver, topic: TopicImage, partition: PartitionState): boolean {
-    const isCompacted = topic.settings.compacts;
-    const log = isCompacted || driver.log.isDamaged ? this.#options.logs.get(driver) : undefined;
-    return log !== undefined && this.#repair.judge({ log, partition, isCompacted }) !== 'host';
+  #mustLeave(driver: PartitionDriver, hosted: HostedPartition): boolean {
+    if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return false;
+    const log = this.#options.logs.get(driver);
+    return log !== undefined && this.#repair.judge(repairedReplica(log, hosted)) !== 'host';
   }
 
   /** The replica takes no part until it is opened again. */
