@@ -57,14 +57,13 @@ export class GroupLine {
     this.#parts.metadata.suspect();
   }
 
-  /** The answer of the coordinator to a request that names so many partitions. */
+  /** The answer of the coordinator, whoever that is by then. */
   async call<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     timeoutMs: number,
-    partitions = 0,
   ): Promise<Response> {
-    return (await this.#attempts(method, request, timeoutMs, partitions)).response;
+    return (await this.#attempts(method, request, timeoutMs, 0)).response;
   }
 
   /** For each offset why it was refused, if it was. An earlier attempt, whose answer was lost, may have committed it. */
