@@ -37,8 +37,6 @@ export interface ClientOptions {
 }
 
 const connectTimeoutMsDefault = 10_000;
-/** A broker that knows nothing of the cluster says so once, and is left for the next only on an answer. */
-const askAgainMs = 250;
 /** So long a broker in touch is looked for where a stale one has answered: two that are silent take that. */
 const searchMs = 3_500;
 
@@ -73,9 +71,7 @@ export class Client implements AsyncDisposable {
     const isConnected = (): boolean => metadata.view.brokers.size > 0;
     // One denial is not the end: each node reads its own tokens, and another may know this one already.
     const isOver = (): boolean => isConnected() || metadata.firstDenial?.isOfAll === true;
-    const soonMs = (): number => Math.min(deadlineMs, machine.clock.now() + askAgainMs);
-    while (!(await metadata.reached(isOver, soonMs(), signal)) && machine.clock.now() < deadlineMs)
-      metadata.suspect();
+    await metadata.reached(isOver, deadlineMs, signal);
     if (!isConnected()) {
       const { hasCertificate = false } = machine;
       const brokers = options.brokers.join(', ');

@@ -23,8 +23,6 @@ import { BrokerRotation } from './broker-rotation.ts';
 import { applyUpdate, type ClusterView, emptyView } from './cluster-view.ts';
 import { StaleMoves } from './stale-moves.ts';
 
-/** A stale broker has no news, and says only once that it is stale: one that was not left is asked again. */
-const staleStayMs = 5_000;
 const backoff = { minMs: 20, maxMs: 1_000 };
 
 export interface MetadataWatchOptions {
@@ -218,7 +216,7 @@ export class MetadataWatch {
     this.#view = applyUpdate(before, update);
     this.#options.channels.expect(this.#view);
     if (this.#view.brokers !== before.brokers) this.#learnBrokers();
-    this.#staleMoves.heard(update.stale, this.#rotation.addresses);
+    this.#staleMoves.heard(update.stale, this.#rotation.addresses, this.#view.brokers.size > 0);
     if (this.#view !== before || isSearching)
       for (const listener of [...this.#listeners]) listener();
     if (update.stale) this.#leaveStale(open);
@@ -237,9 +235,10 @@ export class MetadataWatch {
   }
 
   #leaveStale(open: OpenStream): void {
-    const { clock } = this.#options.machine;
     if (this.#open !== open) return;
-    if (!this.#staleMoves.moves(clock.now())) return this.#later(staleStayMs, () => this.suspect());
+    const stayMs = this.#staleMoves.stayMs(this.#options.machine.clock.now());
+    // It has no news, and says only once that it is stale.
+    if (stayMs > 0) return this.#later(stayMs, () => this.suspect());
     this.#open = undefined;
     open.stream?.cancel();
     this.#connect();

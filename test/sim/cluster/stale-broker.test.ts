@@ -43,6 +43,20 @@ it.each([
   expect(new Set(placed)).toEqual(new Set([partition]));
 });
 
+it('a new client searches as well where nobody knew anything at first', async () => {
+  const { time, cluster, run, cutOff, grow, open } = await withTopic();
+  await cutOff([2, 3]);
+  const partition = await grow();
+  cluster.node(2)?.kill();
+  cluster.node(2)?.start();
+  cluster.node(3)?.pause();
+  const opening = open(['host-2:9092', 'host-3:9092']);
+  await time.advance(2_500);
+  cluster.node(3)?.resume();
+  const placed = await run(Promise.all(opening.map((one) => one.then(partitionBy))));
+  expect(new Set(placed)).toEqual(new Set([partition]));
+});
+
 it('a client that has left one of them for another does not stay there', async () => {
   const { time, run, cutOff, grow, open } = await withTopic();
   const clients = await run(Promise.all(open()));
