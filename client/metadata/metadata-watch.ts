@@ -241,6 +241,8 @@ export class MetadataWatch {
     if (stayMs > 0) return this.#later(stayMs, () => this.suspect());
     this.#open = undefined;
     open.stream?.cancel();
+    // It has named no others, but its address may stand for several: a new connection may lead to another.
+    if (this.#view.brokers.size === 0) this.#options.channels.drop(open.channel);
     this.#connect();
   }
 

@@ -33,6 +33,20 @@ it('a new client does not stay with such brokers where another one knows the clu
   expect(ends.filter(({ status }) => status === 'rejected')).toEqual([]);
 });
 
+it('nor where one name stands for them all', async () => {
+  const { world, cluster } = await runningCluster(['controller', 'broker', 'broker'], 2_000);
+  cluster.node(2)?.kill();
+  world.network.cutBoth(nodeId(1), nodeId(2));
+  cluster.node(2)?.start();
+  await world.time.advance(1_000);
+  const machine = cluster.clientMachine('new');
+  const behind = ['host-2:9092', 'host-3:9092'];
+  const connect = (address: string, purpose: string) =>
+    machine.connector.connect(behind.shift() ?? address, purpose);
+  const opening = openClient({ ...machine, connector: { connect } }, { brokers: ['all:9092'] });
+  await expect(world.time.complete(opening, 60_000)).resolves.toBeDefined();
+});
+
 it('a verb does not conclude from it that no controller is active', async () => {
   const { world, cluster } = await runningCluster(['controller', 'broker'], 2_000);
   cluster.node(2)?.kill();
