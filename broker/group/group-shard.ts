@@ -202,15 +202,15 @@ export class GroupShard {
     return picked;
   }
 
-  async delete(group: string): Promise<void> {
+  /** False: there is no such group. */
+  async delete(group: string): Promise<boolean> {
     this.#throwUnlessReady();
     const state = this.#groups.get(group);
-    if (state === undefined)
-      throw new HighwaterError('UNKNOWN_GROUP', `no group ${JSON.stringify(group)}`);
+    if (state === undefined) return this.read(group, () => false);
     const records = recordsOf(decideDelete(state));
     this.#journal.checkTaking();
     this.#tell('group-deleted', state, []);
-    await this.#committed(group, records);
+    return this.#committed(group, records).then(() => true);
   }
 
   /** A spread may write every member anew: those who come and go in a crowd share one. */

@@ -86,7 +86,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   });
   registry.unary(groupService.deleteGroup, async ({ group }, context) => {
     allowed(context, 'consume', group);
-    await coordinator.shardOf(group).delete(group);
+    if (!(await coordinator.shardOf(group).delete(group))) throw unknownGroup(group);
     return {};
   });
 }
@@ -206,9 +206,12 @@ async function describeGroup(
     const facts = lagFacts(state, image());
     return { state: phaseOf(state), generation, assignor, members, facts };
   });
-  if (described === undefined)
-    throw new HighwaterError('UNKNOWN_GROUP', `no group ${JSON.stringify(group)}`);
+  if (described === undefined) throw unknownGroup(group);
   const { facts, ...rest } = described;
   const lags = await lagsOf(facts, image(), find, clock.wall());
   return { group, ...rest, lags };
+}
+
+function unknownGroup(group: string): HighwaterError {
+  return new HighwaterError('UNKNOWN_GROUP', `no group ${JSON.stringify(group)}`);
 }
