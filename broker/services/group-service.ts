@@ -24,6 +24,7 @@ import type { GroupCoordinator } from '../group/group-coordinator.ts';
 import { keyNamed, keysNamed, lagFacts, lagsOf } from '../group/group-lag.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { checkClientName } from './client-name.ts';
+import { DoneRequests } from './done-requests.ts';
 import { failureOf } from './failure.ts';
 import { groupPage } from './group-page.ts';
 import { MemberStream, topicPartitionsOf } from './member-stream.ts';
@@ -44,6 +45,7 @@ export interface GroupServiceOptions {
 /** Registers every method of the group service. */
 export function registerGroups(registry: RpcRegistry, options: GroupServiceOptions): void {
   const { coordinator, authorizer } = options;
+  const done = new DoneRequests();
   const allowed = (context: RpcCallContext, operation: Operation, group: string): void => {
     const principal = authorizer.principalOf(context);
     checkClientName('group name', group, 1);
@@ -61,7 +63,11 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   registry.unary(groupService.commitOffsets, async (request, context) => {
     allowed(context, 'consume', request.group);
     await knowsPlaces(options, request, context);
-    return commitOffsets(options, request);
+    if (done.has(request))
+      return { results: request.offsets.map(({ topicId, partition }) => ({ topicId, partition })) };
+    const response = await commitOffsets(options, request);
+    if (response.results.every(({ failure }) => failure === undefined)) done.add(request);
+    return response;
   });
   registry.unary(groupService.fetchOffsets, async (request, context) => {
     allowed(context, 'read', request.group);
@@ -84,9 +90,13 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
     allowed(context, 'read', group);
     return describeGroup(options, group);
   });
-  registry.unary(groupService.deleteGroup, async ({ group }, context) => {
+  registry.unary(groupService.deleteGroup, async (request, context) => {
+    const { group } = request;
     allowed(context, 'consume', group);
-    if (!(await coordinator.shardOf(group).delete(group))) throw unknownGroup(group);
+    if (done.has(request)) return {};
+    const wasThere = await coordinator.shardOf(group).delete(group);
+    done.add(request);
+    if (!wasThere) throw unknownGroup(group);
     return {};
   });
 }

@@ -113,9 +113,10 @@ export class GroupAdmin {
 
   /** Deletes a group without members, with its offsets. */
   async delete(group: string, limits: CallLimits = {}): Promise<void> {
+    const request = { group, requestId: this.#parts.calls.requestId() };
     try {
       await this.#call(group, limits, (line, ms) =>
-        line.call(groupService.deleteGroup, { group }, ms),
+        line.call(groupService.deleteGroup, request, ms),
       );
     } catch (caught) {
       const { code, mayHaveBeenApplied } = HighwaterError.from(caught);

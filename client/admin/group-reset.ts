@@ -78,7 +78,7 @@ export async function resetGroup(
       note: commitNote(beganWith),
     }));
     const refusals = await line.commit(
-      { group, member: '', generation: 0, offsets: commits },
+      { group, member: '', generation: 0, offsets: commits, requestId: parts.calls.requestId() },
       deadlineMs - clock.now(),
     );
     const refusal = refusals.find((one) => one !== undefined);

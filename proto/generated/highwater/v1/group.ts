@@ -404,6 +404,9 @@ export interface CommitOffsetsRequest {
   readonly member: string;
   readonly generation: number;
   readonly offsets: readonly OffsetCommit[];
+  /** For a commit from outside the group: a UUID that all its attempts share. Once one of them was taken whole, this
+   * broker answers the others as done and applies none, for its last 10,000 ids: a late one undoes nothing. */
+  readonly requestId?: string | undefined;
 }
 
 export const CommitOffsetsRequest = {
@@ -412,6 +415,7 @@ export const CommitOffsetsRequest = {
     if (message.member.length > 0) writer.uint32(18).string(message.member);
     if (message.generation !== 0) writeWhole(writer.uint32(24), 'uint64', message.generation);
     for (const item of message.offsets) OffsetCommit.write(item, writer.uint32(34).fork()).ldelim();
+    if (message.requestId !== undefined) writer.uint32(42).string(message.requestId);
     return writer;
   },
   encode(message: CommitOffsetsRequest): readonly Uint8Array[] {
@@ -422,6 +426,7 @@ export const CommitOffsetsRequest = {
     let member_: string = '';
     let generation_: number = 0;
     const offsets_: OffsetCommit[] = [];
+    let requestId_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -429,11 +434,12 @@ export const CommitOffsetsRequest = {
         case 18: member_ = counted(reader.string()); break;
         case 24: generation_ = whole(reader, 'uint64', 'generation'); break;
         case 34: bounded(offsets_.length, 'offsets', 100000); offsets_.push(OffsetCommit.read(reader, nested(reader))); break;
+        case 42: requestId_ = counted(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { group: group_, member: member_, generation: generation_, offsets: offsets_ };
+    return { group: group_, member: member_, generation: generation_, offsets: offsets_, requestId: requestId_ };
   },
   decode(bytes: Uint8Array): CommitOffsetsRequest {
     return guarded('CommitOffsetsRequest', bytes, (reader) => CommitOffsetsRequest.read(reader, reader.len));
@@ -919,11 +925,14 @@ export const GroupLag = {
 
 export interface DeleteGroupRequest {
   readonly group: string;
+  /** As that of a commit. Once an attempt has deleted the group or found none, the others are answered as done. */
+  readonly requestId?: string | undefined;
 }
 
 export const DeleteGroupRequest = {
   write(message: DeleteGroupRequest, writer: Writer): Writer {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
+    if (message.requestId !== undefined) writer.uint32(18).string(message.requestId);
     return writer;
   },
   encode(message: DeleteGroupRequest): readonly Uint8Array[] {
@@ -931,15 +940,17 @@ export const DeleteGroupRequest = {
   },
   read(reader: Reader, end: number): DeleteGroupRequest {
     let group_: string = '';
+    let requestId_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: group_ = counted(reader.string()); break;
+        case 18: requestId_ = counted(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { group: group_ };
+    return { group: group_, requestId: requestId_ };
   },
   decode(bytes: Uint8Array): DeleteGroupRequest {
     return guarded('DeleteGroupRequest', bytes, (reader) => DeleteGroupRequest.read(reader, reader.len));
