@@ -18,7 +18,7 @@ export function describeCluster(
   // Counted from nothing, all figures would be those of a healthy cluster.
   if (image.clusterId === undefined) {
     const text = 'no controller has registered this broker since its start';
-    throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', text);
+    throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', text, { facts: { unregistered: 'true' } });
   }
   return {
     clusterId: image.clusterId,

@@ -14,7 +14,10 @@ it('it does not describe a cluster in which no partition is offline', async () =
   for (const node of cluster.nodes) node.kill();
   cluster.node(2)?.start();
   const refusal = await run(rejection(client.admin.describeCluster({ timeoutMs: 3_000 })));
-  expect(refusal).toMatchObject({ code: 'CONTROLLER_NOT_AVAILABLE' });
+  expect(refusal).toMatchObject({
+    code: 'CONTROLLER_NOT_AVAILABLE',
+    facts: { unregistered: 'true' },
+  });
   cluster.node(1)?.start();
   expect(await run(client.admin.describeCluster())).toMatchObject({ partitions: 1 });
 });
