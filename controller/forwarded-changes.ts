@@ -12,12 +12,12 @@ import { type Revision, revision } from '../proto/model/offset.ts';
 import type { UnaryMethod } from '../proto/ports/rpc.ts';
 import { decided, type Outcome } from './cluster/core/decision.ts';
 import { rememberedAnswer, remembering } from './cluster/core/requests.ts';
+import type { Decision } from './decision-queue.ts';
 import type { UnappliedRequests } from './unapplied-requests.ts';
 
 /** One change by its path: how it is read, decided and answered. */
 export interface ForwardedChange {
-  requestIdOf(request: Buffer): string;
-  decide(image: MetadataImage, request: Buffer): Outcome<Answer>;
+  read(request: Buffer): { readonly requestId: string; readonly decide: Decision<Answer> };
   /** The answer with the revision at which it was committed. */
   stamp(answer: Answer, committed: Revision): Buffer;
 }
@@ -44,23 +44,24 @@ export function forwarded<
     Buffer.concat(
       method.response.encode({ ...answer(response), revision: revision(0) } as Response),
     );
+  const decideOnce = (image: MetadataImage, request: Request): Outcome<Answer> => {
+    const before = rememberedAnswer(image, request.requestId);
+    if (before !== undefined) return decided({ bytes: before.answer, revision: before.revision });
+    const outcome = decide(image, request);
+    if (outcome.kind === 'refused') return outcome;
+    const made = encode(outcome.response);
+    return remembering(
+      { ...outcome, response: { bytes: made, revision: undefined } },
+      request.requestId,
+      made,
+    );
+  };
   return [
     method.path,
     {
-      requestIdOf: (bytes) => method.request.decode(bytes).requestId,
-      decide(image, bytes) {
+      read(bytes) {
         const request = method.request.decode(bytes);
-        const before = rememberedAnswer(image, request.requestId);
-        if (before !== undefined)
-          return decided({ bytes: before.answer, revision: before.revision });
-        const outcome = decide(image, request);
-        if (outcome.kind === 'refused') return outcome;
-        const made = encode(outcome.response);
-        return remembering(
-          { ...outcome, response: { bytes: made, revision: undefined } },
-          request.requestId,
-          made,
-        );
+        return { requestId: request.requestId, decide: (image) => decideOnce(image, request) };
       },
       stamp(given, committed) {
         const response = method.response.decode(Buffer.from(given.bytes));
@@ -86,9 +87,7 @@ export async function decideForwarded(
       { facts: { path: message.path } },
     );
   }
-  const requestId = change.requestIdOf(message.request);
-  const committed = await requests.decide(requestId, message, (image) =>
-    change.decide(image, message.request),
-  );
+  const { requestId, decide } = change.read(message.request);
+  const committed = await requests.decide(requestId, message, decide);
   return { response: change.stamp(committed.response, committed.revision) };
 }
