@@ -184,10 +184,7 @@ export class GroupShard {
   }
 
   /** What `pick` takes from a group as it is here, told once all of it is committed. */
-  async read<Picked>(
-    group: string,
-    pick: (state: GroupState | undefined) => Picked,
-  ): Promise<Picked> {
+  async read<Picked>(group: string, pick: (state?: GroupState) => Picked): Promise<Picked> {
     this.#throwUnlessReady();
     const picked = pick(this.#groups.get(group));
     await this.#committed(group, []);
@@ -202,15 +199,16 @@ export class GroupShard {
     return picked;
   }
 
-  /** False: there is no such group. */
+  /** False: there is no such group. That, and a refusal, is told like all that is read. */
   async delete(group: string): Promise<boolean> {
     this.#throwUnlessReady();
     const state = this.#groups.get(group);
     if (state === undefined) return this.read(group, () => false);
-    const records = recordsOf(decideDelete(state));
+    const decision = decideDelete(state);
+    if (decision.kind === 'refused') throw await this.read(group, () => errorOf(decision));
     this.#journal.checkTaking();
     this.#tell('group-deleted', state, []);
-    return this.#committed(group, records).then(() => true);
+    return this.#committed(group, decision.records).then(() => true);
   }
 
   /** A spread may write every member anew: those who come and go in a crowd share one. */
