@@ -109,7 +109,10 @@ async function knowsPlaces(
 ): Promise<void> {
   const isKnown = (one: OffsetCommit): boolean =>
     absenceOf(image(), keyNamed(image(), one)) === undefined;
-  if (member === '' && !offsets.every(isKnown)) await caughtUp(deadlineMs, signal);
+  if (member !== '' || offsets.every(isKnown)) return;
+  await caughtUp(deadlineMs, signal);
+  // Who has given up meanwhile may have committed something else since.
+  signal.throwIfAborted();
 }
 
 /** Why there is no such partition; undefined: there is. */

@@ -5,8 +5,8 @@ import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
-import { revision } from '../../../proto/model/offset.ts';
+import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../../proto/ports/rpc.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -59,4 +59,32 @@ it.each<[string, UnaryMethod<never, unknown>, unknown]>([
   const before = time.pendingCount;
   await giveUp(method, request as never, 100);
   expect(time.pendingCount - before).toBeLessThan(50);
+});
+
+it('a commit that was given up while its topic was asked about does not take back the next', async () => {
+  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const { time, network } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
+  await run(client.admin.createTopic({ name: 't', partitions: 1 }));
+  await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
+  const channel = cluster.clientMachine('own').connector.connect('host-2:9092', 'control');
+  const commitAt = (at: number, topics: string[], signal: AbortSignal) => {
+    const position = { offset: offset(at), leaderEpoch: leaderEpoch(1) };
+    const offsets = topics.map((topic) => ({ ...place, topic, position }));
+    return channel.unary(
+      groupService.commitOffsets,
+      { ...commit, offsets },
+      { deadlineMs: 9_000, signal },
+    );
+  };
+  network.cut(nodeId(2), nodeId(1));
+  const patience = new AbortController();
+  const givenUp = Promise.allSettled([commitAt(1, ['t', 'unknown'], patience.signal)]);
+  await time.advance(100);
+  patience.abort();
+  await run(givenUp);
+  await run(commitAt(2, ['t'], new AbortController().signal));
+  network.healAll();
+  await time.advance(1_000);
+  expect((await run(client.groups.describe('g'))).partitions).toMatchObject([{ committed: 2n }]);
 });
