@@ -8,7 +8,7 @@ import type {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { errorOf, watermarkUnknown } from './failure.ts';
@@ -55,16 +55,19 @@ export async function deleteRecords(
   const logStartOffset = await replica.deleteRecords(beforeOffset);
   for (;;) {
     signal?.throwIfAborted();
-    const missing = whoMayHave(replica, role.epoch, beforeOffset);
-    if (missing.length === 0) return { logStartOffset };
+    const starts = startsOfSuccessors(replica, role.epoch);
+    const missing = [...starts].filter(([, start]) => start < beforeOffset).map(([node]) => node);
+    // Another deletion may have gone further here, and not there.
+    if (missing.length === 0)
+      return { logStartOffset: offset(Math.min(logStartOffset, ...starts.values())) };
     const leftMs = giveUpMs - clock.now();
     if (leftMs <= 0) throw notEverywhere(beforeOffset, missing);
     await movedWithin(replica, clock, Math.min(leftMs, lookMs));
   }
 }
 
-/** Who may be elected next and is not known to have deleted what lies below an offset. */
-function whoMayHave(replica: PartitionDriver, epoch: LeaderEpoch, below: Offset): NodeId[] {
+/** Who may be elected next, and up to where each is known to have deleted. */
+function startsOfSuccessors(replica: PartitionDriver, epoch: LeaderEpoch): Map<NodeId, number> {
   const { role, self, metadata } = replica.state;
   if (role.kind !== 'leader' || role.epoch !== epoch) {
     const text = 'the leader changed before each replica in sync had deleted the records';
@@ -76,7 +79,8 @@ function whoMayHave(replica: PartitionDriver, epoch: LeaderEpoch, below: Offset)
   const isBelow = committed.isr.length < minimum;
   const all = metadata?.replicas.map(({ nodeId }) => nodeId) ?? [];
   const eligible = isBelow ? all : (pending?.maximalIsr ?? committed.isr);
-  return eligible.filter((node) => node !== self && (followers.get(node)?.logStart ?? 0) < below);
+  const others = eligible.filter((node) => node !== self);
+  return new Map(others.map((node) => [node, followers.get(node)?.logStart ?? 0]));
 }
 
 function notEverywhere(before: Offset, missing: readonly NodeId[]): HighwaterError {

@@ -210,7 +210,7 @@ export class TopicAdmin {
     );
   }
 
-  /** Deletes all records below an offset; returns where the log starts then. */
+  /** Deletes all records below an offset; returns where the log starts then at least, whoever leads. */
   async deleteRecords(
     target: { readonly topic: string; readonly partition: number; readonly before: bigint },
     limits?: CallLimits,

@@ -56,6 +56,14 @@ it('a replica that does not say so in time is named, and the records may be gone
   expect(driver.log.startOffset).toBe(1);
 });
 
+it('the start that is told is not that of a further deletion which has not reached everybody', async () => {
+  const { world, driver, answer, report } = await deleting();
+  report(3, 1);
+  await world.run(answer);
+  await world.run(rejection(askToDelete(world.clock, driver, 3)));
+  expect(await world.run(askToDelete(world.clock, driver, 1))).toEqual({ logStartOffset: 1 });
+});
+
 it('while the in-sync set is below the minimum, who has left it may lead next', async () => {
   const { world, driver, answer, report } = await deleting();
   const alone = metadata({ isr: nodes(1), partitionEpoch: partitionEpoch(2) });

@@ -385,6 +385,7 @@ export const DeleteRecordsRequest = {
 };
 
 export interface DeleteRecordsResponse {
+  /** Below it no replica that may lead next has a record; the leader's own log may begin later. */
   readonly logStartOffset: Offset;
 }
 
