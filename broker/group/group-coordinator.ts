@@ -120,6 +120,13 @@ export class GroupCoordinator {
     });
   }
 
+  /** The partitions of the internal topic that `shards` leaves out. */
+  ledElsewhere(): number[] {
+    const { nodeId, image } = this.#options;
+    const all = Array.from(groupsTopicOf(image())?.partitions.values() ?? []);
+    return all.filter(({ leader }) => leader !== nodeId).map(({ partition }) => partition);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#stopWatching();

@@ -9,7 +9,7 @@ import type {
 export function groupPage(
   all: readonly GroupSummary[],
   { after, maxGroups }: ListGroupsRequest,
-): ListGroupsResponse {
+): Omit<ListGroupsResponse, 'leftOut'> {
   const groups = all
     .filter(({ group }) => group > after)
     .sort((a, b) => (a.group < b.group ? -1 : 1));

@@ -75,6 +75,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   });
   registry.unary(groupService.listGroups, async (request, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+    const leftOut = coordinator.ledElsewhere();
     const lists = await Promise.all(
       coordinator.shards().map((shard) =>
         shard.readAll((state) => ({
@@ -84,7 +85,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
         })),
       ),
     );
-    return groupPage(lists.flat(), request);
+    return { ...groupPage(lists.flat(), request), leftOut };
   });
   registry.unary(groupService.describeGroup, async ({ group }, context) => {
     allowed(context, 'read', group);

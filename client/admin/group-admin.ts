@@ -13,6 +13,7 @@ import { abortWith } from '../../proto/rpc/call/abort-listener.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { checkedOptions, checkNames } from '../connection/checked-input.ts';
 import { withJson } from '../connection/json-texts.ts';
+import { pause } from '../connection/waiting.ts';
 import { GroupLine } from '../consumer/group-line.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import type { ClusterView } from '../metadata/cluster-view.ts';
@@ -67,6 +68,8 @@ interface PageAsked {
 const timeoutMsDefault = 30_000;
 /** A broker that lives tells its groups at once, and one that does not is fenced by then. */
 const listMsDefault = 10_000;
+/** Before all are asked again where no broker has told some groups. */
+const moveMs = 100;
 /** Of the longest names less than 3 MB. */
 const listedAtOnce = 10_000;
 
@@ -90,12 +93,15 @@ export class GroupAdmin {
     while (after !== undefined) {
       const asking: PageAsked = { after, deadlineMs, signal: limits.signal };
       const isLed = await metadata.reached(isCoordinated, deadlineMs, limits.signal);
-      if (!isLed)
-        throw new HighwaterError('LEADER_NOT_AVAILABLE', 'some groups have no coordinator');
+      if (!isLed) throw uncoordinated();
       const brokers = [...metadata.view.brokers.values()].filter((broker) => !broker.fenced);
       const pages = await Promise.all(brokers.map((broker) => this.#coordinatedBy(broker, asking)));
       // The groups of one that has gone meanwhile are coordinated by others now, which have to be asked anew.
       if (!pages.every((page) => page !== undefined)) continue;
+      if (haveGap(pages)) {
+        await this.#awaitMove(asking);
+        continue;
+      }
       for (const page of pages) for (const one of page.groups) groups.set(one.group, one);
       after = wholeUpTo(pages);
     }
@@ -130,6 +136,14 @@ export class GroupAdmin {
     return this.#call(group, limits, (line, timeoutMs, signal) =>
       resetGroup(this.#parts, line, { group, reset, timeoutMs, signal }),
     );
+  }
+
+  /** Some groups were on their way between two brokers, or are with one that this client takes for fenced. */
+  async #awaitMove({ deadlineMs, signal }: PageAsked): Promise<void> {
+    const { machine, metadata } = this.#parts;
+    if (machine.clock.now() + moveMs >= deadlineMs) throw uncoordinated();
+    metadata.suspect();
+    await pause(machine.clock, moveMs, signal);
   }
 
   /** Undefined once the broker is fenced: nobody waits for its answer then. */
@@ -188,6 +202,16 @@ function checkedLimits(limits: CallLimits): CallLimits {
 function isCoordinated({ topicsByName }: ClusterView): boolean {
   const partitions = topicsByName.get(groupsTopic)?.partitions ?? [];
   return partitions.every(({ leader }) => leader !== undefined);
+}
+
+function uncoordinated(): HighwaterError {
+  return new HighwaterError('LEADER_NOT_AVAILABLE', 'some groups have no coordinator');
+}
+
+/** True if every broker has left out the same partition of the log of groups. */
+function haveGap([first, ...others]: readonly ListGroupsResponse[]): boolean {
+  const isLeftOut = (one: number): boolean => others.every(({ leftOut }) => leftOut.includes(one));
+  return first?.leftOut.some(isLeftOut) === true;
 }
 
 /** The name up to which every broker has told its groups; undefined: to their end. */

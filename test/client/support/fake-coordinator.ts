@@ -17,10 +17,8 @@ export function coordinateGroups(server: RpcServer, cluster: FakeCluster, id: nu
   }));
   server.unary(groupService.listGroups, async (request) => {
     const names = cluster.listed.get(id) ?? [];
-    return groupPage(
-      names.map((group) => ({ group, state: 'empty', members: 0 })),
-      request,
-    );
+    const groups = names.map((group) => ({ group, state: 'empty', members: 0 }));
+    return { ...groupPage(groups, request), leftOut: [] };
   });
   // It holds no replica, so it knows no watermark.
   server.unary(groupService.describeGroup, async ({ group }) => ({

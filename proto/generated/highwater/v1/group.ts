@@ -667,12 +667,16 @@ export interface ListGroupsResponse {
   readonly groups: readonly GroupSummary[];
   /** Others come behind the last one. */
   readonly hasMore: boolean;
+  /** The partitions of the group log whose groups this broker does not tell. Where all brokers name the same one, it was
+   * on its way between two of them: ask them all again. */
+  readonly leftOut: readonly number[];
 }
 
 export const ListGroupsResponse = {
   write(message: ListGroupsResponse, writer: Writer): Writer {
     for (const item of message.groups) GroupSummary.write(item, writer.uint32(10).fork()).ldelim();
     if (message.hasMore) writer.uint32(16).bool(message.hasMore);
+    if (message.leftOut.length > 0) { writer.uint32(26).fork(); for (const item of message.leftOut) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: ListGroupsResponse): readonly Uint8Array[] {
@@ -681,16 +685,19 @@ export const ListGroupsResponse = {
   read(reader: Reader, end: number): ListGroupsResponse {
     const groups_: GroupSummary[] = [];
     let hasMore_: boolean = false;
+    const leftOut_: number[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: bounded(groups_.length, 'groups', 100000); groups_.push(GroupSummary.read(reader, nested(reader))); break;
         case 16: hasMore_ = reader.bool(); break;
+        case 26: { const stop = packed(reader); while (reader.pos < stop) { bounded(leftOut_.length, 'left_out', 100000); leftOut_.push(counted(reader.uint32())); } arrived(reader, stop); break; }
+        case 24: bounded(leftOut_.length, 'left_out', 100000); leftOut_.push(counted(reader.uint32())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { groups: groups_, hasMore: hasMore_ };
+    return { groups: groups_, hasMore: hasMore_, leftOut: leftOut_ };
   },
   decode(bytes: Uint8Array): ListGroupsResponse {
     return guarded('ListGroupsResponse', bytes, (reader) => ListGroupsResponse.read(reader, reader.len));
