@@ -106,8 +106,8 @@ export class ClusterWatch implements MetadataWatcher {
 
   /**
    * The connection to a process is gone: if it is a registered broker, it is dialled at once. Another process
-   * may go by its node id, such as an earlier one, or one that was refused: its end says nothing. Where this side
-   * closed it because nothing was heard, that is no more than silence, and the session decides about silence.
+   * may go by its node id, such as an earlier one, or one that was refused: its end says nothing. Where a side
+   * gave it up because nothing was heard, that is no more than silence, and the session decides about silence.
    */
   linkDown({ nodeId, incarnationId }: PeerProcess, isSilent = false): void {
     const broker = this.#image.brokers.get(nodeId);

@@ -102,7 +102,7 @@ export class FrameDecoder {
     const headerBytes = head.readUIntBE(at + 1, 3);
     this.#streamId = head.readUInt32BE(at + 4);
     this.#payloadBytes = head.readUInt32BE(at + 8);
-    if (this.#type < frameType.open || this.#type > frameType.heartbeat) return 'unknown-type';
+    if (this.#type < frameType.open || this.#type > frameType.goodbye) return 'unknown-type';
     if (headerBytes > limits.linkHeaderBytesMax) return 'header-too-large';
     if (this.#payloadBytes > limits.linkFrameBytesMax) return 'payload-too-large';
     if (this.#type !== frameType.data && this.#payloadBytes > 0) return 'payload-not-allowed';

@@ -17,6 +17,10 @@
  * |    3 | credit    | 0      | up to 64 pairs of 4-byte stream id and 4-byte number of bytes |
  * |    4 | close     | id     | 1 byte: 1 closed, 2 no such service here, 3 not for this peer |
  * |    5 | heartbeat | 0      | none                                                          |
+ * |    6 | goodbye   | 0      | none                                                          |
+ *
+ * A goodbye is the last frame of a side that lives and gives the link up: a wire that ends without one
+ * may have ended with its process (rule 6.8).
  *
  * Only the side that dialled opens streams. Ids count up from 1 and are never used again on a link,
  * so a frame of a stream that this side has closed is told from one that never existed.
@@ -26,7 +30,14 @@ import { type LinkStreamKind, linkStreamKinds } from '../ports/link.ts';
 
 export const frameHeadBytes = 12;
 
-export const frameType = { open: 1, data: 2, credit: 3, close: 4, heartbeat: 5 } as const;
+export const frameType = {
+  open: 1,
+  data: 2,
+  credit: 3,
+  close: 4,
+  heartbeat: 5,
+  goodbye: 6,
+} as const;
 
 /** The reasons that a close frame can give. */
 export type StreamCloseCode = 'closed' | 'refused' | 'mismatch';
@@ -95,3 +106,4 @@ export function readCredit(header: Buffer): readonly CreditGrant[] | undefined {
 }
 
 export const heartbeatFrame: Buffer = encodeFrameHead(frameType.heartbeat, 0, new Uint8Array(0), 0);
+export const goodbyeFrame: Buffer = encodeFrameHead(frameType.goodbye, 0, new Uint8Array(0), 0);

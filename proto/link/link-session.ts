@@ -17,7 +17,7 @@ import type {
   PeerAddress,
   PeerIdentity,
 } from '../ports/link.ts';
-import { frameType, heartbeatFrame } from './frame.ts';
+import { frameType, goodbyeFrame, heartbeatFrame } from './frame.ts';
 import { FrameDecoder, type FrameFault } from './frame-decoder.ts';
 import { encodeHello, findMismatch, type Hello, type HelloMismatch, readHello } from './hello.ts';
 import { Outbox } from './outbox.ts';
@@ -72,6 +72,7 @@ export class LinkSession implements WireHandlers {
     this.#decoder = new FrameDecoder({
       onFrame: (type, streamId, header, payload) => {
         if (type === frameType.heartbeat) return;
+        if (type === frameType.goodbye) return this.fail('silent', 'the peer heard nothing');
         const fault = this.#streams.receive(type, streamId, header, payload);
         if (fault !== undefined) this.fail('protocol', fault);
       },
@@ -129,8 +130,6 @@ export class LinkSession implements WireHandlers {
   onBytes(chunk: Buffer): void {
     if (this.#phase === 'greeting') this.#greet(chunk);
     else if (this.#phase === 'up') this.#heard(this.#decoder.push(chunk));
-    // The way is free again, and the peer still believes in this link.
-    else if (this.#phase === 'lingering') this.#hangUp('silent');
   }
 
   space(): Buffer | undefined {
@@ -147,18 +146,18 @@ export class LinkSession implements WireHandlers {
     this.fail(reason === 'refused' && !this.#isSure ? 'unreachable' : reason, detail);
   }
 
-  /** Ends the link. When it has ended, this only closes a wire that lingers. */
-  fail(reason: LinkCloseReason, detail: string): void {
+  /** Ends the link, and its wire after `lingerMs`. When it has ended, this only closes a wire that lingers. */
+  fail(reason: LinkCloseReason, detail: string, lingerMs = 0): void {
     if (this.#phase === 'down') return;
     if (this.#phase === 'lingering') return this.#hangUp('silent');
     this.#phase = 'down';
     this.#decoder.stop();
     this.#outbox.stop();
     this.#streams.end(reason);
-    const { clock, timings } = this.#options;
-    const lingerMs = reason === 'silent' ? this.#heardAt + timings.hangUpMs - clock.now() : 0;
     if (lingerMs > 0) {
       this.#phase = 'lingering';
+      // The peer hangs up when it reads this. Closing here could reset the wire, and lose the frame.
+      this.#wire?.write([goodbyeFrame], () => {});
       this.#limit(lingerMs, () => this.#hangUp(reason));
     } else this.#hangUp(reason);
     this.#options.onDown(this, reason, detail);
@@ -244,8 +243,10 @@ export class LinkSession implements WireHandlers {
       // This process itself stood still: what the peer sent meanwhile is not read yet.
       if (now - this.#tickedAt > 2 * timings.heartbeatMs) this.#heardAt = now;
       this.#tickedAt = now;
-      if (now - this.#heardAt >= timings.silentMs) {
-        this.fail('silent', `nothing was heard for ${Math.round(now - this.#heardAt)} ms`);
+      const unheardMs = now - this.#heardAt;
+      if (unheardMs >= timings.silentMs) {
+        const detail = `nothing was heard for ${Math.round(unheardMs)} ms`;
+        this.fail('silent', detail, timings.hangUpMs - unheardMs);
         return;
       }
       const hasSpoken = now - this.#outbox.writtenAtMs < timings.heartbeatMs / 2;

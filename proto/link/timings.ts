@@ -11,8 +11,8 @@ export interface LinkTimings {
   /** Nothing heard for so long closes the link as silent. Several heartbeats fit in. */
   readonly silentMs: number;
   /**
-   * The wire of a silent link stays open until nothing was heard for so long. A peer that still hears this
-   * side would take its closing for the end of this process, and not wait for the session (rule 6.8).
+   * The wire of a silent link stays open until nothing was heard for so long, or the peer has read the goodbye.
+   * Without that it would take the closing for the end of this process, and not wait for the session (rule 6.8).
    */
   readonly hangUpMs: number;
   /** The wait before the second attempt in a row; each further failure doubles it. */

@@ -58,7 +58,7 @@ export interface LinkWatcher {
 
 /**
  * `refused`: nobody listens there, the process is gone. `unreachable`: no answer. `closed`: it was up
- * and the peer ended it or died. `silent`: nothing was heard for the idle limit. `mismatch`: another
+ * and the peer ended it or died. `silent`: one side heard nothing for the idle limit. `mismatch`: another
  * cluster, node or version. `protocol`: the peer broke the framing. `local`: this side closed it.
  */
 export type LinkCloseReason =

@@ -68,22 +68,24 @@ test('an endpoint that is closed while it dials itself leaves no timer behind', 
   expect(world.time.isIdle).toBe(true);
 });
 
-test.each(['the peer is heard again', 'the endpoint is closed'])(
-  'the wire of a silent link stays open until %s',
-  async (ending) => {
-    const a = await world.node(1, { timings: { hangUpMs: 60_000 } });
-    const b = await world.node(2, { timings: { silentMs: 60_000 } });
-    const accepted = acceptAll(b, 'control');
-    const seen = recorder();
-    a.endpoint.open(b.address, 'control', seen);
-    await world.settle();
-    world.network.cut(b.address.nodeId, a.address.nodeId);
-    await world.time.advance(5_000);
-    expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], []]);
-
-    if (ending === 'the peer is heard again') world.network.healAll();
-    else void a.endpoint.close();
-    await world.time.advance(1_000);
-    expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], ['closed']]);
-  },
-);
+test.each([
+  ['the way is free', 'silent'],
+  ['its time is over', 'closed'],
+  ['the endpoint is closed', 'closed'],
+])('the wire of a silent link waits with its goodbye until %s', async (ending, reason) => {
+  const a = await world.node(1, { timings: { hangUpMs: 10_000 } });
+  const b = await world.node(2, { timings: { silentMs: 60_000 } });
+  const accepted = acceptAll(b, 'control');
+  const seen = recorder();
+  a.endpoint.open(b.address, 'control', seen);
+  await world.settle();
+  world.network.cutBoth(a.address.nodeId, b.address.nodeId);
+  await world.time.advance(5_000);
+  // That the peer is heard again does not mean that it has read the goodbye.
+  world.network.heal(b.address.nodeId, a.address.nodeId);
+  await world.time.advance(ending === 'its time is over' ? 6_000 : 1_000);
+  if (ending === 'the endpoint is closed') void a.endpoint.close();
+  world.network.healAll();
+  await world.time.advance(1_000);
+  expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], [reason]]);
+});

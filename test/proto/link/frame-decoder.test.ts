@@ -119,7 +119,7 @@ describe('the frame decoder', () => {
 
   test.each([
     ['unknown-type', [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0]],
-    ['unknown-type', [6, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0]],
+    ['unknown-type', [7, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0]],
     ['header-too-large', [2, 0x10, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0]],
     ['payload-too-large', [2, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 1]],
     ['payload-too-large', [2, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff]],

@@ -4,7 +4,6 @@
  * survive them too (rules 6.5, B3.20). Nobody stops: who cannot hand over in time may lose such writes.
  */
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import type { World } from '../world.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
 
 export function delayedMessages(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
@@ -35,12 +34,4 @@ export function delayedMessages(swarm: ClusterSwarm, random: SeededRandom): Clus
     voters: undefined,
     reshaping: undefined,
   };
-}
-
-/**
- * Not in about one run of thirty: a sudden delay makes a link silent, the next one is not there in time, and the
- * session of its broker ends ahead of the lease (rule 6.8). A fence in steps begins as a stop does.
- */
-export function wasAllPlanned({ reached }: World): boolean {
-  return !reached.has('broker-fenced') && !reached.has('broker-stopping');
 }

@@ -30,3 +30,24 @@ it.each([
   world.network.cut(from, to);
   expect(await isFencedWithin(14_000)).toBe(true);
 });
+
+it.each([
+  ['to', 1, 2_600],
+  ['from', 2_600, 1],
+])('a sudden delay on the way %s a broker does not fence it', async (_, fromMs, toMs) => {
+  const { world, cluster } = calmCluster(['controller', 'broker'], undefined, {
+    sessionMs: 10_000,
+  });
+  const delay = (fromBrokerMs: number, toBrokerMs: number): void => {
+    world.network.setDelay(broker, controller, { latencyMs: fromBrokerMs, jitterMs: 0 });
+    world.network.setDelay(controller, broker, { latencyMs: toBrokerMs, jitterMs: 0 });
+  };
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+
+  delay(fromMs, toMs);
+  await world.time.advance(4_000);
+  delay(1, 1);
+  await world.time.advance(10_000);
+  expect(world.reached.has('broker-fenced')).toBe(false);
+});

@@ -10,7 +10,6 @@ import { ClusterClients } from './cluster-clients.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterSwarm, drawClusterSwarm } from './cluster-swarm.ts';
 import { converge, halted } from './convergence.ts';
-import { wasAllPlanned } from './delayed.ts';
 import { auditReplicas } from './final-audit.ts';
 import { forgetAndRecover } from './forgetting.ts';
 import { addLostVoters, loseAndRecoverQuorum } from './lost-quorum.ts';
@@ -64,7 +63,7 @@ export async function simulateCluster(
       world.reached.has('log-tail-cut') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, () => unclean === undefined && mayHalt());
-    if (swarm.isOnlyDelayed && wasAllPlanned(world)) clients.ledger.promiseEveryLevel();
+    if (swarm.isOnlyDelayed) clients.ledger.promiseEveryLevel();
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);
   } catch (caught) {
