@@ -1,9 +1,9 @@
 /**
  * One link from its first byte to its end: hello, heartbeats, silence, and the frames in between.
  *
- * Invariants: (1) nothing but a hello is read or sent before the peer is known and fits; (2) every
- * wait has a limit, so a session always comes to an end or is heard from; (3) `onDown` and `onHungUp`
- * are called once each.
+ * Invariants: (1) nothing but a hello is read before the peer is known and fits, and nothing else is
+ * sent but a goodbye; (2) every wait has a limit, so a session always comes to an end or is heard from;
+ * (3) `onDown` and `onHungUp` are called once each.
  */
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
@@ -174,8 +174,11 @@ export class LinkSession implements WireHandlers {
 
   #awaitHello(): void {
     this.#phase = 'greeting';
-    const reason = this.#options.dialled === undefined ? 'protocol' : 'unreachable';
-    this.#limit(this.#options.timings.helloMs, () => this.fail(reason, 'no hello in time'));
+    const { dialled, timings } = this.#options;
+    const reason = dialled === undefined ? 'protocol' : 'unreachable';
+    // A peer that was dialled may have taken this side's hello: for it the link is up.
+    const lingerMs = dialled === undefined ? 0 : timings.hangUpMs - timings.helloMs;
+    this.#limit(timings.helloMs, () => this.fail(reason, 'no hello in time', lingerMs));
   }
 
   #sendHello(meantFor: Hello['meantFor']): void {

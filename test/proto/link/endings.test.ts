@@ -89,3 +89,24 @@ test.each([
   await world.time.advance(1_000);
   expect([seen.closed, accepted[0]?.seen.closed]).toEqual([['silent'], [reason]]);
 });
+
+test('who waits in vain for a hello says goodbye to a peer that took its own', async () => {
+  const a = await world.node(1, { timings: { hangUpMs: 10_000 } });
+  const b = await world.node(2);
+  const downs: string[] = [];
+  b.endpoint.watch({ onUp() {}, onDown: (_, reason) => downs.push(reason) });
+  const delay = (thereMs: number, backMs: number): void => {
+    world.network.setDelay(a.address.nodeId, b.address.nodeId, { latencyMs: thereMs, jitterMs: 0 });
+    world.network.setDelay(b.address.nodeId, a.address.nodeId, { latencyMs: backMs, jitterMs: 0 });
+  };
+  delay(100, 100);
+  const seen = recorder();
+  a.endpoint.open(b.address, 'control', seen);
+  // The dial has been answered; the hellos are late.
+  await world.time.advance(150);
+  delay(4_000, 4_000);
+  await world.time.advance(1_000);
+  delay(100, 4_000);
+  await world.time.advance(10_000);
+  expect([seen.closed, downs]).toEqual([['unreachable'], ['silent']]);
+});
