@@ -1,6 +1,6 @@
 /** What keeps replicas where they are, read from the metadata as the controllers read it. */
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
-import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import { mayKeepLead, stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
   minInsyncReplicasOf,
@@ -127,7 +127,7 @@ function obstacle(
   return others.some(({ fenced }) => !fenced) ? undefined : others.map(({ nodeId }) => nodeId);
 }
 
-/** What a broker leads and no other replica may take over in order. */
+/** What a broker leads, or may get back, and no other replica may take over in order. */
 export function withoutSuccessor(
   { topicsById, brokers }: ClusterView,
   node: NodeId,
@@ -139,7 +139,9 @@ export function withoutSuccessor(
   };
   return [...topicsById.values()].flatMap(({ name, partitions }) =>
     partitions
-      .filter((one) => one.leader === node && !one.isr.some((other) => mayLead(one, other)))
+      .filter((one) => mayKeepLead(one, node))
+      // An election may wait for a dead broker for ever.
+      .filter((one) => one.leader === undefined || !one.isr.some((other) => mayLead(one, other)))
       .map(({ partition, replicas, isr }) => ({ topic: name, partition, replicas, isr })),
   );
 }

@@ -1,4 +1,5 @@
 /** What a drain or a removal has still to move, read from the metadata as of the call. */
+import { mayKeepLead } from '../../proto/metadata/eligibility.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { checkedNode } from '../connection/checked-input.ts';
 import type { CallLimits } from './admin-calls.ts';
@@ -23,7 +24,7 @@ export async function leavingProgress(
   return {
     // Who is unregistered has gone.
     isLeaving: view.brokers.get(nodeId)?.draining !== false,
-    leadersLeft: partitions.filter(({ leader }) => leader === nodeId).length,
+    leadersLeft: partitions.filter((one) => mayKeepLead(one, nodeId)).length,
     withoutSuccessor: withoutSuccessor(view, nodeId),
     replicasLeft: partitions.filter(({ replicas }) => replicas.includes(nodeId)).length,
     kept: keptReplicas(view, nodeId, await fullDisks(parts.calls, view, limits)),

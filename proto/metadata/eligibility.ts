@@ -65,6 +65,14 @@ export function mayBePlannedLeader(
   return isStaying(image, node) && !isLeaving(state, node);
 }
 
+/** True if the node leads, or is in sync between two leaders: a hand-over may end with it again (rule 6.5). */
+export function mayKeepLead(
+  { leader, isr }: Pick<PartitionState, 'leader' | 'isr'>,
+  node: NodeId,
+): boolean {
+  return leader === undefined ? isr.includes(node) : leader === node;
+}
+
 /**
  * True if a log that is known to agree only up to this epoch has not followed the last unclean election: it may
  * hold records that were lost there, and lack what took their offsets.

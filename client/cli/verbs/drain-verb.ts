@@ -27,7 +27,9 @@ export const clusterDrainVerb: Verb = {
         return exitCodes.failed;
       }
       if (leadersLeft === 0) return exitCodes.done;
-      input.output.note(`node ${node} goes on leading what no other node in sync can take:`);
+      input.output.note(
+        `node ${node} goes on leading, or may be elected for, what no other node in sync can take:`,
+      );
       for (const { topic, partition, replicas, isr } of withoutSuccessor)
         input.output.note(
           `  ${topic}/${partition}: replicas on ${replicas.join(', ')}; in sync ${isr.join(', ')}`,

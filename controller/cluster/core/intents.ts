@@ -3,7 +3,7 @@
  * some at a time, and ends with the broker forgotten; data is never dropped before its copies stand.
  */
 
-import { needsLeaving, stayingReplicas } from '../../../proto/metadata/eligibility.ts';
+import { mayKeepLead, needsLeaving, stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import {
   type HostedPartition,
   type MetadataImage,
@@ -45,8 +45,7 @@ export function decideIntent(
   if (broker === undefined) {
     return refused('UNKNOWN_BROKER', `broker ${nodeId} is not registered`, { nodeId });
   }
-  const hosting = image.hosting.get(nodeId);
-  const answer = { leadersLeft: hosting?.leaders ?? 0, replicasLeft: hosting?.replicas ?? 0 };
+  const answer = leftOn(image, nodeId);
   // Whoever is removed leads nothing either: a drain on the way to its end must not keep it.
   const isDrained = intent === 'drain' && broker.intent === 'remove';
   if (broker.intent === intent || isDrained) return decided(answer);
@@ -70,6 +69,12 @@ export function decideIntent(
     events.push(...steps.events);
   }
   return decided(answer, records, events);
+}
+
+function leftOn(image: MetadataImage, nodeId: NodeId): IntentAnswer {
+  const hosted = [...partitionsOn(image, nodeId)];
+  const led = hosted.filter(({ partition }) => mayKeepLead(partition, nodeId));
+  return { leadersLeft: led.length, replicasLeft: hosted.length };
 }
 
 /** The next moves of replicas off brokers that are to be removed; at most `roomMax` at once. */

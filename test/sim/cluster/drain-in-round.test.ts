@@ -1,0 +1,50 @@
+/** A drain is looked at while a partition is between two leaders, and may go back to the first. */
+import { expect, it } from 'vitest';
+import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { runTyped } from '../../client/support/run-typed.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+async function withTopic(replicas: readonly number[]) {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 40_000);
+  await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
+  const clientMachine = () => cluster.clientMachine('operator');
+  const drain = (through: number) =>
+    runTyped({ addresses: [`host-${through}:9092`], clientMachine, run }, clusterDrainVerb, '2');
+  return { world, cluster, client, drain, leader: () => cluster.partitions()[0]?.state.leader };
+}
+
+it.each([false, true])(
+  'it does not end before another leads; begun before: %s',
+  async (isBegun) => {
+    const { world, client, drain, leader } = await withTopic([2, 3]);
+    // Too late for the first round, which gives the lead back.
+    world.network.setDelay(nodeId(1), nodeId(3), { latencyMs: 700, jitterMs: 0 });
+    if (isBegun) {
+      void client.admin.drain(2);
+      await world.time.runUntil(() => leader() === undefined, 5_000);
+    }
+    const { code } = await drain(2);
+    expect({ code, leader: leader() }).toEqual({ code: 0, leader: 3 });
+  },
+);
+
+it('it does not wait for a partition that is without a leader since the node is down', async () => {
+  const { world, cluster, drain } = await withTopic([2]);
+  cluster.node(2)?.kill();
+  await world.time.advance(2_000);
+  expect(await drain(3)).toMatchObject({ code: 0, err: '' });
+});
+
+it('it names a partition whose election waits for others that are down, and ends', async () => {
+  const { world, cluster, client, drain } = await withTopic([3, 4, 2]);
+  const sent = client.producer({ acks: 'semi-sync' }).send({ topic: 't', value: 'v' });
+  await world.time.complete(sent, 5_000);
+  for (const id of [3, 4]) cluster.node(id)?.kill();
+  await world.time.advance(2_000);
+  const { code, err } = await drain(2);
+  expect(err).toContain('t/0: replicas on 3, 4, 2; in sync 2');
+  expect(code).toBe(1);
+});
