@@ -14,7 +14,7 @@ import { epochAt } from '../log/core/epoch-history.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import type { Leader, PartitionState } from '../replication/core/state.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { watchMoves } from './moved-within.ts';
+import { watchMoves } from './watch-moves.ts';
 
 const waitMsMax = 120_000;
 /** Stored ends move without the watermark: they are looked at, the less often the longer they are waited for. */

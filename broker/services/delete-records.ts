@@ -13,7 +13,7 @@ import type { Clock } from '../../proto/ports/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { errorOf, watermarkUnknown } from './failure.ts';
 import { type HostedPartitions, noTopicId } from './hosted.ts';
-import { movedWithin } from './moved-within.ts';
+import { watchMoves } from './watch-moves.ts';
 
 /** What followers have deleted moves without the watermark: it is looked at this often. */
 const lookMs = 10;
@@ -62,7 +62,7 @@ export async function deleteRecords(
       return { logStartOffset: offset(Math.min(logStartOffset, ...starts.values())) };
     const leftMs = giveUpMs - clock.now();
     if (leftMs <= 0) throw notEverywhere(beforeOffset, missing);
-    await movedWithin(replica, clock, Math.min(leftMs, lookMs));
+    await watchMoves([replica], clock, Math.min(leftMs, lookMs)).over;
   }
 }
 

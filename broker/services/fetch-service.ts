@@ -17,9 +17,9 @@ import { Gathered } from './gathered.ts';
 import type { HostedPartitions } from './hosted.ts';
 import { type Prover, proverUntil } from './leadership-proof.ts';
 import { registerListOffsets } from './list-offsets.ts';
-import { watchMoves } from './moved-within.ts';
 import { openReader } from './partition-reader.ts';
 import { UnsentReads, type UnsentShare } from './unsent-reads.ts';
+import { watchMoves } from './watch-moves.ts';
 
 const waitMsMax = 60_000;
 

@@ -23,7 +23,7 @@ import type { Leader } from '../replication/core/state.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitRevision } from './await-revision.ts';
 import type { MetadataSource } from './metadata-source.ts';
-import { watchMoves } from './moved-within.ts';
+import { watchMoves } from './watch-moves.ts';
 
 /** What the proof rests on. */
 export interface LeadershipProofOptions {

@@ -34,8 +34,3 @@ export function watchMoves(
   if (signal !== undefined) listenForAbort(signal, end);
   return { over, end };
 }
-
-/** The same of one replica, for who waits at once. */
-export function movedWithin(replica: Watched, clock: Clock, ms: number): Promise<void> {
-  return watchMoves([replica], clock, ms).over;
-}
