@@ -11,10 +11,13 @@
  * |     12 |   ... | the message; of an error: JSON of code, message and facts |
  */
 import { type ErrorOutcome, HighwaterError, isErrorCode } from '../model/errors.ts';
+import { limits } from '../model/limits.ts';
 
 export const envelopeKind = { call: 1, reply: 2, error: 3, notice: 4 } as const;
 export const envelopeBytes = 12;
 const textCharsMax = 4096;
+/** As many messages of this size as may wait on a stream are far from filling a link. */
+const smallBytesMax = 4096;
 
 export interface Envelope {
   readonly kind: number;
@@ -46,6 +49,25 @@ export function decodeEnvelope(header: Buffer): Envelope & { readonly message: B
     deadlineMs: header.readUInt32BE(8),
     message: header.subarray(envelopeBytes),
   };
+}
+
+/**
+ * What does not fit into a frame concerns this call alone. So does a large message for a stream that is blocked:
+ * enough of them would end the link, and the heartbeats of a broker with it.
+ */
+export function faultOf(
+  { header, payload = [] }: { header: Uint8Array; payload?: readonly Uint8Array[] },
+  isBlocked: boolean,
+  outcome: ErrorOutcome,
+): HighwaterError | undefined {
+  const bytesMax = limits.linkHeaderBytesMax - envelopeBytes;
+  if (header.length > bytesMax) {
+    const text = `a message of ${header.length} bytes between nodes; expected up to ${bytesMax}`;
+    return new HighwaterError('MESSAGE_TOO_LARGE', text, { outcome });
+  }
+  const isLarge = header.length > smallBytesMax || payload.length > 0;
+  if (!isBlocked || !isLarge) return undefined;
+  return new HighwaterError('OVERLOADED', 'too many bytes wait between two nodes', { outcome });
 }
 
 /** Message and facts may repeat what a client sent: they are cut, so that every error fits into a frame. */

@@ -6,7 +6,7 @@
  * or CONNECTION_LOST when the stream closes; (2) at most `linkRequestsMax` calls wait on each side,
  * more are OVERLOADED; (3) a call fails with the outcome `not-written` only if it never left and never will.
  */
-import { type ErrorOutcome, HighwaterError } from '../model/errors.ts';
+import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation, invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 import type { Clock, Timer } from '../ports/clock.ts';
@@ -26,8 +26,8 @@ import {
   type Envelope,
   encodeEnvelope,
   encodeError,
-  envelopeBytes,
   envelopeKind,
+  faultOf,
 } from './request-envelope.ts';
 
 /** A message with its optional bulk, as it arrives. Both are private and may be kept. */
@@ -136,10 +136,9 @@ class Requests implements LinkRequests, LinkStreamHandlers {
 
   call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage> {
     if (this.#closed !== undefined) return Promise.reject(lost(this.#closed, false));
-    const fault = faultOf(message, 'not-written');
+    const fault = faultOf(message, this.#isBlocked, 'not-written');
     if (fault !== undefined) return Promise.reject(fault);
-    const hasBulk = message.payload !== undefined && message.payload.length > 0;
-    if (this.#waiting.size >= limits.linkRequestsMax || (hasBulk && this.#isBlocked)) {
+    if (this.#waiting.size >= limits.linkRequestsMax) {
       const error = new HighwaterError('OVERLOADED', 'too much waits for this peer');
       return Promise.reject(error);
     }
@@ -234,7 +233,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     new Promise<LinkMessageOut>((resolve) => resolve(handler(call))).then(
       (answer) =>
         finish(() => {
-          const fault = faultOf(answer, 'maybe-written');
+          const fault = faultOf(answer, this.#isBlocked, 'maybe-written');
           if (fault === undefined) this.#send(reply, answer);
           else this.#sendError(callId, fault);
         }),
@@ -279,14 +278,6 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     invariant(this.peer !== undefined, 'a frame comes after the hello');
     return this.peer;
   }
-}
-
-/** What does not fit into a frame concerns this call alone. */
-function faultOf({ header }: LinkMessageOut, outcome: ErrorOutcome): HighwaterError | undefined {
-  const bytesMax = limits.linkHeaderBytesMax - envelopeBytes;
-  if (header.length <= bytesMax) return undefined;
-  const text = `a message of ${header.length} bytes between nodes; expected up to ${bytesMax}`;
-  return new HighwaterError('MESSAGE_TOO_LARGE', text, { outcome });
 }
 
 function lost(reason: LinkCloseReason, mayArrive: boolean): HighwaterError {

@@ -232,6 +232,27 @@ describe('requests over a stream of the link', () => {
     await world.time.complete(Promise.all(calls), 10_000);
   });
 
+  test.each([
+    ['calls', 'not-written'],
+    ['answers', 'maybe-written'],
+  ])('more large %s at once than a link holds are refused, and it stays', async (what, outcome) => {
+    const large = { header: Buffer.alloc(limits.linkHeaderBytesMax / 2) };
+    const [asked, answer] = what === 'calls' ? [large, text('')] : [text(''), large];
+    const requests = await pair({
+      calls: new Map([
+        [1, async () => answer],
+        [2, async () => text('heard')],
+      ]),
+    });
+    const count = limits.linkBufferBytesMax / large.header.length + 1;
+    const calls = Array.from({ length: count }, () => requests.call(1, asked, 5_000));
+    const small = requests.call(2, text(''), 5_000);
+    const ends = await world.time.complete(Promise.allSettled([...calls, small]), 10_000);
+    expect(ends.at(-2)).toMatchObject({ reason: { code: 'OVERLOADED', outcome } });
+    expect([ends.at(0)?.status, ends.at(-1)?.status]).toEqual(['fulfilled', 'fulfilled']);
+    await world.time.complete(requests.call(1, asked, 5_000), 10_000);
+  });
+
   test('bulk in calls and answers gives its credit back', async () => {
     const bulk = [Buffer.alloc(3 * 1024 * 1024)];
     const requests = await pair({
