@@ -39,7 +39,8 @@ export interface FormationOptions {
   readonly signal: AbortSignal;
 }
 
-const askMs = 1_000;
+/** As long as a dial, which takes a round trip too: whoever can be reached has the time to answer. */
+const askMs = 2_000;
 const retryMs = 50;
 /** Time for an answer to leave before its link is closed. */
 const answeredMs = 5;
