@@ -136,7 +136,8 @@ async function heartbeat(
     };
   }
   const renewsStamp = takeStampTurn(watch.upkeep.sessions, nodeId);
-  const terms = { renewsStamp, fences: watch.upkeep.fences };
+  const { fences, rounds } = watch.upkeep;
+  const terms = { renewsStamp, fences, rounds };
   // With the revision of the decision: a fence may have been on its way to its commit when the heartbeat came.
   const { response, revision } = await queue.decide((image) =>
     decideHeartbeat(image, request, terms),

@@ -72,7 +72,7 @@ export class SimulatedController {
       decideHeartbeat(
         this.image,
         { nodeId: node, brokerEpoch, revision: at, ...beat },
-        { fences: this.#upkeep.fences, renewsStamp: false },
+        { ...this.#upkeep, renewsStamp: false },
       ),
     );
   }

@@ -6,7 +6,7 @@
  * that is only moving here or away, which nobody counts on. One that a move has to keep is counted on.
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { isLeaving, needsLeaving } from '../../proto/metadata/eligibility.ts';
+import { electsFromInSync, isLeaving, needsLeaving } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn, type TopicImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogKey } from '../log/log-key.ts';
@@ -43,10 +43,4 @@ function isAwaited(topic: TopicImage, state: PartitionState, self: NodeId): bool
   const isMoving = adding.includes(self) || (isLeaving(state, self) && !needsLeaving(topic, state));
   const isLed = leader !== undefined || electsFromInSync(state);
   return isLed && replicas.includes(self) && !isr.includes(self) && !isMoving;
-}
-
-/** Every change of leader passes through a moment without one. Those in sync run, and mostly suffice (rule 6.5). */
-function electsFromInSync({ isr, semiSyncMembers, semiSyncReplicas }: PartitionState): boolean {
-  const missing = semiSyncMembers.filter((node) => !isr.includes(node));
-  return isr.length > 0 && (missing.length === 0 || missing.length < semiSyncReplicas);
 }

@@ -73,6 +73,16 @@ export function mayKeepLead(
   return leader === undefined ? isr.includes(node) : leader === node;
 }
 
+/** Every change of leader passes through a moment without one. Those in sync run, and mostly suffice (rule 6.5). */
+export function electsFromInSync({
+  isr,
+  semiSyncMembers,
+  semiSyncReplicas,
+}: PartitionState): boolean {
+  const missing = semiSyncMembers.filter((node) => !isr.includes(node));
+  return isr.length > 0 && (missing.length === 0 || missing.length < semiSyncReplicas);
+}
+
 /**
  * True if a log that is known to agree only up to this epoch has not followed the last unclean election: it may
  * hold records that were lost there, and lack what took their offsets.

@@ -17,7 +17,11 @@ function heartbeatOf(epoch: number) {
   const from = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(epoch), revision: revision(0) };
   const request = { ...from, wantsShutdown: false, storageStamp: 0, diskFailing: false };
   return (image: MetadataImage) =>
-    decideHeartbeat(image, request, { fences: createFences(1), renewsStamp: false });
+    decideHeartbeat(image, request, {
+      fences: createFences(1),
+      rounds: { open: new Map() },
+      renewsStamp: false,
+    });
 }
 
 it('a controller that a majority no longer confirms refuses nothing by what it knows', async () => {

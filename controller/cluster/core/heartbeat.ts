@@ -2,9 +2,11 @@
  * What a heartbeat lets the controller decide: unfence a broker that has caught up with the metadata,
  * renew its storage stamp, stop it in order.
  */
+import { electsFromInSync } from '../../../proto/metadata/eligibility.ts';
 import {
   type BrokerImage,
   type MetadataImage,
+  partitionOf,
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
@@ -13,6 +15,7 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { type FencesState, fence } from './fencing.ts';
+import type { RoundsState } from './rounds.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { lastResortFor } from './successor.ts';
 
@@ -42,13 +45,14 @@ interface HeartbeatTerms {
   readonly renewsStamp: boolean;
   /** A fence that takes several changes makes one for each heartbeat. */
   readonly fences: FencesState;
+  readonly rounds: Pick<RoundsState, 'open'>;
 }
 
 /** Decides what follows from a heartbeat. */
 export function decideHeartbeat(
   image: MetadataImage,
   request: Heartbeat,
-  { renewsStamp, fences }: HeartbeatTerms,
+  { renewsStamp, fences, rounds }: HeartbeatTerms,
   rules: ClusterRules = everyClusterRule,
 ): Outcome<HeartbeatAnswer> {
   const broker = registeredBroker(image, request, rules);
@@ -81,7 +85,11 @@ export function decideHeartbeat(
     const step = fence(image, broker, { reason: 'its disk is failing', fences }, rules);
     return decided(answer(step.isFenced), step.records, step.events);
   }
-  if (request.wantsShutdown && !hasMovableLeadership(image, broker)) {
+  if (
+    request.wantsShutdown &&
+    !hasMovableLeadership(image, broker) &&
+    !isHandingOver(image, rounds, nodeId)
+  ) {
     const step = fence(image, broker, { reason: 'orderly stop', fences }, rules);
     return decided(answer(step.isFenced, step.isFenced), step.records, step.events);
   }
@@ -154,4 +162,20 @@ function hasMovableLeadership(image: MetadataImage, broker: BrokerImage): boolea
     }
   }
   return false;
+}
+
+/**
+ * A hand-over ends with its round. The answer of a fenced broker does not count there: a replica that lacks its last
+ * records could win before the successor has answered, or the round would wait for it as a semi-sync member until it is
+ * back. A round that may wait for dead brokers is not waited for.
+ */
+function isHandingOver(
+  image: MetadataImage,
+  { open }: HeartbeatTerms['rounds'],
+  node: NodeId,
+): boolean {
+  return [...open.values()].some(({ formerLeader, topicId, partition }) => {
+    const state = formerLeader === node ? partitionOf(image, topicId, partition) : undefined;
+    return state?.successor !== undefined && state.isr.includes(node) && electsFromInSync(state);
+  });
 }

@@ -164,7 +164,7 @@ describe('a heartbeat', () => {
         decideHeartbeat(
           world.image,
           { ...beat, nodeId: nodeId(id), brokerEpoch: old },
-          { fences: world.upkeep.fences, renewsStamp: true },
+          { ...world.upkeep, renewsStamp: true },
         ),
       );
     expect(send(2).code).toBe('STALE_BROKER_EPOCH');

@@ -143,7 +143,7 @@ export class DecisionWorld {
           diskFailing: false,
           ...change,
         },
-        { fences: this.upkeep.fences, renewsStamp },
+        { ...this.upkeep, renewsStamp },
       ),
     );
   }

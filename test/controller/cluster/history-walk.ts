@@ -108,12 +108,7 @@ function checkEarlierWord(
     wantsShutdown: false,
     diskFailing: true,
   };
-  const outcome = decideHeartbeat(
-    image,
-    request,
-    { fences: upkeep.fences, renewsStamp: false },
-    rules,
-  );
+  const outcome = decideHeartbeat(image, request, { ...upkeep, renewsStamp: false }, rules);
   if (outcome.kind === 'decided' && outcome.records.length > 0) {
     throw new Violation(`B3.2 an earlier incarnation of broker ${id} had it fenced`);
   }

@@ -89,12 +89,7 @@ export function decideDraw(
         storageStamp: stamp,
         ...flags,
       };
-      return decideHeartbeat(
-        image,
-        request,
-        { fences: world.upkeep.fences, renewsStamp: true },
-        rules,
-      );
+      return decideHeartbeat(image, request, { ...world.upkeep, renewsStamp: true }, rules);
     }
     case 4: {
       const replicas = draw.nodes.map(nodeId);

@@ -79,7 +79,7 @@ export class ProductionController {
     const storageStamp = this.image.brokers.get(nodeId)?.storageStamp ?? 0;
     const flags = { wantsShutdown: false, diskFailing: false };
     const request = { nodeId, brokerEpoch: epoch, revision: applied, storageStamp, ...flags };
-    const terms = { fences: this.#upkeep.fences, renewsStamp: false };
+    const terms = { ...this.#upkeep, renewsStamp: false };
     this.#commit(decideHeartbeat(this.image, request, terms, this.#rules));
   }
 

@@ -1,0 +1,52 @@
+/** A leader that stops has handed over, and the round for its successor takes longer than a heartbeat. */
+import { expect, it } from 'vitest';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+async function withTopic(config: Record<string, number> = {}) {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time, network } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 10_000);
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
+  const send = (acks: 'leader' | 'semi-sync') =>
+    run(client.producer({ acks }).send({ topic: 't', value: 'v' }));
+  const delay = (from: number, to: number, latencyMs: number) =>
+    network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
+  const stop = () => cluster.node(2)?.running?.stop() ?? Promise.reject();
+  const leader = () => cluster.partitions()[0]?.state.leader;
+  return { time, cluster, run, send, delay, stop, leader };
+}
+
+it.each([200, 700])(
+  'what it acknowledged is kept where the successor answers %i ms after one that lacks it',
+  async (lateMs) => {
+    const { run, send, delay, stop } = await withTopic();
+    await send('leader');
+    delay(2, 4, 900);
+    delay(1, 3, lateMs);
+    await send('leader');
+    await run(stop());
+    expect((await send('leader')).offset).toBe(2n);
+  },
+);
+
+it('the partition is not left waiting for it, where the round needs every member', async () => {
+  const { time, run, send, delay, stop, leader } = await withTopic({ 'semi.sync.replicas': 1 });
+  await send('semi-sync');
+  delay(1, 3, 200);
+  await run(stop());
+  await time.advance(3_000);
+  expect(leader()).toBe(3);
+});
+
+it('it does not wait for a round that needs a broker which has died', async () => {
+  const { time, cluster, send, delay, stop, leader } = await withTopic({ 'semi.sync.replicas': 1 });
+  await send('semi-sync');
+  delay(1, 4, 200);
+  const stopped = stop();
+  await time.runUntil(() => leader() === undefined, 1_000);
+  cluster.node(4)?.kill();
+  await time.complete(stopped, 5_000);
+  expect(leader()).toBeUndefined();
+});
