@@ -56,7 +56,8 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
       if (after.successor === undefined && moves.inFlight.size === 0) continue;
       const key = `${topic.topicId}/${after.partition}`;
       const move = moves.inFlight.get(key);
-      if (move !== undefined) noteOutcome(moves, move, after, nowMs);
+      if (move !== undefined && !isDrainedBy(delta, move.successor))
+        noteOutcome(moves, move, after, nowMs);
       const { partition, leader, successor } = after;
       if (successor === undefined) moves.inFlight.delete(key);
       else if (successor !== before?.successor) {
@@ -79,6 +80,11 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
     for (const [pair, { leader, successor }] of moves.undone)
       if (leader === nodeId || successor === nodeId) moves.undone.delete(pair);
   }
+}
+
+/** A drain takes back the hand-overs to its broker, which has missed nothing by that. */
+function isDrainedBy({ brokers }: ImageDelta, node: NodeId): boolean {
+  return brokers.some(({ nodeId, intent }) => nodeId === node && intent !== 'serve');
 }
 
 /**

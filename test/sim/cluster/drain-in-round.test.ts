@@ -48,3 +48,19 @@ it('it names a partition whose election waits for others that are down, and ends
   expect(err).toContain('t/0: replicas on 3, 4, 2; in sync 2');
   expect(code).toBe(1);
 });
+
+it('a hand-over to the node that was asked for before does not make it lead afterwards', async () => {
+  const { world, client, drain, leader } = await withTopic([3, 2]);
+  const { time, network } = world;
+  const producer = client.producer({ acks: 'leader' });
+  network.setDelay(nodeId(3), nodeId(2), { latencyMs: 200, jitterMs: 0 });
+  await time.complete(producer.send({ topic: 't', value: 'v' }), 5_000);
+  await time.complete(client.admin.elect({ topic: 't', partition: 0 }, { leader: 2 }), 5_000);
+  expect(await drain(4)).toMatchObject({ code: 0 });
+  const leaders = new Set<number | undefined>();
+  for (let look = 0; look < 300; look++) {
+    leaders.add(leader());
+    await time.advance(5);
+  }
+  expect([...leaders]).toEqual([3]);
+});
