@@ -66,8 +66,9 @@ async function electOne(client: Client, input: VerbInput): Promise<number> {
     } else tellHandOver(input, target, before, { wanted, hindrance });
     return exitCodes.done;
   }
-  if (candidates.length === 0 && !takesAny && wanted !== before?.leader)
-    return awaitHandOver(client, target, wanted, input);
+  // Also where it seemed to lead: the broker that said so may have been behind.
+  if (candidates.length === 0 && !takesAny)
+    return awaitHandOver(client, target, { wanted, former: before?.leader }, input);
   tellCandidates(input, candidates);
   await tellLeader(client, target, input, candidates);
   return exitCodes.done;
@@ -167,19 +168,20 @@ function tellHandOver(
 async function awaitHandOver(
   client: Client,
   target: PartitionRef,
-  wanted: number | undefined,
+  { wanted, former }: Readonly<Record<'wanted' | 'former', number | undefined>>,
   input: VerbInput,
 ): Promise<number> {
   const clock = clockOf(input);
   const until = clock.now() + handOverMsMax;
   let leader = (await partitionOf(client, target, input))?.leader;
+  const when = leader === wanted && former === wanted ? 'already' : 'now';
   while (leader !== wanted && clock.now() < until) {
     await pause(clock, lookEveryMs, input.signal);
     leader = (await partitionOf(client, target, input))?.leader;
   }
   const name = `${target.topic}/${target.partition}`;
   if (leader === wanted) {
-    input.output.say(`node ${leader} leads ${name} now`);
+    input.output.say(`node ${leader} leads ${name} ${when}`);
     return exitCodes.done;
   }
   const instead = leader === undefined ? 'it has no leader' : `node ${leader} does`;

@@ -1,0 +1,33 @@
+/** A verb waits for something while another operator changes it. */
+import { expect, it } from 'vitest';
+import type { Verb } from '../../../client/cli/verb.ts';
+import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { runTyped } from '../../client/support/run-typed.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+const first = { topic: 't', partition: 0 };
+
+async function withTopic(assignment: readonly (readonly number[])[]) {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time, network } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
+  await run(client.admin.createTopic({ name: 't', assignment }));
+  const clientMachine = () => cluster.clientMachine('operator');
+  const typed = (verb: Verb, line: string) =>
+    runTyped({ addresses: ['host-4:9092'], clientMachine, run }, verb, line);
+  const delay = (from: number, to: number, latencyMs: number) =>
+    network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
+  const states = () => cluster.partitions().map(({ state }) => state);
+  return { time, client, run, typed, delay, states };
+}
+
+it('cluster elect waits for the hand-over where its broker had not heard of the last one', async () => {
+  const { time, client, run, typed, delay, states } = await withTopic([[2, 3]]);
+  delay(1, 4, 300);
+  await run(client.admin.elect(first, { leader: 3 }));
+  await time.runUntil(() => states()[0]?.leader === 3, 1_000);
+  const told = await typed(clusterElectVerb, 't/0 --leader 2');
+  expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 now\n' });
+});
