@@ -55,7 +55,9 @@ async function spread(client: Client, moves: MovesUnderWay, input: VerbInput): P
     const begunBefore = moves.begun;
     moves.plan(plan.moves);
     let stuckLooks = 0;
+    let hasWaited = false;
     while (await moves.goOn(signal)) {
+      hasWaited = true;
       stuckLooks = moves.isStuck ? stuckLooks + 1 : 0;
       if (stuckLooks > stuckLooksMax) {
         output.status('');
@@ -66,6 +68,8 @@ async function spread(client: Client, moves: MovesUnderWay, input: VerbInput): P
     }
     output.status('');
     if (plan.moves.length === 0) {
+      // It has counted on moves that ran, and these may have been cancelled.
+      if (hasWaited) continue;
       showEnd(output, plan, moves.begun);
       return exitCodes.done;
     }

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Verb } from '../../../client/cli/verb.ts';
 import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { clusterSpreadVerb } from '../../../client/cli/verbs/spread-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -30,4 +31,21 @@ it('cluster elect waits for the hand-over where its broker had not heard of the 
   await time.runUntil(() => states()[0]?.leader === 3, 1_000);
   const told = await typed(clusterElectVerb, 't/0 --leader 2');
   expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 now\n' });
+});
+
+it('cluster spread plans again where a move that it counted on is cancelled', async () => {
+  const { time, client, run, typed, delay, states } = await withTopic([[2], [2], [3]]);
+  await run(client.producer().send({ ...first, value: 'v' }));
+  delay(2, 4, 700);
+  await run(client.admin.reassign(first, [4]));
+  time.clock.after(300, () => {
+    void client.admin.reassign(first, []);
+    delay(2, 4, 1);
+  });
+  expect(await typed(clusterSpreadVerb, '')).toMatchObject({ code: 0 });
+  expect(
+    states()
+      .flatMap(({ replicas }) => replicas)
+      .toSorted(),
+  ).toEqual([2, 3, 4]);
 });
