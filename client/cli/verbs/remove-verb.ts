@@ -60,6 +60,11 @@ async function removed(client: Client, node: number, input: VerbInput): Promise<
       replicasLeft === before && kept.length > 0 && !(await isCopying(client, signal));
     hopelessAnswers = isHopeless ? hopelessAnswers + 1 : 0;
     quietAnswers = replicasLeft === before ? quietAnswers + 1 : 0;
+    const isQuiet = quietAnswers > 0 && quietAnswers % quietAnswersMax === 0;
+    if (isQuiet && (await isOnlyDrained(client, node, signal))) {
+      progress = { ...progress, isLeaving: false };
+      return 0;
+    }
     if (quietAnswers === quietAnswersMax) await tellWhatCopies(client, input);
     return hopelessAnswers > hopelessAnswersMax ? 0 : replicasLeft;
   };
@@ -71,6 +76,16 @@ async function removed(client: Client, node: number, input: VerbInput): Promise<
     throw caught;
   }
   return progress ?? { replicasLeft: 0, kept: [], isLeaving: true };
+}
+
+/** Somebody may have ended the removal and begun a drain between two looks: the metadata does not tell them apart. */
+async function isOnlyDrained(
+  { admin }: Client,
+  node: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { brokers } = await admin.describeCluster({ signal });
+  return brokers.some((broker) => broker.node === node && broker.state.endsWith('drain'));
 }
 
 /** Moves that wait may take the turns of others, which then seem to have a place and never begin. */

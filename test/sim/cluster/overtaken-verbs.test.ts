@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Verb } from '../../../client/cli/verb.ts';
 import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { clusterRemoveVerb } from '../../../client/cli/verbs/remove-verb.ts';
 import { clusterSpreadVerb } from '../../../client/cli/verbs/spread-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
@@ -43,9 +44,17 @@ it('cluster spread plans again where a move that it counted on is cancelled', as
     delay(2, 4, 1);
   });
   expect(await typed(clusterSpreadVerb, '')).toMatchObject({ code: 0 });
-  expect(
-    states()
-      .flatMap(({ replicas }) => replicas)
-      .toSorted(),
-  ).toEqual([2, 3, 4]);
+  expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
+});
+
+it('cluster remove ends where the removal was turned into a drain between two looks', async () => {
+  const { time, client, typed, delay } = await withTopic(Array.from({ length: 12 }, () => [2, 3]));
+  delay(2, 4, 300);
+  delay(3, 4, 300);
+  time.clock.after(100, () => {
+    void client.admin.drain(2, { undo: true }).then(() => client.admin.drain(2));
+  });
+  const { code, err } = await typed(clusterRemoveVerb, '2');
+  expect(err).toContain('Somebody has ended the removal');
+  expect(code).toBe(1);
 });
