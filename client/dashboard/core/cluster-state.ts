@@ -25,6 +25,7 @@ export interface PartitionView {
   readonly key: string;
   readonly topic: TopicRow;
   row: PartitionRow;
+  /** By node; also of those that have moved away, since a node that comes back with the same figures does not tell them again. */
   readonly replicas: Map<number, ReplicaProgress>;
 }
 

@@ -18,7 +18,9 @@ const narrowest = 20;
 export function gapScale(view: PartitionView, before: number | undefined): GapScale {
   let to = 0;
   let low = Number.POSITIVE_INFINITY;
-  for (const [node, replica] of view.replicas) {
+  for (const node of view.row.replicas) {
+    const replica = view.replicas.get(node);
+    if (replica === undefined) continue;
     const counts = view.row.isr.includes(node) || node === view.row.leader;
     if (!counts && view.row.leader !== null) continue;
     to = Math.max(to, replica.logEnd);

@@ -29,8 +29,10 @@ export function standingOf({ row, replicas }: PartitionView): ReplicaProgress | 
   const leading = row.leader === null ? undefined : replicas.get(row.leader);
   if (leading !== undefined) return leading;
   let best: ReplicaProgress | undefined;
-  for (const replica of replicas.values())
-    if (best === undefined || replica.logEnd > best.logEnd) best = replica;
+  for (const node of row.replicas) {
+    const replica = replicas.get(node);
+    if (replica !== undefined && replica.logEnd > (best?.logEnd ?? -1)) best = replica;
+  }
   return best;
 }
 

@@ -123,6 +123,14 @@ describe('the picture', () => {
     expect(placeOn(scale, 80)).toBeCloseTo(0.6);
   });
 
+  it('without a leader is not drawn by a replica that has moved away', () => {
+    const moved = { ...row, leader: null, replicas: [2, 4], isr: [2, 4] };
+    const [view] = stateOf(whole, message({ partitions: [moved] })).ordered;
+    if (view === undefined) throw new Error('the partition is not there');
+    expect(gapScale(view, undefined)).toEqual({ from: 70, to: 90 });
+    expect(gapOf(view)).toBe(10);
+  });
+
   it('keeps its width while that fits', () => {
     const [view] = stateOf(whole, message({ partitions: [{ ...row, isr: [1, 2] }] })).ordered;
     if (view === undefined) throw new Error('the partition is not there');
