@@ -2,6 +2,9 @@
  * A control stream to every controller, opened again after a pause when it breaks. Who is active is
  * not known here; callers name a controller. A controller that has become the active one says so on
  * these streams, so that nobody waits for the next heartbeat to find out.
+ *
+ * Calls by which clients move many bytes have a second stream. Streams of a link take turns and are blocked each
+ * by itself: on the first, heartbeats would wait behind those bytes, and answers to elections be refused.
  */
 
 import { ActiveNotice } from '../../proto/generated/highwater/peer/v1/control.ts';
@@ -34,12 +37,10 @@ export interface ControllerLinksOptions {
 /** Before a controller is called again that closed the stream at once; dials are paced by the link. */
 const retryMs = 100;
 
+/** As large as clients like, or their answers are. */
+const bulky: ReadonlySet<unknown> = new Set([controlMethods.forward, controlMethods.readEvents]);
 /** Made as often as clients like. */
-const forClients: ReadonlySet<unknown> = new Set([
-  controlMethods.forward,
-  controlMethods.readCommitted,
-  controlMethods.readEvents,
-]);
+const forClients: ReadonlySet<unknown> = new Set([...bulky, controlMethods.readCommitted]);
 /** The rest of what may wait on a stream is for this broker's own calls: without heartbeats it would be fenced. */
 const forClientsMax = limits.linkRequestsMax * 0.75;
 
@@ -59,6 +60,57 @@ export function isPassing({ code }: HighwaterError): boolean {
 }
 
 export class ControllerLinks {
+  readonly #own: ControllerStreams;
+  readonly #bulk: ControllerStreams;
+
+  constructor(options: ControllerLinksOptions) {
+    this.#own = new ControllerStreams(options);
+    const unheard = (): void => undefined;
+    this.#bulk = new ControllerStreams({ ...options, onDown: unheard, onActive: unheard });
+  }
+
+  get nodeIds(): readonly NodeId[] {
+    return this.#own.nodeIds;
+  }
+
+  /** Opens a stream to every controller: whichever becomes the active one can say so. */
+  reach(): void {
+    for (const nodeId of this.nodeIds) this.#own.requestsTo(nodeId);
+  }
+
+  /** Keeps streams to these. One to a controller that moved or went is closed. */
+  follow(controllers: readonly PeerAddress[]): void {
+    this.#own.follow(controllers);
+    this.#bulk.follow(controllers);
+  }
+
+  call<Request, Response>(
+    at: NodeId,
+    method: ControlMethod<Request, Response>,
+    message: Request,
+    deadlineMs: number,
+  ): Promise<Response> {
+    const requests = (bulky.has(method) ? this.#bulk : this.#own).requestsTo(at);
+    if (requests === undefined) {
+      return Promise.reject(
+        new HighwaterError('CONTROLLER_NOT_AVAILABLE', `controller ${at} cannot be reached now`),
+      );
+    }
+    if (forClients.has(method) && requests.unansweredCount >= forClientsMax) {
+      const text = `${forClientsMax} calls wait for controller ${at}`;
+      return Promise.reject(new HighwaterError('OVERLOADED', text));
+    }
+    return callControl(requests, method, message, deadlineMs);
+  }
+
+  close(): void {
+    this.#own.close();
+    this.#bulk.close();
+  }
+}
+
+/** One stream to each controller, opened when it is needed. */
+class ControllerStreams {
   readonly #options: ControllerLinksOptions;
   readonly #open = new Map<NodeId, LinkRequests>();
   readonly #resting = new Set<NodeId>();
@@ -74,12 +126,6 @@ export class ControllerLinks {
     return this.#controllers.map((controller) => controller.nodeId);
   }
 
-  /** Opens a stream to every controller: whichever becomes the active one can say so. */
-  reach(): void {
-    for (const nodeId of this.nodeIds) this.#requestsTo(nodeId);
-  }
-
-  /** Keeps streams to these. One to a controller that moved or went is closed. */
   follow(controllers: readonly PeerAddress[]): void {
     const before = this.#controllers;
     this.#controllers = controllers;
@@ -90,31 +136,12 @@ export class ControllerLinks {
     }
   }
 
-  call<Request, Response>(
-    at: NodeId,
-    method: ControlMethod<Request, Response>,
-    message: Request,
-    deadlineMs: number,
-  ): Promise<Response> {
-    const requests = this.#requestsTo(at);
-    if (requests === undefined) {
-      return Promise.reject(
-        new HighwaterError('CONTROLLER_NOT_AVAILABLE', `controller ${at} cannot be reached now`),
-      );
-    }
-    if (forClients.has(method) && requests.unansweredCount >= forClientsMax) {
-      const text = `${forClientsMax} calls wait for controller ${at}`;
-      return Promise.reject(new HighwaterError('OVERLOADED', text));
-    }
-    return callControl(requests, method, message, deadlineMs);
-  }
-
   close(): void {
     this.#isClosed = true;
     for (const requests of this.#open.values()) requests.close();
   }
 
-  #requestsTo(nodeId: NodeId): LinkRequests | undefined {
+  requestsTo(nodeId: NodeId): LinkRequests | undefined {
     const open = this.#open.get(nodeId);
     if (open !== undefined || this.#isClosed || this.#resting.has(nodeId)) return open;
     const to = addressOf(this.#controllers, nodeId);
