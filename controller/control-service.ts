@@ -34,6 +34,7 @@ import { type DecisionQueue, notActive } from './decision-queue.ts';
 import type { EventJournal } from './event-journal.ts';
 import { type AdminDecisions, type Answer, decideForwarded } from './forwarded-changes.ts';
 import type { MetadataMachine } from './metadata-machine.ts';
+import { PageTurns } from './page-turns.ts';
 import type { Quorum } from './raft/driver.ts';
 import { UnappliedRequests } from './unapplied-requests.ts';
 import type { VoterChanges } from './voter-changes.ts';
@@ -56,6 +57,7 @@ export interface ControlServiceOptions {
 /** The calls of the control conversation. */
 export function controlService(options: ControlServiceOptions): LinkService {
   const unapplied = new UnappliedRequests<Answer>(options.queue);
+  const turns = new PageTurns(options.clock);
   return {
     calls: new Map([
       answerOwn(controlMethods.register, (request) => register(options, request)),
@@ -64,7 +66,9 @@ export function controlService(options: ControlServiceOptions): LinkService {
       answerOwn(controlMethods.promiseAnswers, (request) => promises(options, request)),
       answerControl(controlMethods.meet, () => Promise.resolve(options.identity)),
       answerOwn(controlMethods.allocateProducerIds, (request) => allocate(options, request)),
-      answerControl(controlMethods.readEvents, (request) => events(options, request)),
+      answerControl(controlMethods.readEvents, (request, { deadlineMs }) =>
+        events(options, request, (count) => turns.take(count, deadlineMs)),
+      ),
       answerControl(controlMethods.readCommitted, () => readCommitted(options)),
       answerControl(controlMethods.forward, (request) => forward(options, unapplied, request)),
     ]),
@@ -176,6 +180,7 @@ const eventsWaitMs = 1_000;
 async function events(
   { quorum, journal }: ControlServiceOptions,
   request: ReadEventsRequest,
+  turn: (events: number) => Promise<void>,
 ): Promise<ReadEventsResponse> {
   const { knownSequence } = request;
   if (knownSequence > 0 && quorum.status.isActive)
@@ -187,6 +192,7 @@ async function events(
     subject: request.subject === '' ? undefined : request.subject,
     limit: Math.min(Math.max(request.limit, 1), 1_000),
   });
+  await turn(page.events.length);
   const recorded = page.events.map((event) => ({
     ...event,
     evidence: new Map(Object.entries(event.evidence).map(([name, value]) => [name, String(value)])),

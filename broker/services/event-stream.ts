@@ -47,6 +47,12 @@ function checkFilter({ kind, subject }: WatchEventsRequest): void {
   throw new HighwaterError('INVALID_REQUEST', text);
 }
 
+/** Who was one reader too many is to try again, and not to look for a fault of the controllers. */
+function givenUp(last: HighwaterError | undefined): HighwaterError {
+  if (last?.code === 'OVERLOADED') return last;
+  return new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
+}
+
 interface Asked {
   readonly reader: JournalReader;
   readonly follows: boolean;
@@ -61,6 +67,8 @@ class EventStream {
   #asked: Asked | undefined;
   #isRunning = false;
   #isClosed = false;
+  /** Why the last page did not come. */
+  #failure: HighwaterError | undefined;
   #drained: (() => void) | undefined;
 
   constructor(stream: RpcStream<WatchEventsResponse>, options: EventStreamOptions) {
@@ -98,17 +106,14 @@ class EventStream {
       if (isCaughtUp === true && !follows && !isAskedAnew) return this.#stream.end();
       // It reaches no controller any more: another broker tells the rest.
       if (source.isOver) return this.#stream.cancel(brokerStops());
-      if (clock.now() - heardMs > patienceMs) {
-        return this.#stream.cancel(
-          new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered'),
-        );
-      }
+      if (clock.now() - heardMs > patienceMs) return this.#stream.cancel(givenUp(this.#failure));
       if (isCaughtUp !== false) await this.#pause();
     }
   }
 
   /** Sends one page; undefined if no controller answered. */
   async #page(asked: Asked): Promise<boolean | undefined> {
+    this.#failure = undefined;
     try {
       const page = await asked.reader.next();
       if (page === undefined) return undefined;
@@ -117,7 +122,8 @@ class EventStream {
         await this.#send({ events, caughtUp: isCaughtUp });
       asked.hasCaughtUp ||= isCaughtUp;
       return isCaughtUp;
-    } catch {
+    } catch (caught) {
+      this.#failure = HighwaterError.from(caught);
       return undefined;
     }
   }

@@ -7,6 +7,7 @@ import {
   adminService,
   type WatchEventsRequest,
 } from '../../../proto/generated/highwater/v1/admin.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { revision, type Term, term } from '../../../proto/model/offset.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
@@ -141,6 +142,17 @@ it('outlasts an election, and ends where no controller answers for long', async 
   expect(closedWith).toEqual([]);
   await bed.time.advance(10_000);
   expect(closedWith).toEqual(['CONTROLLER_NOT_AVAILABLE']);
+  await bed.close();
+});
+
+it('tells who gets no page among too many readers that they are too many', async () => {
+  record('a');
+  afterPage = () => {
+    throw new HighwaterError('OVERLOADED', 'too many readers wait for events');
+  };
+  await asking({});
+  await bed.time.advance(10_000);
+  expect(closedWith).toEqual(['OVERLOADED']);
   await bed.close();
 });
 
