@@ -21,7 +21,7 @@ import {
   type RoundVerdict,
 } from './election-round.ts';
 import { recoveryTerms } from './recovery-round.ts';
-import { hasHeir, preference } from './successor.ts';
+import { awaitsHolder, hasHeir, preference } from './successor.ts';
 
 /** All rounds are judged this often. */
 const judgeEveryMs = 1_000;
@@ -232,7 +232,9 @@ export function electionOf(
     round.formerLeader !== undefined &&
     // For a leader that stops or is drained any other replica will do, and the first is the best.
     (isStaying(image, round.formerLeader) || !hasHeir(image, partition, rounds.missed, answers));
-  const graceMs = graceOf(rounds, awaitsSuccessor ? successor : undefined);
+  const graceMs = awaitsHolder([successor, round.formerLeader], able, answers)
+    ? Infinity
+    : graceOf(rounds, awaitsSuccessor ? successor : undefined);
   return {
     replicas: preference(image, partition, rounds.missed, round.formerLeader),
     isr: partition.isr,

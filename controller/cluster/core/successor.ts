@@ -78,6 +78,22 @@ export function preference(
   return successor === undefined && last.length === 0 ? replicas : [...first, ...staying, ...last];
 }
 
+/**
+ * Only the two of a hand-over surely have what was acknowledged at `leader`: while both run, no other replica is elected
+ * before one of them has answered. One that hangs alone holds nothing up by this, and sessions end the wait for both.
+ */
+export function awaitsHolder(
+  [successor, formerLeader]: readonly [NodeId | undefined, NodeId | undefined],
+  able: readonly NodeId[],
+  answers: readonly RoundAnswer[],
+): boolean {
+  const isAwaited = (node: NodeId): boolean =>
+    able.includes(node) && !answers.some(({ nodeId }) => nodeId === node);
+  if (successor === undefined || !isAwaited(successor)) return false;
+  // A controller that began from a snapshot does not know who led.
+  return formerLeader === undefined || isAwaited(formerLeader);
+}
+
 /** One that stays would win. Who is to go would be asked to hand over again, and as a rule be the quicker again. */
 export function hasHeir(
   image: Pick<MetadataImage, 'brokers'>,

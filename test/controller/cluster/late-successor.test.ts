@@ -144,6 +144,16 @@ describe('a successor that answers late', () => {
     expect(leaderAfter(world, graceMs)).toBe(1);
   });
 
+  it.each([1, 2])(
+    'is waited for without end while the leader is silent too, until %i is fenced',
+    (id) => {
+      const world = handedOver(elect, [3]);
+      expect(leaderAfter(world, 2 * slowGraceMs)).toBeUndefined();
+      world.heartbeat(id, { diskFailing: true });
+      expect(leaderAfter(world, graceMs)).toBe(3);
+    },
+  );
+
   it('keeps nobody waiting for a third replica', () => {
     const world = handedOver(elect, [1]);
     leaderAfter(world, graceMs);
