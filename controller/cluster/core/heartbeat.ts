@@ -165,9 +165,9 @@ function hasMovableLeadership(image: MetadataImage, broker: BrokerImage): boolea
 }
 
 /**
- * A hand-over ends with its round. The answer of a fenced broker does not count there: a replica that lacks its last
- * records could win before the successor has answered, or the round would wait for it as a semi-sync member until it is
- * back. A round that may wait for dead brokers is not waited for.
+ * A hand-over ends with its round, for the leader and for its successor. The answer of a fenced broker does not count
+ * there: a replica that lacks the last records could win before the other of the two has answered, or the round would wait
+ * for it as a semi-sync member until it is back. A round that may wait for dead brokers is not waited for.
  */
 function isHandingOver(
   image: MetadataImage,
@@ -175,7 +175,9 @@ function isHandingOver(
   node: NodeId,
 ): boolean {
   return [...open.values()].some(({ formerLeader, topicId, partition }) => {
-    const state = formerLeader === node ? partitionOf(image, topicId, partition) : undefined;
-    return state?.successor !== undefined && state.isr.includes(node) && electsFromInSync(state);
+    const state = partitionOf(image, topicId, partition);
+    if (state?.successor === undefined) return false;
+    const takesPart = node === formerLeader || node === state.successor;
+    return takesPart && state.isr.includes(node) && electsFromInSync(state);
   });
 }

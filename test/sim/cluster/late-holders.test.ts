@@ -54,3 +54,11 @@ it('nor an election where both are later than a successor is waited for', async 
   await untilRound();
   expect(await sendAfterRound()).toBe(2n);
 });
+
+it('nor the stop of the successor in that round', async () => {
+  const { cluster, elect, untilRound, sendAfterRound } = await withLateHolders(200);
+  elect();
+  await untilRound();
+  cluster.node(3)?.restart();
+  expect(await sendAfterRound()).toBe(2n);
+});
