@@ -109,27 +109,47 @@ export function decideRound(
   rules: RoundRules = everyRoundRule,
 ): RoundVerdict {
   const trusted = round.answers.filter((answer) => !isSuspect(round, answer));
-  const answered = new Set(trusted.map(({ nodeId }) => nodeId));
-  const eligible = [...round.isr, ...round.elr];
-  const lacksEligible = rules.needsIsrAnswer && !eligible.some((node) => answered.has(node));
-  const missing = round.semiSyncMembers.filter((node) => !answered.has(node));
-  const lacksSemiSync =
-    rules.needsSemiSyncMembers && missing.length > 0 && missing.length >= round.semiSyncReplicas;
-  if (trusted.length === 0 || lacksEligible || lacksSemiSync) {
-    const waitingFor = union(lacksEligible ? eligible : [], lacksSemiSync ? missing : []);
-    return (
-      uncleanVerdict(round, rules) ?? { kind: 'waiting', lacksEligible, lacksSemiSync, waitingFor }
-    );
-  }
-  const outstanding = round.reachable.filter(
-    (node) => !round.answers.some((answer) => answer.nodeId === node),
+  const waiting = waitingVerdict(
+    round,
+    trusted.map(({ nodeId }) => nodeId),
+    rules,
   );
+  if (waiting !== undefined) return uncleanVerdict(round, rules) ?? waiting;
+  const outstanding = outstandingIn(round);
   const sinceMs = round.decidableSinceMs ?? nowMs;
   if (outstanding.length > 0 && nowMs < sinceMs + round.graceMs) {
     return { kind: 'grace', sinceMs, waitingFor: outstanding };
   }
   // Who comes later with more has to follow all the same, and keeps aside what is cut off.
   return elect(round, greatest(round, trusted, rules), round.mayLackHolders);
+}
+
+/** True if it is decided without a loss once the replicas that run have answered. */
+export function mayEndCleanly(round: ElectionRound): boolean {
+  const trusted = round.answers.filter((answer) => !isSuspect(round, answer));
+  const hopedFor = without(outstandingIn(round), round.suspects);
+  const nodes = [...trusted.map(({ nodeId }) => nodeId), ...hopedFor];
+  return !round.hasStaleSets && waitingVerdict(round, nodes, everyRoundRule) === undefined;
+}
+
+/** Undefined if the answers of these replicas suffice. */
+function waitingVerdict(
+  round: ElectionRound,
+  answered: readonly NodeId[],
+  rules: RoundRules,
+): RoundVerdict | undefined {
+  const eligible = [...round.isr, ...round.elr];
+  const lacksEligible = rules.needsIsrAnswer && !eligible.some((node) => answered.includes(node));
+  const missing = without(round.semiSyncMembers, answered);
+  const lacksSemiSync =
+    rules.needsSemiSyncMembers && missing.length > 0 && missing.length >= round.semiSyncReplicas;
+  if (answered.length > 0 && !lacksEligible && !lacksSemiSync) return undefined;
+  const waitingFor = union(lacksEligible ? eligible : [], lacksSemiSync ? missing : []);
+  return { kind: 'waiting', lacksEligible, lacksSemiSync, waitingFor };
+}
+
+function outstandingIn({ reachable, answers }: ElectionRound): readonly NodeId[] {
+  return reachable.filter((node) => !answers.some(({ nodeId }) => nodeId === node));
 }
 
 /** Positive if `a` must win over `b`: what a later epoch verified holds all that was acknowledged. */

@@ -7,7 +7,12 @@ import type { HostedPartition, MetadataImage } from '../../../proto/metadata/ima
 import { type PartitionState, record } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import { decided, type Outcome, refused } from './decision.ts';
-import { compareAnswers, type RoundAnswer, withCopiedEpochs } from './election-round.ts';
+import {
+  compareAnswers,
+  mayEndCleanly,
+  type RoundAnswer,
+  withCopiedEpochs,
+} from './election-round.ts';
 import { electedState } from './elections.ts';
 import { findPartition } from './lookup.ts';
 import { askHandOver } from './moves.ts';
@@ -82,6 +87,12 @@ export function decideElectLeader(
   if (silent !== '') {
     const text = `${subject}: broker ${silent} was expected, and has not answered; see what is left with a dry run`;
     return refused('INVALID_REQUEST', text, { silent });
+  }
+  // Clients wait this out, and are then told who leads.
+  if (election !== undefined && mayEndCleanly(election)) {
+    const awaited = without(election.reachable, answered).join(',');
+    const text = `${subject} needs no unclean election: the replicas that run suffice. One that does not answer is given up by stopping its node`;
+    return refused('LEADER_NOT_AVAILABLE', text, { awaited });
   }
   return unclean(hosted, round, answers, leader ?? greatest(answers)?.nodeId, preview);
 }

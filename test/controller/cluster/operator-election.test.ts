@@ -44,8 +44,10 @@ describe('an operator’s election', () => {
     expect(world.events.at(-1)).toMatchObject({ evidence: { recordsLostAtLeast: 20 } });
   });
 
-  it('says that no replica has answered, or who has', () => {
+  it('says that none is needed, that no replica has answered, or who has', () => {
     const world = leaderless();
+    expect(refusal(asked(world, { unclean: true })).message).toMatch(/needs no unclean election/);
+    for (const id of [2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
     expect(refusal(asked(world, { unclean: true })).message).toMatch(
       /^orders\/0: no replica has answered/,
     );
