@@ -70,10 +70,15 @@ export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<
         topic: name,
         partition: partition.partition,
         replicas: stayingReplicas(partition),
-        canMove: partition.leader !== undefined && !isMoving(partition),
+        canMove: isLed(partition) && !isMoving(partition),
       })),
     ),
   });
+}
+
+/** Every change of leader passes through a moment without one; with all replicas in sync it waits for no dead one. */
+function isLed({ leader, isr, replicas }: TopicView['partitions'][number]): boolean {
+  return leader !== undefined || isr.length === replicas.length;
 }
 
 /**

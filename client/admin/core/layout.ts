@@ -17,7 +17,7 @@ export interface DescribedPartition {
   readonly partition: PartitionNumber;
   /** Who is to hold it once all is done that runs; the preferred leader first. */
   readonly replicas: readonly NodeId[];
-  /** It has a leader, from which a new replica could copy, and is not on the move already. */
+  /** It has a leader or is about to, from which a new replica could copy, and is not on the move already. */
   readonly canMove: boolean;
 }
 

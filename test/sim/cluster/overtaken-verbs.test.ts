@@ -58,3 +58,15 @@ it('cluster remove ends where the removal was turned into a drain between two lo
   expect(err).toContain('Somebody has ended the removal');
   expect(code).toBe(1);
 });
+
+it('cluster spread moves partitions that are between two leaders', async () => {
+  const { time, client, typed, delay, states } = await withTopic([
+    [2, 3],
+    [2, 3],
+  ]);
+  delay(1, 3, 400);
+  for (const partition of [0, 1]) void client.admin.elect({ topic: 't', partition }, { leader: 3 });
+  await time.runUntil(() => states().every(({ leader }) => leader === undefined), 1_000);
+  expect(await typed(clusterSpreadVerb, '')).toMatchObject({ code: 0 });
+  expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
+});
