@@ -139,7 +139,7 @@ export function withoutSuccessor(
   };
   return [...topicsById.values()].flatMap(({ name, partitions }) =>
     partitions
-      .filter((one) => mayKeepLead(one, node))
+      .filter((one) => mayKeepLead(one, node, brokers.get(node)?.fenced !== false))
       // An election may wait for a dead broker for ever.
       .filter((one) => one.leader === undefined || !one.isr.some((other) => mayLead(one, other)))
       .map(({ partition, replicas, isr }) => ({ topic: name, partition, replicas, isr })),

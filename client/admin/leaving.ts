@@ -21,10 +21,11 @@ export async function leavingProgress(
   const nodeId = checkedNode(node);
   const view = await viewAtLeast(parts, limits);
   const partitions = [...view.topicsById.values()].flatMap((topic) => topic.partitions);
+  const isFenced = view.brokers.get(nodeId)?.fenced !== false;
   return {
     // Who is unregistered has gone.
     isLeaving: view.brokers.get(nodeId)?.draining !== false,
-    leadersLeft: partitions.filter((one) => mayKeepLead(one, nodeId)).length,
+    leadersLeft: partitions.filter((one) => mayKeepLead(one, nodeId, isFenced)).length,
     withoutSuccessor: withoutSuccessor(view, nodeId),
     replicasLeft: partitions.filter(({ replicas }) => replicas.includes(nodeId)).length,
     kept: keptReplicas(view, nodeId, await fullDisks(parts.calls, view, limits)),

@@ -65,12 +65,17 @@ export function mayBePlannedLeader(
   return isStaying(image, node) && !isLeaving(state, node);
 }
 
-/** True if the node leads, or is in sync between two leaders: a hand-over may end with it again (rule 6.5). */
+/**
+ * True if the node leads, or may be elected between two leaders: a hand-over may end with it again (rule 6.5), and so may
+ * the round in which it gives way, where it is only eligible (rule B3.20).
+ */
 export function mayKeepLead(
-  { leader, isr }: Pick<PartitionState, 'leader' | 'isr'>,
+  { leader, isr, elr }: Pick<PartitionState, 'leader' | 'isr' | 'elr'>,
   node: NodeId,
+  isFenced: boolean,
 ): boolean {
-  return leader === undefined ? isr.includes(node) : leader === node;
+  if (leader !== undefined) return leader === node;
+  return isr.includes(node) || (!isFenced && elr.includes(node));
 }
 
 /** Every change of leader passes through a moment without one. Those in sync run, and mostly suffice (rule 6.5). */

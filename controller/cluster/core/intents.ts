@@ -98,7 +98,8 @@ function takeBackHandOver(
 
 function leftOn(image: MetadataImage, nodeId: NodeId): IntentAnswer {
   const hosted = [...partitionsOn(image, nodeId)];
-  const led = hosted.filter(({ partition }) => mayKeepLead(partition, nodeId));
+  const isFenced = image.brokers.get(nodeId)?.state === 'fenced';
+  const led = hosted.filter(({ partition }) => mayKeepLead(partition, nodeId, isFenced));
   return { leadersLeft: led.length, replicasLeft: hosted.length };
 }
 

@@ -64,3 +64,19 @@ it('a hand-over to the node that was asked for before does not make it lead afte
   }
   expect([...leaders]).toEqual([3]);
 });
+
+it('it does not end in the round in which the node gives way, and gets the lead back', async () => {
+  const { world, client, drain, leader } = await withTopic([2, 3, 4]);
+  const { time, network } = world;
+  const send = () => client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' });
+  await time.complete(send(), 5_000);
+  for (const follower of [3, 4]) {
+    network.cutBoth(nodeId(2), nodeId(follower));
+    network.setDelay(nodeId(1), nodeId(follower), { latencyMs: 700, jitterMs: 0 });
+  }
+  void send().catch(() => undefined);
+  await time.runUntil(() => leader() === undefined, 10_000);
+  const { code } = await drain(2);
+  await time.advance(1_000);
+  expect({ code, leader: leader() }).toEqual({ code: 1, leader: 2 });
+});
