@@ -43,10 +43,12 @@ it('the same while records are deleted: no start of a lost history deletes new o
   expect(reached.get('unclean-election')).toBeGreaterThan(0);
 }, 600_000);
 
-it('messages are late while leaders move, and not even a write at leader is missed', async () => {
+it('messages are late while leaders move and stop, and not even a write at leader is missed', async () => {
   const reached = await runSeeds(1, 10, { variants: ['delayed'] });
   expect(reached.get('hand-over-cancelled')).toBeGreaterThan(0);
-  expect(reached.get('broker-fenced'), 'it would excuse a loss').toBeUndefined();
+  const fences = [...reached.keys()].filter((what) => what.startsWith('broker-fenced '));
+  expect(fences).toEqual(['broker-fenced orderly stop']);
+  expect(reached.get('stop-overdue'), 'it would excuse a loss').toBeUndefined();
 }, 300_000);
 
 /** The defects have tests of their own too: a change of timing gives a seed another story. */

@@ -101,6 +101,8 @@ export class ClusterFaults {
         return this.#cluster.rpc.disconnect(node.host, this.#one(this.#hosts()));
       case 'restart':
         return node.restart();
+      case 'restart-amid-delays':
+        return this.#restartAmidDelays(this.#random.below(4) > 0 ? (this.#leader() ?? node) : node);
       case 'slow-disk':
         node.slowDown(this.#upTo(400));
         return this.#later(2_000, () => node.slowDown(0));
@@ -131,14 +133,25 @@ export class ClusterFaults {
     this.#delay(voters.flatMap((voter) => [[node, voter] as const, [voter, node] as const]));
   }
 
-  #delay(ways: readonly (readonly [SimNode, SimNode])[]): void {
+  /** While all others are well. Each way has a delay of its own, mostly one that a hand-over can bear. */
+  #restartAmidDelays(node: SimNode): void {
+    const { nodes } = this.#cluster;
+    for (const from of nodes)
+      for (const to of nodes)
+        if (this.#random.below(3) === 0) this.#delay([[from, to]], this.#upTo(600));
+    this.#later(200, () => {
+      if (this.#cluster.isWhole && nodes.every(({ state }) => state === 'up')) node.restart();
+    });
+  }
+
+  #delay(ways: readonly (readonly [SimNode, SimNode])[], lateMs?: number): void {
     const { latencyMs, jitterMs } = this.#swarm;
     const set = (ms: number): void => {
       for (const [from, to] of ways)
         this.#cluster.world.network.setDelay(from.id, to.id, { latencyMs: ms, jitterMs });
     };
     // Mostly long ones: a round trip has to outlast the controller's patience with a move.
-    set(200 + Math.max(this.#upTo(1_300), this.#upTo(1_300)));
+    set(lateMs ?? 200 + Math.max(this.#upTo(1_300), this.#upTo(1_300)));
     this.#later(10_000, () => set(latencyMs));
   }
 

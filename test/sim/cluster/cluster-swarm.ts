@@ -25,7 +25,7 @@ export const clusterFaultKinds = [
 ] as const;
 /**
  * With `lose-disks`, which no promise covers, `full-disk` and `cut-off-leader`, which only some seeds have, those of
- * storage that goes back, and delays.
+ * storage that goes back, and those of `delayed.ts`.
  */
 export type ClusterFaultKind =
   | (typeof clusterFaultKinds)[number]
@@ -35,7 +35,8 @@ export type ClusterFaultKind =
   | 'lose-cache'
   | 'old-disk'
   | 'delay'
-  | 'delay-controller';
+  | 'delay-controller'
+  | 'restart-amid-delays';
 
 export interface TopicPlan {
   readonly name: string;
