@@ -15,6 +15,7 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { type FencesState, fence } from './fencing.ts';
+import { without } from './partition-step.ts';
 import type { RoundsState } from './rounds.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { lastResortFor } from './successor.ts';
@@ -167,7 +168,7 @@ function hasMovableLeadership(image: MetadataImage, broker: BrokerImage): boolea
 /**
  * A hand-over ends with its round, for the leader and for its successor. The answer of a fenced broker does not count
  * there: a replica that lacks the last records could win before the other of the two has answered, or the round would wait
- * for it as a semi-sync member until it is back. A round that may wait for dead brokers is not waited for.
+ * for it until it is back, as it may for any semi-sync member. A round that may wait for dead brokers is not waited for.
  */
 function isHandingOver(
   image: MetadataImage,
@@ -177,7 +178,8 @@ function isHandingOver(
   return [...open.values()].some(({ formerLeader, topicId, partition }) => {
     const state = partitionOf(image, topicId, partition);
     if (state?.successor === undefined) return false;
-    const takesPart = node === formerLeader || node === state.successor;
+    const isNeeded = !electsFromInSync({ ...state, isr: without(state.isr, [node]) });
+    const takesPart = node === formerLeader || node === state.successor || isNeeded;
     return takesPart && state.isr.includes(node) && electsFromInSync(state);
   });
 }

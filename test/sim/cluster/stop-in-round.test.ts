@@ -13,7 +13,7 @@ async function withTopic(config: Record<string, number> = {}) {
     run(client.producer({ acks }).send({ topic: 't', value: 'v' }));
   const delay = (from: number, to: number, latencyMs: number) =>
     network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
-  const stop = () => cluster.node(2)?.running?.stop() ?? Promise.reject();
+  const stop = (node = 2) => cluster.node(node)?.running?.stop() ?? Promise.reject();
   const leader = () => cluster.partitions()[0]?.state.leader;
   return { time, cluster, run, send, delay, stop, leader };
 }
@@ -36,6 +36,17 @@ it('the partition is not left waiting for it, where the round needs every member
   await send('semi-sync');
   delay(1, 3, 200);
   await run(stop());
+  await time.advance(3_000);
+  expect(leader()).toBe(3);
+});
+
+it('nor for a third member that stops in that round', async () => {
+  const { time, run, send, delay, stop, leader } = await withTopic({ 'semi.sync.replicas': 1 });
+  await send('semi-sync');
+  delay(1, 3, 200);
+  const stopped = stop();
+  await time.runUntil(() => leader() === undefined, 1_000);
+  await run(Promise.all([stopped, stop(4)]));
   await time.advance(3_000);
   expect(leader()).toBe(3);
 });
