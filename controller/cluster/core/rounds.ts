@@ -32,6 +32,8 @@ const judgeEveryMs = 1_000;
 export const successorGraceMs = 500;
 /** For one that was too late before: if it is slow and does not hang, it would be too late each time. */
 export const slowGraceMs = 2_000;
+/** For the first of a leader and its successor. Longer than any delay, and not for ever: logs that have failed never answer. */
+export const holdersGraceMs = 10_000;
 /**
  * A broker answers when it has applied the whole change, which takes the longer the more rounds it opens. Without
  * this the one that is a moment quicker would lead all that a lost broker led.
@@ -233,7 +235,7 @@ export function electionOf(
     // For a leader that stops or is drained any other replica will do, and the first is the best.
     (isStaying(image, round.formerLeader) || !hasHeir(image, partition, rounds.missed, answers));
   const graceMs = awaitsHolder([successor, round.formerLeader], able, answers)
-    ? Infinity
+    ? holdersGraceMs
     : graceOf(rounds, awaitsSuccessor ? successor : undefined);
   return {
     replicas: preference(image, partition, rounds.missed, round.formerLeader),

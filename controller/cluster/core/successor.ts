@@ -79,8 +79,8 @@ export function preference(
 }
 
 /**
- * Only the two of a hand-over surely have what was acknowledged at `leader`: while both run, no other replica is elected
- * before one of them has answered. One that hangs alone holds nothing up by this, and sessions end the wait for both.
+ * Only the two of a hand-over surely have what was acknowledged at `leader`: while both run, a round waits
+ * until one of them has answered. One that hangs alone holds nothing up by this, and sessions end the wait for both.
  */
 export function awaitsHolder(
   [successor, formerLeader]: readonly [NodeId | undefined, NodeId | undefined],

@@ -3,7 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
 import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
 import { decideReassignment } from '../../../controller/cluster/core/reassignment.ts';
-import { slowGraceMs, successorGraceMs } from '../../../controller/cluster/core/rounds.ts';
+import {
+  holdersGraceMs,
+  slowGraceMs,
+  successorGraceMs,
+} from '../../../controller/cluster/core/rounds.ts';
 import { defaultUpkeep } from '../../../controller/cluster/core/upkeep.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { DecisionWorld, fourBrokers, leaderAfter } from './decision-world.ts';
@@ -145,7 +149,7 @@ describe('a successor that answers late', () => {
   });
 
   it.each([1, 2])(
-    'is waited for without end while the leader is silent too, until %i is fenced',
+    'is waited for longer while the leader is silent too, until %i is fenced',
     (id) => {
       const world = handedOver(elect, [3]);
       expect(leaderAfter(world, 2 * slowGraceMs)).toBeUndefined();
@@ -153,6 +157,10 @@ describe('a successor that answers late', () => {
       expect(leaderAfter(world, graceMs)).toBe(3);
     },
   );
+
+  it('is not waited for without end where both run, and their logs have failed', () => {
+    expect(leaderAfter(handedOver(elect, [3]), holdersGraceMs + graceMs)).toBe(3);
+  });
 
   it('keeps nobody waiting for a third replica', () => {
     const world = handedOver(elect, [1]);
