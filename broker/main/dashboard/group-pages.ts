@@ -7,6 +7,11 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 
 /** Groups described in one answer; lists longer than this want the command line. */
 const groupsMax = 50;
+/**
+ * Partitions after which no further group is described. The node decodes a row for each and writes it again, and
+ * no caller's turn covers that: 50 groups of 5,000 in one go would cost it its lease.
+ */
+const rowsMax = 10_000;
 const timeoutMs = 3_000;
 
 /** A reading that is under way. */
@@ -51,12 +56,24 @@ function begin(client: Client): Reading {
 /** Asks every coordinator, unless whoever asked has left. */
 export async function readGroups(client: Client, left: AbortSignal): Promise<GroupsAnswer> {
   const limits = { timeoutMs, signal: left };
-  const list = await client.groups.list(limits);
-  const groups = await Promise.all(
-    list.slice(0, groupsMax).map(({ group }) => describe(client, group, limits)),
-  );
+  const [list, { partitions }] = await Promise.all([
+    client.groups.list(limits),
+    client.admin.describeCluster(limits),
+  ]);
+  const first = list.slice(0, groupsMax);
+  // Any group may read all that there is.
+  const atOnce = Math.ceil(rowsMax / Math.max(1, partitions));
+  const groups: (GroupInfo | undefined)[] = [];
+  while (groups.length < first.length && rowsOf(groups) < rowsMax) {
+    const next = first.slice(groups.length, groups.length + atOnce);
+    groups.push(...(await Promise.all(next.map(({ group }) => describe(client, group, limits)))));
+  }
   const found = groups.filter((group) => group !== undefined);
   return { count: list.length - groups.length + found.length, groups: found.map(groupView) };
+}
+
+function rowsOf(groups: readonly (GroupInfo | undefined)[]): number {
+  return groups.reduce((sum, group) => sum + (group?.partitions.length ?? 0), 0);
 }
 
 /** Undefined for one that was deleted since it was listed. */

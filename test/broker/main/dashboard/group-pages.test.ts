@@ -44,3 +44,14 @@ it('all who ask at once share one reading, which outlives the first of them', as
   const next = await groupsOf(client, new AbortController().signal);
   expect(JSON.parse(String(next))).toMatchObject({ count: 2 });
 });
+
+it('shows fewer groups where they have many partitions', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  await using client = await connect({ brokers: cluster.brokers });
+  await client.admin.createTopic({ name: 'orders', partitions: 400 });
+  const names = Array.from({ length: 30 }, (_, at) => `group-${at + 10}`);
+  const reset = { topic: 'orders', to: 'earliest' } as const;
+  await Promise.all(names.map((group) => client.groups.reset(group, reset)));
+  const { count, groups } = await readGroups(client, new AbortController().signal);
+  expect([count, groups.length]).toEqual([30, 25]);
+});
