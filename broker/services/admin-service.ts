@@ -28,6 +28,7 @@ import type { Authorizer } from '../access/authorizer.ts';
 import type { ControllerForward } from './controller-forward.ts';
 import { deleteRecords } from './delete-records.ts';
 import { describeCluster } from './describe-cluster.ts';
+import { Descriptions } from './descriptions.ts';
 import { errorOf } from './failure.ts';
 import { type HostedPartitions, noTopicId } from './hosted.ts';
 import type { MetadataSource } from './metadata-source.ts';
@@ -45,6 +46,7 @@ export interface AdminServiceOptions {
 /** Registers every method of the admin service that a broker answers. */
 export function registerAdmin(registry: RpcRegistry, options: AdminServiceOptions): void {
   const { authorizer, forward } = options;
+  const descriptions = new Descriptions<string>();
   const change = <Request extends { readonly requestId: string }, Response>(
     method: UnaryMethod<Request, Response>,
   ): void =>
@@ -81,7 +83,7 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
         kind: 'topic',
         name: request.name,
       });
-      return describeTopic(options, request.name);
+      return descriptions.make(request.name, context, () => describeTopic(options, request.name));
     }),
   );
   registry.unary(

@@ -22,8 +22,10 @@ import type { Authorizer, Operation } from '../access/authorizer.ts';
 import { type GroupState, type PartitionKey, phaseOf, placeOf } from '../group/core/group-state.ts';
 import type { GroupCoordinator } from '../group/group-coordinator.ts';
 import { keyNamed, keysNamed, lagFacts, lagsOf } from '../group/group-lag.ts';
+import type { GroupShard } from '../group/group-shard.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { checkClientName } from './client-name.ts';
+import { Descriptions } from './descriptions.ts';
 import { DoneRequests } from './done-requests.ts';
 import { failureOf } from './failure.ts';
 import { groupPage } from './group-page.ts';
@@ -46,6 +48,7 @@ export interface GroupServiceOptions {
 export function registerGroups(registry: RpcRegistry, options: GroupServiceOptions): void {
   const { coordinator, authorizer } = options;
   const done = new DoneRequests();
+  const descriptions = new Descriptions<GroupShard>();
   const allowed = (context: RpcCallContext, operation: Operation, group: string): void => {
     const principal = authorizer.principalOf(context);
     checkClientName('group name', group, 1);
@@ -89,7 +92,8 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   });
   registry.unary(groupService.describeGroup, async ({ group }, context) => {
     allowed(context, 'read', group);
-    return describeGroup(options, group);
+    const shard = coordinator.shardOf(group);
+    return descriptions.make(shard, context, () => describeGroup(options, group));
   });
   registry.unary(groupService.deleteGroup, async (request, context) => {
     const { group } = request;
