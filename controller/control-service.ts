@@ -33,6 +33,7 @@ import type { ClusterWatch } from './cluster-watch.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
 import type { EventJournal } from './event-journal.ts';
 import { type AdminDecisions, type Answer, decideForwarded } from './forwarded-changes.ts';
+import { HeldChanges } from './held-changes.ts';
 import type { MetadataMachine } from './metadata-machine.ts';
 import { PageTurns } from './page-turns.ts';
 import type { Quorum } from './raft/driver.ts';
@@ -57,6 +58,7 @@ export interface ControlServiceOptions {
 /** The calls of the control conversation. */
 export function controlService(options: ControlServiceOptions): LinkService {
   const unapplied = new UnappliedRequests<Answer>(options.queue);
+  const held = new HeldChanges();
   const turns = new PageTurns(options.clock);
   return {
     calls: new Map([
@@ -70,7 +72,9 @@ export function controlService(options: ControlServiceOptions): LinkService {
         events(options, request, (count) => turns.take(count, deadlineMs)),
       ),
       answerControl(controlMethods.readCommitted, () => readCommitted(options)),
-      answerControl(controlMethods.forward, (request) => forward(options, unapplied, request)),
+      answerControl(controlMethods.forward, (request) =>
+        forward(options, unapplied, held, request),
+      ),
     ]),
   };
 }
@@ -91,11 +95,12 @@ function answerOwn<Request extends { readonly nodeId: NodeId }, Response>(
 async function forward(
   { admin, voters }: ControlServiceOptions,
   unapplied: UnappliedRequests<Answer>,
+  held: HeldChanges,
   request: ForwardRequest,
 ): Promise<ForwardResponse> {
   const change = voters.calls.get(request.path);
-  if (change === undefined) return decideForwarded(admin, unapplied, request);
-  return { response: await change(request.request) };
+  if (change === undefined) return decideForwarded(admin, unapplied, held, request);
+  return { response: await held.hold(request.request.length, () => change(request.request)) };
 }
 
 /** A majority confirms, after the question came, that this controller leads (rule B4.14). */

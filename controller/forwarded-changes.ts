@@ -10,14 +10,21 @@ import type { MetadataImage } from '../proto/metadata/image.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
 import type { UnaryMethod } from '../proto/ports/rpc.ts';
+import { weightOf } from '../proto/rpc/call/request-weight.ts';
 import { decided, type Outcome } from './cluster/core/decision.ts';
 import { rememberedAnswer, remembering } from './cluster/core/requests.ts';
 import type { Decision } from './decision-queue.ts';
+import type { HeldChanges } from './held-changes.ts';
 import type { UnappliedRequests } from './unapplied-requests.ts';
 
 /** One change by its path: how it is read, decided and answered. */
 export interface ForwardedChange {
-  read(request: Buffer): { readonly requestId: string; readonly decide: Decision<Answer> };
+  read(request: Buffer): {
+    readonly requestId: string;
+    /** What it takes of memory. */
+    readonly weight: number;
+    readonly decide: Decision<Answer>;
+  };
   /** The answer with the revision at which it was committed. */
   stamp(answer: Answer, committed: Revision): Buffer;
 }
@@ -61,7 +68,12 @@ export function forwarded<
     {
       read(bytes) {
         const request = method.request.decode(bytes);
-        return { requestId: request.requestId, decide: (image) => decideOnce(image, request) };
+        const weight = bytes.length + weightOf(request);
+        return {
+          requestId: request.requestId,
+          weight,
+          decide: (image) => decideOnce(image, request),
+        };
       },
       stamp(given, committed) {
         const response = method.response.decode(Buffer.from(given.bytes));
@@ -77,6 +89,7 @@ export function forwarded<
 export async function decideForwarded(
   changes: AdminDecisions,
   requests: UnappliedRequests<Answer>,
+  held: HeldChanges,
   message: ForwardRequest,
 ): Promise<ForwardResponse> {
   const change = changes.get(message.path);
@@ -87,7 +100,7 @@ export async function decideForwarded(
       { facts: { path: message.path } },
     );
   }
-  const { requestId, decide } = change.read(message.request);
-  const committed = await requests.decide(requestId, message, decide);
+  const { requestId, weight, decide } = change.read(message.request);
+  const committed = await held.hold(weight, () => requests.decide(requestId, message, decide));
   return { response: change.stamp(committed.response, committed.revision) };
 }

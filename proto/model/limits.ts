@@ -141,6 +141,8 @@ export const limits = {
   journalBytesMax: 8 * MiB,
   /** Changes and reads of one controller that wait for the quorum; beyond it they are OVERLOADED. */
   quorumPendingBytesMax: 16 * MiB,
+  /** Memory of the clients' changes that a controller has not answered; beyond it a large one is OVERLOADED. */
+  forwardedBytesMax: 32 * MiB,
   /** Records are decompressed to at most this many bytes per batch. */
   decompressedBytesMax: 64 * MiB,
   /** And to at most this many times their compressed size. */

@@ -3,6 +3,7 @@ import { adminDecisions } from '../../controller/admin-decisions.ts';
 import { createRounds } from '../../controller/cluster/core/rounds.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
 import { type Answer, decideForwarded } from '../../controller/forwarded-changes.ts';
+import { HeldChanges } from '../../controller/held-changes.ts';
 import { UnappliedRequests } from '../../controller/unapplied-requests.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -20,7 +21,7 @@ function drains() {
   const drain = async (requestId: string, undo: boolean) => {
     const bytes = Buffer.concat(request.encode({ requestId, nodeId: nodeId(1), undo }));
     const message = { path, request: bytes };
-    const answer = await decideForwarded(decisions, unapplied, message);
+    const answer = await decideForwarded(decisions, unapplied, new HeldChanges(), message);
     return response.decode(answer.response);
   };
   return { machine, ground, drain };
