@@ -86,7 +86,10 @@ export interface ElectOptions extends CallLimits {
   readonly unclean?: boolean;
   /** Change nothing, tell what each replica would lack. */
   readonly dryRun?: boolean;
-  /** An unclean election is refused with `INVALID_REQUEST` unless each of these nodes is among its candidates. */
+  /**
+   * An unclean election is refused with `INVALID_REQUEST` unless each of these nodes is among its candidates.
+   * If any are named, others that run are waited for only until the election has been open for ten seconds.
+   */
   readonly expectedCandidates?: readonly number[];
 }
 

@@ -83,15 +83,19 @@ export function decideElectLeader(
       { answered: answered.join(','), isr: partition.isr.join(',') },
     );
   }
-  const silent = without(request.expectedCandidates ?? [], answered).join(',');
+  const expected = request.expectedCandidates ?? [];
+  const silent = without(expected, answered).join(',');
   if (silent !== '') {
     const text = `${subject}: broker ${silent} was expected, and has not answered; see what is left with a dry run`;
     return refused('INVALID_REQUEST', text, { silent });
   }
+  // Who names those that have to take part has given up the others.
+  const isGivenUp = round.isOverdue && expected.length > 0;
   // Clients wait this out, and are then told who leads.
-  if (election !== undefined && mayEndCleanly(election)) {
+  if (election !== undefined && !isGivenUp && mayEndCleanly(election)) {
     const awaited = without(election.reachable, answered).join(',');
-    const text = `${subject} needs no unclean election: the replicas that run suffice. One that does not answer is given up by stopping its node`;
+    const givenUp = without(partition.replicas, answered).join(',');
+    const text = `${subject} needs no unclean election if broker ${awaited} answers, which runs. To lose what only the silent ones have: highwater cluster elect ${topic.name} --leaderless --without ${givenUp} --unclean`;
     return refused('LEADER_NOT_AVAILABLE', text, { awaited });
   }
   return unclean(hosted, round, answers, leader ?? greatest(answers)?.nodeId, preview);

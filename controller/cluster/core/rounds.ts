@@ -65,6 +65,8 @@ export interface OpenRound {
   readonly formerLeader: NodeId | undefined;
   /** When this controller learned of it. */
   readonly openedMs: number;
+  /** Open for longer than any delay when it was judged last: who runs and is still silent may stay so. */
+  isOverdue: boolean;
   /** The latest answer of each replica; at most one for each. */
   readonly answers: Map<NodeId, RoundAnswer>;
   /** When it was first found decidable; starts the grace. */
@@ -194,6 +196,7 @@ export function judgeRound(
   if (topic === undefined || partition === undefined) return undefined;
   if (partition.leader !== undefined || partition.leaderEpoch !== round.leaderEpoch)
     return undefined;
+  round.isOverdue = nowMs - round.openedMs >= holdersGraceMs;
   const hosted = { topic, partition };
   const election = electionOf(rounds, image, round, hosted);
   const verdict = decideRound(election, nowMs, rounds.rules);
@@ -267,6 +270,7 @@ function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: numb
     leaderEpoch: after.leaderEpoch,
     formerLeader: before?.leader,
     openedMs: nowMs,
+    isOverdue: false,
     answers: new Map(),
     decidableSinceMs: undefined,
     toldWaiting: undefined,

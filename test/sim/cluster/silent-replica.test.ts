@@ -1,0 +1,39 @@
+/** A round waits for a replica that never answers, on a broker that runs. */
+import { expect, it } from 'vitest';
+import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { runTyped } from '../../client/support/run-typed.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+/** Broker 2 dies in its hand-over to 3, which is silent; 4 alone may lack writes at semi-sync. */
+async function withSilentSuccessor() {
+  const roles = ['controller', 'broker', 'broker', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 2_000);
+  const { time } = world;
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
+  const state = () => cluster.partitions()[0]?.state;
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }));
+  await run(client.producer({ acks: 'semi-sync' }).send({ topic: 't', value: 'v' }));
+  await time.advance(300);
+  world.network.setDelay(nodeId(1), nodeId(3), { latencyMs: 50, jitterMs: 0 });
+  world.network.setDelay(nodeId(1), nodeId(2), { latencyMs: 50, jitterMs: 0 });
+  void client.admin.elect({ topic: 't', partition: 0 }, { leader: 3 }).catch(() => undefined);
+  await time.runUntil(() => state()?.leader === undefined, 5_000);
+  for (const replica of cluster.node(3)?.replicas ?? []) replica.step({ kind: 'stop' });
+  cluster.node(2)?.kill();
+  await time.advance(2_000);
+  const clientMachine = () => cluster.clientMachine('operator');
+  const operator = { addresses: ['host-4:9092'], clientMachine, run };
+  const elect = (line: string) => runTyped(operator, clusterElectVerb, line);
+  return { time, cluster, state, elect };
+}
+
+it('an unclean election names it, and is made once the operator has given it up', async () => {
+  const { state, elect } = await withSilentSuccessor();
+  const refused = await elect('t/0 --unclean');
+  expect(refused.code).toBe(1);
+  expect(refused.err).toMatch(/broker 3 answers.* t --leaderless --without 2,3 --unclean/);
+  expect(await elect('t --leaderless --without 2 --unclean')).toMatchObject({ code: 1 });
+  expect(await elect('t --leaderless --without 2,3 --unclean')).toMatchObject({ code: 0 });
+  expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
+});
