@@ -168,16 +168,17 @@ function hasMovableLeadership(image: MetadataImage, broker: BrokerImage): boolea
 /**
  * A hand-over ends with its round, for the leader and for its successor. The answer of a fenced broker does not count
  * there: a replica that lacks the last records could win before the other of the two has answered, or the round would wait
- * for it until it is back, as it may for any semi-sync member. A round that may wait for dead brokers is not waited for.
+ * for it until it is back, as it may for any semi-sync member. A round that may wait for dead brokers is not waited for,
+ * nor one that is overdue.
  */
 function isHandingOver(
   image: MetadataImage,
   { open }: HeartbeatTerms['rounds'],
   node: NodeId,
 ): boolean {
-  return [...open.values()].some(({ formerLeader, topicId, partition }) => {
+  return [...open.values()].some(({ formerLeader, topicId, partition, isOverdue }) => {
     const state = partitionOf(image, topicId, partition);
-    if (state?.successor === undefined) return false;
+    if (isOverdue || state?.successor === undefined) return false;
     const isNeeded = !electsFromInSync({ ...state, isr: without(state.isr, [node]) });
     const takesPart = node === formerLeader || node === state.successor || isNeeded;
     return takesPart && state.isr.includes(node) && electsFromInSync(state);

@@ -37,3 +37,12 @@ it('an unclean election names it, and is made once the operator has given it up'
   expect(await elect('t --leaderless --without 2,3 --unclean')).toMatchObject({ code: 0 });
   expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
 });
+
+it.each([3, 4])('broker %i is let go at its stop', async (id) => {
+  const { time, cluster } = await withSilentSuccessor();
+  await time.advance(10_000);
+  const node = cluster.node(id);
+  node?.restart();
+  await time.advance(5_000);
+  expect(node?.starts).toBe(2);
+});
