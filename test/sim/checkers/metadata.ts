@@ -60,9 +60,12 @@ export class Metadata implements Checker {
     this.#cluster = cluster;
   }
 
-  /** The newest that was committed of a partition, by `topicId/partition`. */
+  /**
+   * The newest that was committed of a partition, by `topicId/partition`. Nothing once its topic is deleted: no image
+   * shows a change that was committed with the deletion, and the leader goes by the answer to its proposal.
+   */
   partition(place: string): PartitionState | undefined {
-    return this.#highest.get(place);
+    return this.#isDeleted(place) ? undefined : this.#highest.get(place);
   }
 
   /** Whether the replica was moved elsewhere since this was last asked: then its log is gone. */
@@ -72,8 +75,7 @@ export class Metadata implements Checker {
 
   /** Whether a committed record took the replica from the node, or its topic away, at `since` or later. */
   wasTaken(place: string, node: number, since: number): boolean {
-    const [topicId = ''] = place.split('/');
-    return this.#deleted.has(topicId) || (this.#elsewhere.get(`${place}@${node}`) ?? -1) >= since;
+    return this.#isDeleted(place) || (this.#elsewhere.get(`${place}@${node}`) ?? -1) >= since;
   }
 
   /** Whether the node had no such replica in some partition epoch after this one. */
@@ -90,6 +92,10 @@ export class Metadata implements Checker {
       const state = running.controller?.quorum.state;
       if (state?.role.kind === 'leader') this.#checkTerm(node.id, state.hard.term);
     }
+  }
+
+  #isDeleted(place: string): boolean {
+    return this.#deleted.has(place.slice(0, place.indexOf('/')));
   }
 
   #look(role: 'controller' | 'broker', node: WatchedNode, image: MetadataImage | undefined): void {
