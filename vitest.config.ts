@@ -15,6 +15,7 @@ const searches = [
   'test/exhaustive/partition.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/scenario/replication/walk.test.ts',
+  'test/sim/cluster/*.test.ts',
 ];
 
 /** Everything that takes seconds. The rest is in vitest.wide.config.ts. */
