@@ -61,7 +61,7 @@ export interface PartitionRef {
 
 /** How far a drain has come. */
 export interface DrainProgress {
-  /** With those that are between two leaders while the node is in sync: it may be elected again. */
+  /** With those that are between two leaders, where the node may be elected again. */
   readonly leadersLeft: number;
   /** Of these, what nobody else can take at present: no other in-sync replica is to go on serving. */
   readonly withoutSuccessor: readonly HeldLeadership[];

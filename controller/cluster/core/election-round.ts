@@ -108,7 +108,7 @@ export function decideRound(
   nowMs: number,
   rules: RoundRules = everyRoundRule,
 ): RoundVerdict {
-  const trusted = round.answers.filter((answer) => !isSuspect(round, answer));
+  const trusted = trustedIn(round);
   const waiting = waitingVerdict(
     round,
     trusted.map(({ nodeId }) => nodeId),
@@ -126,7 +126,7 @@ export function decideRound(
 
 /** True if it is decided without a loss once the replicas that run have answered. */
 export function mayEndCleanly(round: ElectionRound): boolean {
-  const trusted = round.answers.filter((answer) => !isSuspect(round, answer));
+  const trusted = trustedIn(round);
   const hopedFor = without(outstandingIn(round), round.suspects);
   const nodes = [...trusted.map(({ nodeId }) => nodeId), ...hopedFor];
   return !round.hasStaleSets && waitingVerdict(round, nodes, everyRoundRule) === undefined;
@@ -146,6 +146,10 @@ function waitingVerdict(
   if (answered.length > 0 && !lacksEligible && !lacksSemiSync) return undefined;
   const waitingFor = union(lacksEligible ? eligible : [], lacksSemiSync ? missing : []);
   return { kind: 'waiting', lacksEligible, lacksSemiSync, waitingFor };
+}
+
+function trustedIn(round: ElectionRound): readonly RoundAnswer[] {
+  return round.answers.filter((answer) => !isSuspect(round, answer));
 }
 
 function outstandingIn({ reachable, answers }: ElectionRound): readonly NodeId[] {
