@@ -31,7 +31,7 @@ import type { Clock } from '../../proto/ports/clock.ts';
 import type { KeyValueStore } from '../../proto/ports/key-value.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
-import { hasVotes, noteVotes, readFormation, votesLost } from './formation.ts';
+import { hasVotes, noteVotes, readFormation, votesLost } from './formation-file.ts';
 import { tellOtherVoters, tellQuorumDamaged } from './incident-log.ts';
 import type { Machine } from './machine.ts';
 

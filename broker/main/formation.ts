@@ -10,21 +10,15 @@
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { answerControl, callControl, controlMethods } from '../../proto/link/control-methods.ts';
 import { acceptRequests, type LinkRequests, openRequests } from '../../proto/link/requests.ts';
+import { defaultLinkTimings } from '../../proto/link/timings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import {
-  type ClusterId,
-  clusterId,
-  type NodeId,
-  nodeId,
-  type StorageId,
-  storageId,
-} from '../../proto/model/ids.ts';
+import { type ClusterId, clusterId, type NodeId, type StorageId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { Random } from '../../proto/ports/random.ts';
-import { readCheckedFile, writeCheckedFile } from '../log/checked-file.ts';
 import type { DataDirectory } from '../log/data-directory.ts';
+import { readFormation, writeFormation } from './formation-file.ts';
 
 export interface FormationOptions {
   readonly nodeId: NodeId;
@@ -40,77 +34,10 @@ export interface FormationOptions {
 }
 
 /** As long as a dial, which takes a round trip too: whoever can be reached has the time to answer. */
-const askMs = 2_000;
+const askMs = defaultLinkTimings.dialMs;
 const retryMs = 50;
 /** Time for an answer to leave before its link is closed. */
 const answeredMs = 5;
-
-/** The storage id of an empty directory: made once, kept from before it is shown to anybody. */
-export async function storageIdOf(directory: DataDirectory, random: Random): Promise<StorageId> {
-  if (directory.identity !== undefined) return directory.identity.storageId;
-  const kept = await readCheckedFile(directory.fs, `${directory.path}/formation`);
-  const text = kept?.['storageId'];
-  if (typeof text === 'string') return storageId(text);
-  const made = storageId(random.uuid());
-  await writeCheckedFile(
-    directory.fs,
-    { directory: directory.path, name: 'formation' },
-    { storageId: made },
-  );
-  return made;
-}
-
-/**
- * The voters that this node founded its cluster with; undefined for one that joined later. They are
- * the quorum's first configuration.
- */
-export async function readFormation(directory: DataDirectory): Promise<Formation | undefined> {
-  const kept = await readCheckedFile(directory.fs, `${directory.path}/formation`);
-  const cluster = kept?.['clusterId'];
-  const voters = kept?.['voters'];
-  if (typeof cluster !== 'string' || !Array.isArray(voters)) return undefined;
-  return {
-    clusterId: clusterId(cluster),
-    voters: voters.map((voter: { nodeId: number; storageId: string }) => ({
-      nodeId: nodeId(voter.nodeId),
-      storageId: storageId(voter.storageId),
-    })),
-  };
-}
-
-async function writeFormation(
-  directory: DataDirectory,
-  own: StorageId,
-  formation: Formation,
-): Promise<void> {
-  const content = {
-    storageId: own,
-    clusterId: formation.clusterId,
-    voters: formation.voters.map((voter) => ({ ...voter })),
-  };
-  await writeCheckedFile(directory.fs, { directory: directory.path, name: 'formation' }, content);
-}
-
-/** Whether the votes of this directory's controller were stored: a store without any has lost them. */
-export async function hasVotes({ fs, path }: Pick<DataDirectory, 'fs' | 'path'>): Promise<boolean> {
-  return (await readCheckedFile(fs, `${path}/formation`))?.['hasVotes'] === true;
-}
-
-export function votesLost(path: string): HighwaterError {
-  return new HighwaterError(
-    'DAMAGED_LOG',
-    `${path}/meta has lost the votes of this controller and the records of its logs: put it back, or keep ` +
-      'this directory aside, start with an empty one and add the node to the quorum as another voter',
-  );
-}
-
-/** Notes beside the store that it has votes. Durable when it resolves. */
-export async function noteVotes(directory: DataDirectory): Promise<void> {
-  if (await hasVotes(directory)) return;
-  const { fs, path } = directory;
-  const kept = await readCheckedFile(fs, `${path}/formation`);
-  await writeCheckedFile(fs, { directory: path, name: 'formation' }, { ...kept, hasVotes: true });
-}
 
 /** Resolves once the directory is formatted. */
 export async function joinOrForm(options: FormationOptions): Promise<void> {

@@ -13,7 +13,7 @@ import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
 import { type DirectoryIdentity, readIdentity } from '../log/data-directory.ts';
 import { logTables } from '../log/log-store.ts';
 import { hostAndPort } from './addresses.ts';
-import { hasVotes, votesLost } from './formation.ts';
+import { hasVotes, votesLost } from './formation-file.ts';
 
 export const clusterRecoverVerb: Verb = {
   options: [

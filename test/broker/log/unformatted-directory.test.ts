@@ -1,7 +1,7 @@
 /** What is found of a directory without an identity need not be durable: its process may have been killed. */
 import { expect, test } from 'vitest';
 import { DataDirectory } from '../../../broker/log/data-directory.ts';
-import { storageIdOf } from '../../../broker/main/formation.ts';
+import { storageIdOf } from '../../../broker/main/formation-file.ts';
 import {
   allOf,
   failWith,
