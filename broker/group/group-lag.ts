@@ -9,10 +9,12 @@ import { topicNamed } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { Offset } from '../../proto/model/offset.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/ports/clock.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import { horizonOf } from '../log/compaction/batch-rewrite.ts';
 import { isSettled } from '../replication/core/reading.ts';
+import { measuredInTime } from '../replication/measuring-time.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import {
   type GroupState,
@@ -57,25 +59,24 @@ export async function lagsOf(
   facts: readonly Facts[],
   image: MetadataImage,
   find: (topicId: TopicId, partition: number) => PartitionDriver | undefined,
-  wallMs: number,
+  clock: Clock,
 ): Promise<GroupLag[]> {
-  const lags: GroupLag[] = [];
-  for (const { key, committed, member } of facts) {
+  const counted = facts.flatMap(({ key, committed, member }) => {
     const { topicId, partition } = placeOf(key);
     const topic = image.topics.get(topicId)?.name;
     // Commits outlive a topic that is deleted, but nothing of it waits any more.
-    if (topic === undefined) continue;
+    if (topic === undefined) return [];
+    const lag: GroupLag = { topicId, topic, partition, member, committedOffset: committed?.offset };
     const replica = find(topicId, partition);
-    const lag: GroupLag = {
-      topicId,
-      topic,
-      partition,
-      member,
-      ...(committed === undefined ? {} : { committedOffset: committed.offset }),
-    };
     const isKnown = replica !== undefined && isCurrent(replica);
-    lags.push(isKnown ? { ...lag, ...(await measured(replica, committed, wallMs)) } : lag);
-  }
+    return isKnown ? { ...lag, ...countedOn(replica, committed) } : lag;
+  });
+  const lags = await measuredInTime(
+    counted,
+    clock,
+    ({ lagRecords = 0 }) => lagRecords,
+    (lag) => measuredOn(find(lag.topicId, lag.partition), lag, clock),
+  );
   return lags.sort((a, b) =>
     a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
   );
@@ -86,26 +87,31 @@ function isCurrent({ state }: PartitionDriver): boolean {
   return state.metadata?.isr.includes(state.self) === true && isSettled(state);
 }
 
-async function measured(
+/** What is known without the disk. */
+function countedOn(
   replica: PartitionDriver,
   committed: OffsetRecord | undefined,
-  wallMs: number,
-): Promise<Pick<GroupLag, 'highWatermark' | 'lagRecords' | 'lagBytes' | 'lagMs'>> {
+): Pick<GroupLag, 'highWatermark' | 'lagRecords' | 'lagBytes' | 'lagMs'> {
   const highWatermark = replica.watermark;
-  const start = replica.log.startOffset;
-  const from = committed === undefined || committed.offset < start ? start : committed.offset;
-  const lagRecords = Math.max(0, highWatermark - from);
-  if (lagRecords === 0) return { highWatermark, lagRecords, lagBytes: 0, lagMs: 0 };
-  const [waitingSince, lagBytes] = await Promise.all([
+  const from = Math.max(replica.log.startOffset, committed?.offset ?? 0);
+  if (from < highWatermark) return { highWatermark, lagRecords: highWatermark - from };
+  return { highWatermark, lagRecords: 0, lagBytes: 0, lagMs: 0 };
+}
+
+async function measuredOn(
+  replica: PartitionDriver | undefined,
+  lag: GroupLag,
+  clock: Clock,
+): Promise<GroupLag> {
+  const { highWatermark, lagRecords = 0 } = lag;
+  if (replica === undefined || highWatermark === undefined) return lag;
+  const from = offset(highWatermark - lagRecords);
+  const [sinceMs, lagBytes] = await Promise.all([
     timestampAt(replica, from, highWatermark),
     bytesBetween(replica, from, highWatermark),
   ]);
-  return {
-    highWatermark,
-    lagRecords,
-    ...(lagBytes === undefined ? {} : { lagBytes }),
-    ...(waitingSince === undefined ? {} : { lagMs: Math.max(0, wallMs - waitingSince) }),
-  };
+  const lagMs = sinceMs === undefined ? undefined : Math.max(0, clock.wall() - sinceMs);
+  return { ...lag, lagBytes, lagMs };
 }
 
 /** Undefined if they cannot be measured here. */

@@ -125,48 +125,37 @@ function absence(partitions: HostedPartitions, name: string): HighwaterError {
 }
 
 async function describeTopic(
-  { source, partitions }: AdminServiceOptions,
+  { source, partitions, clock }: AdminServiceOptions,
   name: string,
 ): Promise<DescribeTopicResponse> {
   const { image } = source;
   const topic = topicNamed(image, name);
   if (topic === undefined) throw absence(partitions, name);
   const { topicId } = topic;
-  const [first] = topic.partitions.values();
+  const states = [...topic.partitions.values()];
+  const hosted = states.map(({ partition }) => {
+    const found = partitions.find({ topicId, topic: name, partition });
+    return found.kind === 'hosted' ? found.replica : undefined;
+  });
+  const progress = await measuredProgressOf(hosted, clock);
+  const [first] = states;
   // The one default that depends on the topic is told as it applies there.
   const minInsyncReplicas = String(first === undefined ? 1 : minimumOf(topic, first));
   return {
     topicId,
     name,
-    partitions: await Promise.all(
-      Array.from(topic.partitions.values(), async (state) => {
-        const {
-          partition,
-          leader,
-          leaderEpoch,
-          partitionEpoch,
-          replicas,
-          isr,
-          elr,
-          semiSyncMembers,
-        } = state;
-        const found = partitions.find({ topicId, topic: name, partition });
-        const progress = found.kind === 'hosted' ? await measuredProgressOf(found.replica) : [];
-        const waitingFor = waitOf(image, topic, state);
-        return {
-          partition,
-          leader,
-          leaderEpoch,
-          partitionEpoch,
-          replicas,
-          isr,
-          elr,
-          semiSyncMembers,
-          progress,
-          waitingFor,
-        };
-      }),
-    ),
+    partitions: states.map((state, at) => ({
+      partition: state.partition,
+      leader: state.leader,
+      leaderEpoch: state.leaderEpoch,
+      partitionEpoch: state.partitionEpoch,
+      replicas: state.replicas,
+      isr: state.isr,
+      elr: state.elr,
+      semiSyncMembers: state.semiSyncMembers,
+      progress: progress[at] ?? [],
+      waitingFor: waitOf(image, topic, state),
+    })),
     settings: topicSettings.map((row) => ({
       name: row.name,
       value:

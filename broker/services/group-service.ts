@@ -226,7 +226,7 @@ async function describeGroup(
   });
   if (described === undefined) throw unknownGroup(group);
   const { facts, ...rest } = described;
-  const lags = await lagsOf(facts, image(), find, clock.wall());
+  const lags = await lagsOf(facts, image(), find, clock);
   return { group, ...rest, lags };
 }
 

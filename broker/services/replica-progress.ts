@@ -2,22 +2,44 @@
 import type { ReplicaProgress } from '../../proto/generated/highwater/v1/admin.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/ports/clock.ts';
 import { behindSinceMs } from '../replication/core/lag.ts';
 import { lagBytesOf } from '../replication/lag-bytes.ts';
+import { measuredInTime } from '../replication/measuring-time.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'> &
   Partial<Pick<PartitionDriver, 'additions'>>;
 
-/** The same with the bytes that each follower has not stored yet. */
-export async function measuredProgressOf(replica: PartitionDriver): Promise<ReplicaProgress[]> {
-  const rows = progressOf(replica);
-  const stored = new Map(rows.slice(1).map(({ nodeId, storedEnd }) => [nodeId, storedEnd]));
-  const bytes = await lagBytesOf(replica.log, stored);
-  return rows.map((row) => ({ ...row, lagBytes: bytes.get(row.nodeId) ?? 0 }));
+/** For each replica its rows, with the bytes that followers have not stored as far as there is time to measure them. */
+export async function measuredProgressOf(
+  replicas: readonly (PartitionDriver | undefined)[],
+  clock: Clock,
+): Promise<ReplicaProgress[][]> {
+  const counted = replicas.map((replica) => ({
+    replica,
+    rows: replica ? progressOf(replica) : [],
+  }));
+  const measured = await measuredInTime(
+    counted,
+    clock,
+    ({ rows }) =>
+      Math.max(0, ...rows.slice(1).map((row) => (rows[0]?.logEnd ?? 0) - row.storedEnd)),
+    async ({ replica, rows }) => ({ replica, rows: replica ? await withBytes(replica, rows) : [] }),
+  );
+  return measured.map(({ rows }) => rows);
 }
 
-/** The leader's row first, then one for each follower that it hears; bytes are not measured. */
+async function withBytes(
+  { log }: PartitionDriver,
+  rows: readonly ReplicaProgress[],
+): Promise<ReplicaProgress[]> {
+  const behind = rows.filter(({ lagBytes }) => lagBytes === undefined);
+  const bytes = await lagBytesOf(log, new Map(behind.map((row) => [row.nodeId, row.storedEnd])));
+  return rows.map((row) => ({ ...row, lagBytes: row.lagBytes ?? bytes.get(row.nodeId) }));
+}
+
+/** The leader's row first, then one for each follower that it hears; bytes are told only where none are lacking. */
 function progressOf(replica: TimedReplica): ReplicaProgress[] {
   const { state, watermark, nowMs, ledSinceMs } = replica;
   const { role, log } = state;
@@ -32,13 +54,14 @@ function progressOf(replica: TimedReplica): ReplicaProgress[] {
   if (role.kind !== 'leader') return [own];
   const followers = Array.from(role.followers, ([nodeId, progress]) => {
     const sinceMs = Math.max(ledSinceMs, behindSinceMs(state, progress) ?? nowMs);
+    // A stored end is taken only from the start of the epoch on: until then the log end shows how it catches up.
+    const storedEnd = progress.storedEnd ?? progress.logEnd;
     return {
       nodeId,
       logEnd: progress.logEnd,
-      // A stored end is taken only from the start of the epoch on: until then the log end shows how it catches up.
-      storedEnd: progress.storedEnd ?? progress.logEnd,
+      storedEnd,
       highWatermark: watermark,
-      lagBytes: 0,
+      lagBytes: storedEnd < log.end ? undefined : 0,
       lagMs: Math.round(nowMs - sinceMs),
     };
   });

@@ -53,9 +53,9 @@ export interface GroupPartitionInfo {
   readonly committed: bigint | undefined;
   readonly highWatermark: bigint | undefined;
   readonly lagRecords: bigint | undefined;
-  /** Of the batches that hold the records that are left; only where the coordinator has a replica in sync. */
+  /** Of the batches that hold the records that are left; only where the coordinator has a replica in sync, and the time to read it. */
   readonly lagBytes: number | undefined;
-  /** How long the first record that is left has been waiting; only where the coordinator has a replica in sync. */
+  /** How long the first record that is left has been waiting; known where the bytes are. */
   readonly lagMs: number | undefined;
 }
 

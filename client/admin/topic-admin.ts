@@ -53,7 +53,8 @@ export interface ReplicaProgressInfo {
   readonly logEnd: bigint;
   readonly storedEnd: bigint;
   readonly highWatermark: bigint;
-  readonly lagBytes: number;
+  /** Undefined where the leader's log could not tell, or not in time. */
+  readonly lagBytes: number | undefined;
   readonly lagMs: number;
 }
 
@@ -195,7 +196,8 @@ export class TopicAdmin {
             logEnd: BigInt(logEnd),
             storedEnd: BigInt(storedEnd),
             highWatermark: BigInt(highWatermark),
-            ...lag,
+            lagBytes: lag.lagBytes,
+            lagMs: lag.lagMs,
           }),
         ),
       })),

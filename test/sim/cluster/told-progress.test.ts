@@ -23,7 +23,7 @@ it('one that copies below the start of the epoch lacks the rest, not the whole l
   const isHeard = () =>
     leader?.state.role.kind === 'leader' && leader.state.role.followers.size > 0;
   for (let ms = 0; ms < 5_000 && !isHeard(); ms++) await world.time.advance(1);
-  const [, follower] = leader === undefined ? [] : await run(measuredProgressOf(leader));
+  const [[, follower] = []] = await run(measuredProgressOf([leader], world.time.clock));
   expect(follower).toMatchObject({ nodeId: 3, logEnd: 1, storedEnd: 1 });
   expect(follower?.lagBytes).toSatisfy((bytes: number) => bytes > 0 && bytes < 1_000);
 });

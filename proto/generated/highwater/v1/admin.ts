@@ -602,7 +602,8 @@ export interface ReplicaProgress {
   /** A follower tells it only from the start of the leader's epoch on: until then this is its log end. */
   readonly storedEnd: Offset;
   readonly highWatermark: Offset;
-  readonly lagBytes: number;
+  /** Absent where the log could not tell, or not in time: the greatest lags are measured first, for a second. */
+  readonly lagBytes?: number | undefined;
   readonly lagMs: number;
 }
 
@@ -612,7 +613,7 @@ export const ReplicaProgress = {
     if (message.logEnd !== 0) writeWhole(writer.uint32(16), 'uint64', message.logEnd);
     if (message.storedEnd !== 0) writeWhole(writer.uint32(24), 'uint64', message.storedEnd);
     if (message.highWatermark !== 0) writeWhole(writer.uint32(32), 'uint64', message.highWatermark);
-    if (message.lagBytes !== 0) writeWhole(writer.uint32(40), 'uint64', message.lagBytes);
+    if (message.lagBytes !== undefined) writeWhole(writer.uint32(40), 'uint64', message.lagBytes);
     if (message.lagMs !== 0) writeWhole(writer.uint32(48), 'uint64', message.lagMs);
     return writer;
   },
@@ -624,7 +625,7 @@ export const ReplicaProgress = {
     let logEnd_: Offset = 0 as Offset;
     let storedEnd_: Offset = 0 as Offset;
     let highWatermark_: Offset = 0 as Offset;
-    let lagBytes_: number = 0;
+    let lagBytes_: number | undefined = undefined;
     let lagMs_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();

@@ -875,6 +875,7 @@ export interface GroupLag {
   /** Absent where the coordinator holds no replica of the partition that is in sync and knows the watermark, and so are the lags. */
   readonly highWatermark?: Offset | undefined;
   readonly lagRecords?: number | undefined;
+  /** Absent too, like lag_ms, where the log could not tell, or not in time: the greatest lags are measured first, for a second. */
   readonly lagBytes?: number | undefined;
   /** How long the first record that is not handled has been waiting. */
   readonly lagMs?: number | undefined;

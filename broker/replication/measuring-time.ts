@@ -1,0 +1,28 @@
+/**
+ * Lag in records is known; in bytes and in time it is read from the log. Where the disk is busy, thousands of such
+ * reads take minutes, and that is just when somebody asks: the greatest lags are measured, and the rest goes without.
+ */
+import type { Clock } from '../../proto/ports/clock.ts';
+
+/** No log is asked after this. A third of what the dashboard waits. */
+const measuringMs = 1_000;
+
+/** The rows in their order, with those replaced that lag and for which there was time. */
+export async function measuredInTime<Row>(
+  rows: readonly Row[],
+  clock: Clock,
+  recordsOf: (row: Row) => number,
+  measure: (row: Row) => Promise<Row>,
+): Promise<Row[]> {
+  const endMs = clock.now() + measuringMs;
+  const lagging = rows
+    .map((row, at) => ({ row, at, records: recordsOf(row) }))
+    .filter(({ records }) => records > 0)
+    .sort((a, b) => b.records - a.records);
+  const measured = [...rows];
+  for (const { row, at } of lagging) {
+    if (clock.now() >= endMs) break;
+    measured[at] = await measure(row);
+  }
+  return measured;
+}
