@@ -89,10 +89,11 @@ export function decideElectLeader(
     const text = `${subject}: broker ${silent} was expected, and has not answered; see what is left with a dry run`;
     return refused('INVALID_REQUEST', text, { silent });
   }
-  // Who names those that have to take part has given up the others.
+  // Who names those that have to take part has given up the others; those that have answered may still suffice.
   const isGivenUp = round.isOverdue && expected.length > 0;
+  const reachable = isGivenUp ? answered : (election?.reachable ?? []);
   // Clients wait this out, and are then told who leads.
-  if (election !== undefined && !isGivenUp && mayEndCleanly(election)) {
+  if (election !== undefined && mayEndCleanly({ ...election, reachable })) {
     const awaited = without(election.reachable, answered).join(',');
     const givenUp = without(partition.replicas, answered).join(',');
     const text = `${subject} needs no unclean election if broker ${awaited} answers, which runs. To lose what only the silent ones have: highwater cluster elect ${topic.name} --leaderless --without ${givenUp} --unclean`;

@@ -162,6 +162,17 @@ describe('a successor that answers late', () => {
     expect(leaderAfter(handedOver(elect, [3]), holdersGraceMs + graceMs)).toBe(3);
   });
 
+  it('is no reason for an unclean election when it is given up, where the answers suffice', () => {
+    const world = handedOver(elect, []);
+    leaderAfter(world, holdersGraceMs);
+    world.answer('orders', 3, 1, 10);
+    const request = { ...place, unclean: true, dryRun: false, expectedCandidates: [nodeId(3)] };
+    const outcome = decideElectLeader(world.image, world.upkeep.rounds, request);
+    expect(outcome).toMatchObject({ kind: 'refused', code: 'LEADER_NOT_AVAILABLE' });
+    expect(leaderAfter(world, holdersGraceMs)).toBe(3);
+    expect(world.partition('orders').uncleanEpoch).toBeUndefined();
+  });
+
   it('keeps nobody waiting for a third replica', () => {
     const world = handedOver(elect, [1]);
     leaderAfter(world, graceMs);
