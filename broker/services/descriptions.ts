@@ -9,7 +9,10 @@ import type { RpcCallContext } from '../../proto/ports/rpc.ts';
 
 const atOnce = 2;
 
-/** Each source has a line of its own, so one that is large or stalled holds up no other. */
+/**
+ * Each source has a line of its own, so one that is large or stalled holds up no other. Who gives up leaves it at
+ * once: no bound counts that call any more, and it would keep its stream and its connection as long as the stall lasts.
+ */
 export class Descriptions<Source> {
   readonly #lines = new Map<Source, { readonly few: FewAtOnce; askers: number }>();
 
@@ -27,7 +30,7 @@ export class Descriptions<Source> {
         if (waits) await afterTurn(context);
         context.signal.throwIfAborted();
         return describe();
-      });
+      }, context.signal);
     } finally {
       if (--line.askers === 0) this.#lines.delete(source);
     }

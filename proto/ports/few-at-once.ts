@@ -7,9 +7,11 @@ export class FewAtOnce {
     this.#free = atOnce;
   }
 
-  async run<Result>(work: () => Promise<Result>): Promise<Result> {
+  /** Work that still waits at `signal` leaves the line, and is rejected with its reason. */
+  async run<Result>(work: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+    signal?.throwIfAborted();
     if (this.#free > 0) this.#free--;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    else await this.#place(signal);
     try {
       return await work();
     } finally {
@@ -18,5 +20,20 @@ export class FewAtOnce {
       if (next === undefined) this.#free++;
       else next();
     }
+  }
+
+  #place(signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const take = (): void => {
+        signal?.removeEventListener('abort', leave);
+        resolve();
+      };
+      const leave = (): void => {
+        this.#waiting.splice(this.#waiting.indexOf(take), 1);
+        reject(signal?.reason);
+      };
+      this.#waiting.push(take);
+      signal?.addEventListener('abort', leave, { once: true });
+    });
   }
 }

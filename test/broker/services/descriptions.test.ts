@@ -71,13 +71,33 @@ it.each([
 
 it('a line is worked off in turns, and a stalled source holds up no other', async () => {
   const work = new SlowWork();
-  const context = { ...work.clock, signal: new AbortController().signal };
+  const context = () => ({ ...work.clock, signal: new AbortController().signal });
   const descriptions = new Descriptions<string>();
   const { wait } = stall();
   const twenty = (source: string, describe: () => Promise<void>) =>
-    Promise.all(Array.from({ length: 20 }, () => descriptions.make(source, context, describe)));
+    Promise.all(Array.from({ length: 20 }, () => descriptions.make(source, context(), describe)));
   void twenty('stalled', wait);
   await twenty('quick', async () => work.do());
   expect(work.count).toBe(20);
   expect(work.mostInOneTurn).toBeLessThanOrEqual(4);
+});
+
+it('who gives up behind a stalled source leaves the line, and takes no place with it', async () => {
+  const { clock } = new SlowWork();
+  const descriptions = new Descriptions<string>();
+  const { stalled, wait } = stall();
+  const ask = ({ signal }: AbortController) => descriptions.make('s', { ...clock, signal }, wait);
+  const [stays, goes] = [new AbortController(), new AbortController()];
+  const answers = [stays, goes].map(ask);
+  const left: unknown[] = [];
+  const leave = () => void ask(goes).catch((reason: unknown) => left.push(reason));
+  leave();
+  answers.push(ask(stays));
+  goes.abort('gone');
+  leave();
+  await expect.poll(() => left).toEqual(['gone', 'gone']);
+  expect(stalled.asked).toBe(2);
+  stalled.release();
+  await Promise.all(answers);
+  expect(stalled.asked).toBe(3);
 });
