@@ -73,7 +73,7 @@ export class Dashboard {
       const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
       serveJson(response, 200, await readRecords(client, question, clock, left));
     });
-    const groupsOf = sharedGroups();
+    const groupsOf = sharedGroups(clock);
     this.#question(http, '/api/groups', async (request, response) => {
       const left = leftOf(response);
       const client = await this.#clients.of(tokenOf(request.headers));

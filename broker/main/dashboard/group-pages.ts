@@ -4,6 +4,7 @@ import type { GroupInfo } from '../../../client/admin/group-admin.ts';
 import type { Client } from '../../../client/client.ts';
 import type { GroupsAnswer, GroupView } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
 
 /** Groups described in one answer; lists longer than this want the command line. */
 const groupsMax = 50;
@@ -12,6 +13,7 @@ const groupsMax = 50;
  * no caller's turn covers that: 50 groups of 5,000 in one go would cost it its lease.
  */
 const rowsMax = 10_000;
+/** For the list, for beginning descriptions, and for the last of them: together less than a browser waits. */
 const timeoutMs = 3_000;
 
 /** A reading that is under way. */
@@ -27,11 +29,11 @@ interface Reading {
  * A reading goes through every partition of every group, here and at the coordinators: a hundred at once
  * would cost nodes their leases. It is given up with the last who waits for it.
  */
-export function sharedGroups(): (client: Client, left: AbortSignal) => Promise<Buffer> {
+export function sharedGroups(clock: Clock): (client: Client, left: AbortSignal) => Promise<Buffer> {
   const readings = new WeakMap<Client, Reading>();
   return async (client, left) => {
     const known = readings.get(client);
-    const reading = known === undefined || known.end.signal.aborted ? begin(client) : known;
+    const reading = known === undefined || known.end.signal.aborted ? begin(client, clock) : known;
     readings.set(client, reading);
     reading.askers++;
     const leave = (): void => {
@@ -47,14 +49,20 @@ export function sharedGroups(): (client: Client, left: AbortSignal) => Promise<B
   };
 }
 
-function begin(client: Client): Reading {
+function begin(client: Client, clock: Clock): Reading {
   const end = new AbortController();
-  const json = readGroups(client, end.signal).then((all) => Buffer.from(JSON.stringify(all)));
+  const json = readGroups(client, clock, end.signal).then((all) =>
+    Buffer.from(JSON.stringify(all)),
+  );
   return { json, end, askers: 0 };
 }
 
 /** Asks every coordinator, unless whoever asked has left. */
-export async function readGroups(client: Client, left: AbortSignal): Promise<GroupsAnswer> {
+export async function readGroups(
+  client: Client,
+  clock: Clock,
+  left: AbortSignal,
+): Promise<GroupsAnswer> {
   const limits = { timeoutMs, signal: left };
   const [list, { partitions }] = await Promise.all([
     client.groups.list(limits),
@@ -64,7 +72,8 @@ export async function readGroups(client: Client, left: AbortSignal): Promise<Gro
   // Any group may read all that there is.
   const atOnce = Math.ceil(rowsMax / Math.max(1, partitions));
   const groups: (GroupInfo | undefined)[] = [];
-  while (groups.length < first.length && rowsOf(groups) < rowsMax) {
+  const untilMs = clock.now() + timeoutMs;
+  while (groups.length < first.length && rowsOf(groups) < rowsMax && clock.now() < untilMs) {
     const next = first.slice(groups.length, groups.length + atOnce);
     groups.push(...(await Promise.all(next.map(({ group }) => describe(client, group, limits)))));
   }

@@ -16,6 +16,7 @@ export function calmCluster(
       | 'sessionMs'
       | 'heartbeatMs'
       | 'electionMs'
+      | 'latencyMs'
       | 'snapshots'
       | 'partitionsAtOnce'
       | 'bounds'

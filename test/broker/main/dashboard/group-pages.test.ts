@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
 import { readGroups, sharedGroups } from '../../../../broker/main/dashboard/group-pages.ts';
 import { connect } from '../../../../client/index.ts';
+import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
 
 it('says how many groups there are, also where it shows fewer', async () => {
   await using cluster = await startCluster({ nodes: 1 });
@@ -9,7 +10,7 @@ it('says how many groups there are, also where it shows fewer', async () => {
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
   const names = Array.from({ length: 51 }, (_, at) => `group-${at + 10}`);
   for (const group of names) await client.groups.reset(group, { topic: 'orders', to: 'earliest' });
-  const { count, groups } = await readGroups(client, new AbortController().signal);
+  const { count, groups } = await readGroups(client, nodeClock, new AbortController().signal);
   expect([count, groups.length]).toEqual([51, 50]);
 });
 
@@ -26,7 +27,7 @@ it('a group that is deleted while it is asked about is no more, and the others a
     await groups.delete('gone');
     return found;
   };
-  const shown = await readGroups(client, new AbortController().signal);
+  const shown = await readGroups(client, nodeClock, new AbortController().signal);
   expect(shown.groups.map(({ group }) => group)).toEqual(['stays']);
 });
 
@@ -35,7 +36,7 @@ it('all who ask at once share one reading, which outlives the first of them', as
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
   await client.groups.reset('first', { topic: 'orders', to: 'earliest' });
-  const groupsOf = sharedGroups();
+  const groupsOf = sharedGroups(nodeClock);
   const askers = Array.from({ length: 20 }, () => new AbortController());
   const answers = askers.map(({ signal }) => groupsOf(client, signal));
   askers[0]?.abort();
@@ -52,6 +53,6 @@ it('shows fewer groups where they have many partitions', async () => {
   const names = Array.from({ length: 30 }, (_, at) => `group-${at + 10}`);
   const reset = { topic: 'orders', to: 'earliest' } as const;
   await Promise.all(names.map((group) => client.groups.reset(group, reset)));
-  const { count, groups } = await readGroups(client, new AbortController().signal);
+  const { count, groups } = await readGroups(client, nodeClock, new AbortController().signal);
   expect([count, groups.length]).toEqual([30, 25]);
 });
