@@ -32,7 +32,8 @@ it('a group is told in records for all partitions, and in bytes for those that l
   await write();
   const lags = (await run(client.groups.describe('g', limits))).partitions;
   expect(lags.filter(({ lagRecords }) => lagRecords === 1n)).toHaveLength(partitions - 1);
-  expect(lags[widest]).toMatchObject({ lagRecords: 2n, lagMs: expect.any(Number) });
+  expect(lags[widest]).toMatchObject({ lagRecords: 2n });
+  expect(lags[widest]?.lagMs).toBeGreaterThan(0);
   expect(lags[widest]?.lagBytes).toBeGreaterThan(0);
   expect(lags.at(-1)).toMatchObject({ lagBytes: undefined, lagMs: undefined });
 });
