@@ -23,7 +23,8 @@ import {
   type Refused,
   refused,
 } from './decision.ts';
-import { changed, stepped, subjectOf, without } from './partition-step.ts';
+import { takeBackHandOver } from './moves.ts';
+import { without } from './partition-step.ts';
 import { lastingBrokers, placeableBrokers, replacementFor } from './placement.ts';
 import { beginReassignment, reassignmentSteps, takeBackReassignment } from './reassignment.ts';
 
@@ -63,37 +64,15 @@ export function decideIntent(
   const after = { ...image, brokers: image.brokers.set(nodeId, { ...broker, intent }) };
   for (const hosted of partitionsOn(image, nodeId)) {
     // A move may have waited for this one to lead, and no proposal need come that takes it further.
+    // A hand-over to a broker that goes would make it lead after it was told to lead nothing.
     const steps =
       intent === 'serve'
         ? reassignmentSteps(after, hosted)
-        : takeBackHandOver(after, hosted, nodeId);
+        : takeBackHandOver(after, hosted, nodeId, 'the successor is to lead nothing');
     records.push(...steps.records);
     events.push(...steps.events);
   }
   return decided(answer, records, events);
-}
-
-/** A hand-over to a broker that goes would make it lead after it was told to lead nothing. A move asks another. */
-function takeBackHandOver(
-  image: MetadataImage,
-  hosted: HostedPartition,
-  successor: NodeId,
-): ReturnType<typeof reassignmentSteps> {
-  const { topic, partition } = hosted;
-  if (partition.leader === undefined || partition.successor !== successor)
-    return { records: [], events: [] };
-  const state = stepped(topic, partition, { successor: undefined });
-  const steps = reassignmentSteps(image, { topic, partition: state });
-  const event = {
-    kind: 'hand-over-cancelled',
-    subject: subjectOf(hosted),
-    reason: 'the successor is to lead nothing',
-    evidence: { successor },
-  } as const;
-  return {
-    records: [changed(topic.topicId, state), ...steps.records],
-    events: [event, ...steps.events],
-  };
 }
 
 function leftOn(image: MetadataImage, nodeId: NodeId): IntentAnswer {

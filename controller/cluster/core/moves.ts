@@ -163,6 +163,30 @@ export function askHandOver(
   };
 }
 
+/** Nothing unless the leader is asked to hand over to this successor. A reassignment asks another. */
+export function takeBackHandOver(
+  image: MetadataImage,
+  hosted: HostedPartition,
+  successor: NodeId,
+  reason: string,
+): ReturnType<typeof reassignmentSteps> {
+  const { topic, partition } = hosted;
+  if (partition.leader === undefined || partition.successor !== successor)
+    return { records: [], events: [] };
+  const state = stepped(topic, partition, { successor: undefined });
+  const steps = reassignmentSteps(image, { topic, partition: state });
+  const event = {
+    kind: 'hand-over-cancelled',
+    subject: subjectOf(hosted),
+    reason,
+    evidence: { successor },
+  } as const;
+  return {
+    records: [changed(topic.topicId, state), ...steps.records],
+    events: [event, ...steps.events],
+  };
+}
+
 class MovePlan {
   /** Leaderships that this plan gives to each broker. */
   readonly added = new Map<NodeId, number>();

@@ -15,7 +15,7 @@ import {
 } from './election-round.ts';
 import { electedState } from './elections.ts';
 import { findPartition } from './lookup.ts';
-import { askHandOver } from './moves.ts';
+import { askHandOver, takeBackHandOver } from './moves.ts';
 import { subjectOf, without } from './partition-step.ts';
 import { electionOf, type OpenRound, type RoundsState, roundOf } from './rounds.ts';
 
@@ -108,9 +108,11 @@ function planned(
   request: ElectLeader,
 ): Outcome<ElectionAnswer> {
   const { partition } = hosted;
+  const { leader, successor } = partition;
   // Who accepts a loss wants any leader: one came back since the dry run, and the preferred one may be gone for good.
-  const wanted = request.leader ?? (request.unclean ? partition.leader : partition.replicas[0]);
-  if (wanted === undefined || wanted === partition.leader) return decided(noLoss);
+  const wanted = request.leader ?? (request.unclean ? undefined : partition.replicas[0]);
+  if (wanted === undefined || (wanted === leader && successor === undefined))
+    return decided(noLoss);
   const hindrance = hindranceOf(image, hosted, wanted);
   if (request.dryRun) return decided({ ...noLoss, hindrance });
   const subject = `${subjectOf(hosted)}: broker ${wanted}`;
@@ -124,7 +126,12 @@ function planned(
     const facts = { nodeId: wanted, isr: partition.isr.join(',') };
     return refused('INELIGIBLE_REPLICA', `${subject} ${hindrance ?? 'is not in sync'}`, facts);
   }
-  if (partition.successor === wanted) return decided(noLoss);
+  if (successor === wanted) return decided(noLoss);
+  if (wanted === leader && successor !== undefined) {
+    const reason = 'an operator wants the leader to stay';
+    const { records, events } = takeBackHandOver(image, hosted, successor, reason);
+    return decided(noLoss, records, events);
+  }
   const { record: asked, event } = askHandOver(hosted, wanted, 'asked for by an operator');
   return decided(noLoss, [asked], [event]);
 }

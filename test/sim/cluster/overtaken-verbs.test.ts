@@ -34,6 +34,28 @@ it('cluster elect waits for the hand-over where its broker had not heard of the 
   expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 now\n' });
 });
 
+it('cluster elect takes back a hand-over away from the node that is to lead', async () => {
+  const { time, client, run, typed, delay, states } = await withTopic([[2, 3]]);
+  delay(1, 2, 200);
+  void client.admin.elect(first, { leader: 3 });
+  await time.runUntil(() => states()[0]?.successor === 3, 1_000);
+  const told = await typed(clusterElectVerb, 't/0 --leader 2');
+  expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 already\n' });
+  await time.advance(3_000);
+  expect(states()).toMatchObject([{ leader: 2, successor: undefined }]);
+  await run(client.producer().send({ ...first, value: 'v' }));
+});
+
+it('cluster elect refuses a leader that hands over since it is drained', async () => {
+  const { time, client, typed, delay, states } = await withTopic([[2, 3]]);
+  delay(1, 2, 200);
+  void client.admin.drain(2);
+  await time.runUntil(() => states()[0]?.successor === 3, 1_000);
+  const { code, err } = await typed(clusterElectVerb, 't/0 --leader 2');
+  expect(err).toContain('broker 2 is drained; undo that first');
+  expect(code).not.toBe(0);
+});
+
 it('cluster spread plans again where a move that it counted on is cancelled', async () => {
   const { time, client, run, typed, delay, states } = await withTopic([[2], [2], [3]]);
   await run(client.producer().send({ ...first, value: 'v' }));
