@@ -1,10 +1,12 @@
 /** One client of one cluster: its connections, its view of the metadata, and what it opened. */
+import { stayingReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId } from '../proto/model/ids.ts';
 import type { RpcConnector, RpcHeaders } from '../proto/ports/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
+import type { PartitionRef } from './admin/cluster-admin.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
 import type { ClientParts } from './client-parts.ts';
 import { BrokerChannels, type ClientMachine } from './connection/broker-channels.ts';
@@ -90,6 +92,12 @@ export class Client implements AsyncDisposable {
   /** Whether a broker was fenced when the cluster was last heard of. Nobody is asked. */
   isFenced(node: number): boolean {
     return this.#parts.metadata.view.brokers.get(node as NodeId)?.fenced === true;
+  }
+
+  /** Who was to hold a partition when the cluster was last heard of; undefined if there was none. Nobody is asked. */
+  replicasOf({ topic, partition }: PartitionRef): readonly number[] | undefined {
+    const found = this.#parts.metadata.view.topicsByName.get(topic)?.partitions[partition];
+    return found && stayingReplicas(found);
   }
 
   /** A producer; it shares the client's connections. */

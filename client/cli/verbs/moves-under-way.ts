@@ -1,8 +1,8 @@
 /** Planned moves, some at a time: begins them, follows them, and tells what becomes of each. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { Admin } from '../../admin/admin.ts';
 import { isCopy, type PlannedMove } from '../../admin/core/spread-plan.ts';
 import { isHeldUp, type ReassignmentInfo } from '../../admin/reassignments.ts';
+import type { Client } from '../../client.ts';
 import { nameOf } from '../../metadata/partition-names.ts';
 import type { Output } from '../output.ts';
 
@@ -14,7 +14,7 @@ const namedMax = 5;
 const quietLooksMax = 120;
 
 export class MovesUnderWay {
-  readonly #admin: Admin;
+  readonly #client: Client;
   readonly #output: Output;
   readonly #atOnceMax: number;
   #planned: PlannedMove[] = [];
@@ -26,8 +26,8 @@ export class MovesUnderWay {
   #isStuck = false;
   #quietLooks = 0;
 
-  constructor(admin: Admin, output: Output, atOnceMax: number) {
-    this.#admin = admin;
+  constructor(client: Client, output: Output, atOnceMax: number) {
+    this.#client = client;
     this.#output = output;
     this.#atOnceMax = atOnceMax;
   }
@@ -48,7 +48,7 @@ export class MovesUnderWay {
   /** Looks at what runs, and begins what there is room for. False: all is done. */
   async goOn(signal: AbortSignal): Promise<boolean> {
     const begunBefore = this.#begun;
-    this.#follow(await this.#admin.reassignments({ signal }));
+    this.#follow(await this.#client.admin.reassignments({ signal }));
     // Moves that wait leave their turns to others. Those to the same disk would all begin, and share what room is made.
     const full = new Set([...this.#running.values()].flatMap((move) => move.waitsForRoom));
     for (;;) {
@@ -101,9 +101,9 @@ export class MovesUnderWay {
     const before = this.#running;
     this.#running = new Map(found.map((one) => [nameOf(one), one]));
     let left = this.#running.size + this.#planned.length;
-    const done = [...before.keys()].filter((name) => !this.#running.has(name));
-    left += done.length;
-    for (const name of done) this.#tell(`${name}: done, ${--left} left`);
+    const over = [...before].filter(([name]) => !this.#running.has(name));
+    left += over.length;
+    for (const [name, move] of over) this.#tell(`${name}: ${this.#endOf(move)}, ${--left} left`);
     for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
       const known = before.get(name);
       if (known === undefined) this.#tell(`${name}: on its way to ${replicas.join(',')} already`);
@@ -116,6 +116,15 @@ export class MovesUnderWay {
         this.#tell(`${name}: ${hindrance}`);
       }
     }
+  }
+
+  /** The list of moves has brought the client up to date. */
+  #endOf(move: ReassignmentInfo): string {
+    const replicas = this.#client.replicasOf(move)?.join(',');
+    if (replicas === undefined) return 'its topic is deleted';
+    return replicas === move.replicas.join(',')
+      ? 'done'
+      : `taken back or replaced; it is on ${replicas}`;
   }
 
   async #begin({ topic, partition, from, to }: PlannedMove, signal: AbortSignal): Promise<void> {
@@ -133,7 +142,10 @@ export class MovesUnderWay {
     if (isCopy({ from, to }) && !wasRunning) this.#running.set(name, move);
     try {
       // A plan may be hours old, and a move names all replicas: it would drop those that somebody has added since.
-      await this.#admin.reassign({ topic, partition }, to, { expectedReplicas: from, signal });
+      await this.#client.admin.reassign({ topic, partition }, to, {
+        expectedReplicas: from,
+        signal,
+      });
       this.#begun++;
       this.#tell(`${name}: ${from.join(',')} → ${to.join(',')}`);
     } catch (caught) {

@@ -31,7 +31,7 @@ export const clusterSpreadVerb: Verb = {
         showPlan(input.output, await client.admin.planSpread({ signal: input.signal }));
         return exitCodes.done;
       }
-      const moves = new MovesUnderWay(client.admin, input.output, atOnceMax);
+      const moves = new MovesUnderWay(client, input.output, atOnceMax);
       try {
         return await spread(client, moves, input);
       } catch (caught) {

@@ -65,7 +65,11 @@ it('cluster spread plans again where a move that it counted on is cancelled', as
     void client.admin.reassign(first, []);
     delay(2, 4, 1);
   });
-  expect(await typed(clusterSpreadVerb, '')).toMatchObject({ code: 0 });
+  const { code, err } = await typed(clusterSpreadVerb, '');
+  expect(err).toMatch(
+    /^t\/0: on its way to 4 already\nt\/0: taken back or replaced; it is on 2, 0 left\n/,
+  );
+  expect(code).toBe(0);
   expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
 });
 
