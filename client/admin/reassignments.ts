@@ -11,6 +11,7 @@ import {
 } from '../metadata/cluster-view.ts';
 import type { CallLimits } from './admin-calls.ts';
 import type { PartitionRef } from './cluster-admin.ts';
+import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
 import { fullDisks } from './full-disks.ts';
 import { hindranceOf, isMoving, waitsFor, waitsForRoom } from './held-up.ts';
@@ -57,7 +58,18 @@ export function isHeldUp(move: ReassignmentInfo): boolean {
 
 export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<SpreadPlan> {
   const view = await viewWithMoves(parts, limits);
-  return planSpread({
+  const plan = planSpread(describedBy(view, isLed));
+  if (plan.moves.length > 0) return { ...plan, leaderless: [] };
+  const wanted = planSpread(describedBy(view, () => true)).moves;
+  const leaderless = wanted.filter(({ topic, partition }) => {
+    const found = view.topicsByName.get(topic)?.partitions[partition];
+    return found !== undefined && !isLed(found);
+  });
+  return { ...plan, leaderless };
+}
+
+function describedBy(view: ClusterView, hasSource: typeof isLed): DescribedCluster {
+  return {
     brokers: [...view.brokers.values()]
       .toSorted((a, b) => a.nodeId - b.nodeId)
       .map(({ nodeId, rack, fenced, draining }) => ({
@@ -70,10 +82,10 @@ export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<
         topic: name,
         partition: partition.partition,
         replicas: stayingReplicas(partition),
-        canMove: isLed(partition) && !isMoving(partition),
+        canMove: hasSource(partition) && !isMoving(partition),
       })),
     ),
-  });
+  };
 }
 
 /** Every change of leader passes through a moment without one; with all replicas in sync it waits for no dead one. */

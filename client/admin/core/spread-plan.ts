@@ -34,9 +34,11 @@ export interface SpreadPlan {
   /** Those that copy records come first. */
   readonly moves: readonly PlannedMove[];
   readonly brokers: readonly BrokerShare[];
+  /** Where there are no moves: those that are wanted all the same, of partitions without a leader. */
+  readonly leaderless: readonly PlannedMove[];
 }
 
-export function planSpread(cluster: DescribedCluster): SpreadPlan {
+export function planSpread(cluster: DescribedCluster): Omit<SpreadPlan, 'leaderless'> {
   const before = layoutOf(cluster);
   const after = layoutOf(cluster);
   evenReplicas(after);

@@ -2,6 +2,7 @@
 import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
+import { nameOf } from '../../metadata/partition-names.ts';
 import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
 import type { Output } from '../output.ts';
 import { clockOf, exitCodes, type Verb, type VerbInput } from '../verb.ts';
@@ -71,14 +72,15 @@ async function spread(client: Client, moves: MovesUnderWay, input: VerbInput): P
       // It has counted on moves that ran, and these may have been cancelled.
       if (hasWaited) continue;
       showEnd(output, plan, moves.begun);
-      return exitCodes.done;
+      return plan.leaderless.length === 0 ? exitCodes.done : exitCodes.failed;
     }
     // Somebody else may have made these moves meanwhile.
     if (moves.begun === begunBefore) refused = wanted;
   }
 }
 
-function showPlan(output: Output, { moves, brokers }: SpreadPlan): void {
+function showPlan(output: Output, plan: SpreadPlan): void {
+  const { moves, brokers } = plan;
   if (moves.length > 0) {
     output.rows(
       ['topic', 'partition', 'from', 'to'],
@@ -91,13 +93,14 @@ function showPlan(output: Output, { moves, brokers }: SpreadPlan): void {
     brokers.map((broker) => ({ ...broker })),
   );
   output.say('');
-  output.say(moves.length === 0 ? nothingToMove : `${moves.length} moves. Nothing was changed.`);
+  if (moves.length === 0) tellRest(output, plan, nothingToMove);
+  else output.say(`${moves.length} moves. Nothing was changed.`);
 }
 
-function showEnd(output: Output, { brokers }: SpreadPlan, moved: number): void {
+function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
   output.rows(
     ['node', 'isServing', 'replicas', 'preferred'],
-    brokers.map(({ node, isServing, replicas, preferred }) => ({
+    plan.brokers.map(({ node, isServing, replicas, preferred }) => ({
       node,
       isServing,
       replicas,
@@ -105,5 +108,13 @@ function showEnd(output: Output, { brokers }: SpreadPlan, moved: number): void {
     })),
   );
   output.say('');
-  output.say(moved === 0 ? nothingToMove : `Done after ${moved} moves.`);
+  tellRest(output, plan, moved === 0 ? nothingToMove : `Done after ${moved} moves.`);
+}
+
+/** A plan without moves says that all is well only if it leaves none out. */
+function tellRest(output: Output, { leaderless }: SpreadPlan, allIsWell: string): void {
+  if (leaderless.length === 0) return output.say(allIsWell);
+  output.note(
+    `Not every broker holds its share: ${leaderless.map(nameOf).join(', ')} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
+  );
 }

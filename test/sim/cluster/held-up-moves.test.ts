@@ -207,6 +207,24 @@ it('a removal ends and says why where a partition has no leader though all nodes
   expect(code).toBe(1);
 });
 
+it('a spread says which partitions without a leader keep brokers from their share', async () => {
+  const { time, cluster, admin, run, type } = await clusterWith([2]);
+  await run(admin.createTopic({ name: 'u', assignment: [[2], [2]] }));
+  await time.advance(1_000);
+  cluster.node(2)?.kill();
+  cluster.node(2)?.loseDisk();
+  cluster.node(2)?.start();
+  await time.advance(3_000);
+  for (const [line, code] of Object.entries({ '--dry-run': 0, '': 1 })) {
+    const told = await type(clusterSpreadVerb, line);
+    expect(told.out).not.toContain('holds its share');
+    expect(told.err).toMatch(
+      /^Not every broker holds its share: [tu]\/\d, [tu]\/\d cannot move without a leader/,
+    );
+    expect(told.code).toBe(code);
+  }
+});
+
 it('a replica that was added and never heard lags since then, not since the lead began', async () => {
   const { time, cluster, admin, run } = await clusterWith([2]);
   await time.advance(30_000);
