@@ -176,6 +176,7 @@ export class GroupShard {
   /** Resolves to what became of each offset, once the good ones are committed. */
   async commit(group: string, commit: Commit): Promise<readonly (ErrorCode | undefined)[]> {
     this.#throwUnlessReady();
+    this.#sessions.checkInOrder(group, commit);
     this.#journal.checkTaking();
     const decision = decideCommit(this.#groups.get(group) ?? emptyGroup(group), commit);
     if (decision.records.length > 0) checkRoomFor(group, this.#groups);

@@ -4,6 +4,7 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { GroupState, PartitionKey } from './core/group-state.ts';
+import type { Commit } from './core/offsets.ts';
 import { expiredMembers, type Session } from './core/sessions.ts';
 
 /** One member's way to be told. */
@@ -16,6 +17,8 @@ export interface MemberLine {
 
 interface Heard extends Session {
   line: MemberLine | undefined;
+  /** The greatest sequence that a commit of the member has come with. */
+  sequence: number;
 }
 
 /** A gap between two ticks longer than this is a stall of this process, not of its members. */
@@ -47,6 +50,17 @@ export class MemberSessions {
   heard(group: string, member: string, nowMs: number): void {
     const heard = this.#groups.get(group)?.get(member);
     if (heard !== undefined && heard.heardMs !== finishedMs) heard.heardMs = nowMs;
+  }
+
+  /** Throws for an attempt that was held up on a connection which the member has left, until a later commit had come. */
+  checkInOrder(group: string, { member, sequence }: Commit): void {
+    const heard = this.#groups.get(group)?.get(member);
+    if (heard === undefined || sequence === undefined) return;
+    if (sequence < heard.sequence) {
+      const text = `commit ${sequence} of this member comes after its commit ${heard.sequence}`;
+      throw new HighwaterError('STALE_GENERATION', text);
+    }
+    heard.sequence = sequence;
   }
 
   /** The stream closed, if it still is the member's. */
@@ -111,7 +125,7 @@ export class MemberSessions {
     }
     let heard = members.get(member);
     if (heard === undefined) {
-      heard = { heardMs: nowMs, lostMs: undefined, line: undefined };
+      heard = { heardMs: nowMs, lostMs: undefined, line: undefined, sequence: 0 };
       members.set(member, heard);
     }
     return heard;

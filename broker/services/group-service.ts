@@ -136,7 +136,7 @@ async function commitOffsets(
   { coordinator, clock, image }: GroupServiceOptions,
   request: CommitOffsetsRequest,
 ): Promise<CommitOffsetsResponse> {
-  const { group, member, generation } = request;
+  const { group, member, generation, sequence } = request;
   const results: OffsetCommitResult[] = [];
   const offsets = request.offsets.flatMap((one, index) => {
     const { topicId, partition } = one;
@@ -154,7 +154,8 @@ async function commitOffsets(
       { index, partition: key, ...one.position, note, committedAtMs: Math.max(0, clock.wall()) },
     ];
   });
-  const refusals = await coordinator.shardOf(group).commit(group, { member, generation, offsets });
+  const commit = { member, generation, sequence, offsets };
+  const refusals = await coordinator.shardOf(group).commit(group, commit);
   offsets.forEach(({ index, partition: key }, at) => {
     const code = refusals[at];
     results[index] = {

@@ -43,6 +43,8 @@ export class OffsetCommitter {
   #pending = new Map<symbol, Pending>();
   /** By partition, how many of its commits are asked for and not over. */
   readonly #underWay = new Map<string, number>();
+  /** Of the last commit that was sent: an attempt that is held up on its way must not undo a later one. */
+  #sequence = 0;
   #isRunning = false;
   #turn: Promise<void> = Promise.resolve();
 
@@ -139,7 +141,8 @@ export class OffsetCommitter {
           note: commitNote(owned.partitionsThen, epochs.below(upTo.offset)),
         }),
       );
-      const refusals = await this.#line.commit({ ...identity, offsets }, commitMsMax);
+      const request = { ...identity, offsets, sequence: ++this.#sequence };
+      const refusals = await this.#line.commit(request, commitMsMax);
       batch.forEach((pending, index) => {
         const refusal = refusals[index];
         if (refusal === undefined) done(pending);

@@ -11,6 +11,8 @@ export interface Commit {
   /** Empty: from outside the group. */
   readonly member: string;
   readonly generation: number;
+  /** Grows with each commit of a member that counts them. */
+  readonly sequence?: number | undefined;
   readonly offsets: readonly (OffsetRecord & { readonly partition: PartitionKey })[];
 }
 

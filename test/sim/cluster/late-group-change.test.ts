@@ -1,9 +1,10 @@
-/** An attempt to delete or reset a group is held up on its way, and arrives after a later one was answered. */
+/** An attempt to delete or reset a group, or to commit, is held up on its way, and arrives after a later one was answered. */
 import { expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcChannel } from '../../../proto/ports/rpc.ts';
+import { nextRecord } from '../../client/support/next-record.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 type Change = (groups: Client['groups']) => Promise<unknown>;
@@ -14,13 +15,12 @@ const resetTo =
     groups.reset('g', { topic: 't', to: { offset } });
 const remove: Change = (groups) => groups.delete('g');
 
-/** Resolves to what the group has in the end. The first attempt of `late` is with a proxy when its connection breaks. */
-async function overtaken(before: Change | undefined, late: Change, next: Change) {
+/** The first change of a group that `operator` sends is with a proxy when its connection breaks, until `arrived`. */
+async function behindProxy() {
   const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   for (const value of 'abc') await run(client.producer().send({ topic: 't', value }));
-  await run(before?.(client.groups) ?? Promise.resolve());
 
   const machine = cluster.clientMachine('operator');
   const proxy = cluster.clientMachine('proxy').connector.connect('host-2:9092', 'control');
@@ -36,7 +36,7 @@ async function overtaken(before: Change | undefined, late: Change, next: Change)
           return channel.unary(method, request, options);
         isHeld = true;
         cluster.rpc.hold('proxy', 'host-2');
-        void proxy.unary(method, request, { deadlineMs: options.deadlineMs });
+        proxy.unary(method, request, { deadlineMs: options.deadlineMs }).catch(() => undefined);
         return Promise.reject(
           new HighwaterError('CONNECTION_LOST', 'reset', { outcome: 'maybe-written' }),
         );
@@ -46,11 +46,13 @@ async function overtaken(before: Change | undefined, late: Change, next: Change)
   const brokers = cluster.addresses;
   const operator = await run(openClient({ ...machine, connector: { connect } }, { brokers }));
   await run(proxy.unary(groupService.findCoordinator, { group: 'g' }, { deadlineMs: 9_000 }));
-  await run(late(operator.groups));
-  await run(next(operator.groups));
-  cluster.rpc.release('proxy', 'host-2');
-  await world.time.advance(1_000);
-  return (await run(client.groups.describe('g'))).partitions;
+  /** Resolves to what the group has in the end. */
+  const arrived = async () => {
+    cluster.rpc.release('proxy', 'host-2');
+    await world.time.advance(1_000);
+    return (await run(client.groups.describe('g'))).partitions;
+  };
+  return { run, client, operator, arrived };
 }
 
 it.each([
@@ -58,5 +60,18 @@ it.each([
   ['nor does one that found no group', undefined, remove],
   ['a reset does not take back the next', undefined, resetTo(1n)],
 ])('%s', async (_, before, late) => {
-  expect(await overtaken(before, late, resetTo(2n))).toMatchObject([{ committed: 2n }]);
+  const { run, client, operator, arrived } = await behindProxy();
+  await run(before?.(client.groups) ?? Promise.resolve());
+  await run(late(operator.groups));
+  await run(resetTo(2n)(operator.groups));
+  expect(await arrived()).toMatchObject([{ committed: 2n }]);
+});
+
+it('a commit of a member does not take back its next', async () => {
+  const { run, client, operator, arrived } = await behindProxy();
+  await run(resetTo(0n)(client.groups));
+  const consumer = operator.consumer({ group: 'g', topics: ['t'] });
+  const records = consumer[Symbol.asyncIterator]();
+  for (const _ of 'ab') await run(consumer.commit(await run(nextRecord(records))));
+  expect(await arrived()).toMatchObject([{ committed: 2n }]);
 });

@@ -407,6 +407,9 @@ export interface CommitOffsetsRequest {
   /** For a commit from outside the group: a UUID that all its attempts share. Once one of them was taken whole, this
    * broker answers the others as done and applies none, for its last 10,000 ids: a late one undoes nothing. */
   readonly requestId?: string | undefined;
+  /** For a commit of a member: a number that all its attempts share, greater than that of the commit before. One that
+   * comes to a coordinator after a greater one is refused with STALE_GENERATION: a late one undoes nothing. */
+  readonly sequence?: number | undefined;
 }
 
 export const CommitOffsetsRequest = {
@@ -416,6 +419,7 @@ export const CommitOffsetsRequest = {
     if (message.generation !== 0) writeWhole(writer.uint32(24), 'uint64', message.generation);
     for (const item of message.offsets) OffsetCommit.write(item, writer.uint32(34).fork()).ldelim();
     if (message.requestId !== undefined) writer.uint32(42).string(message.requestId);
+    if (message.sequence !== undefined) writeWhole(writer.uint32(48), 'uint64', message.sequence);
     return writer;
   },
   encode(message: CommitOffsetsRequest): readonly Uint8Array[] {
@@ -427,6 +431,7 @@ export const CommitOffsetsRequest = {
     let generation_: number = 0;
     const offsets_: OffsetCommit[] = [];
     let requestId_: string | undefined = undefined;
+    let sequence_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -435,11 +440,12 @@ export const CommitOffsetsRequest = {
         case 24: generation_ = whole(reader, 'uint64', 'generation'); break;
         case 34: bounded(offsets_.length, 'offsets', 100000); offsets_.push(OffsetCommit.read(reader, nested(reader))); break;
         case 42: requestId_ = counted(reader.string()); break;
+        case 48: sequence_ = whole(reader, 'uint64', 'sequence'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { group: group_, member: member_, generation: generation_, offsets: offsets_, requestId: requestId_ };
+    return { group: group_, member: member_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_ };
   },
   decode(bytes: Uint8Array): CommitOffsetsRequest {
     return guarded('CommitOffsetsRequest', bytes, (reader) => CommitOffsetsRequest.read(reader, reader.len));
