@@ -125,6 +125,10 @@ export class ConsumerParts {
   }
 
   close(): void {
+    if (this.commitsFinished() && this.committer.isUnderWay) {
+      const text = 'the consumer was closed before its last commit was answered';
+      this.#tellFailed(new HighwaterError('CLOSED', text, { outcome: 'maybe-written' }));
+    }
     this.#timer?.cancel();
     this.#lostWork.keep(this.holder.owned());
     this.holder.close();

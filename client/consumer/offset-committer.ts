@@ -60,6 +60,11 @@ export class OffsetCommitter {
     this.#identity = identity;
   }
 
+  /** Some commit is asked for and has no outcome. */
+  get isUnderWay(): boolean {
+    return this.#underWay.size > 0;
+  }
+
   /** Commits that everything below is handled. */
   commit(owned: OwnedPartition, upTo: HandledUpTo): Promise<void> {
     const { course, epochs } = owned;

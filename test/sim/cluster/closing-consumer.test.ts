@@ -1,0 +1,29 @@
+/** The time of `close()` runs out, for the coordinator or for a handler. */
+import { expect, it } from 'vitest';
+import type { ConsumerEvent } from '../../../client/consumer/consumer-options.ts';
+import { runningCluster } from './calm-cluster.ts';
+
+/** A run that has handled the record `a`, committed nothing of it, and has `b` with that handler. */
+async function running(last: () => Promise<void>) {
+  const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
+  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
+  await run(client.admin.createTopic({ name: 't', partitions: 1 }));
+  for (const value of 'ab') await run(client.producer().send({ topic: 't', value }));
+  const events: ConsumerEvent[] = [];
+  const consumer = client.consumer({
+    ...{ group: 'g', topics: ['t'], from: 'earliest', autoCommitIntervalMs: 60_000 },
+    onEvent: (event) => void events.push(event),
+  });
+  let begun = 0;
+  void consumer.run(() => (++begun === 2 ? last() : undefined));
+  await world.time.runUntil(() => begun === 2, 30_000);
+  const failures = () => events.filter(({ kind }) => kind === 'commit-failed');
+  return { cluster, client, run, consumer, failures };
+}
+
+it('a last commit that nobody has answered is told as failed', async () => {
+  const { cluster, run, consumer, failures } = await running(() => Promise.resolve());
+  cluster.node(2)?.kill();
+  await run(consumer.close());
+  expect(failures()).toMatchObject([{ error: { code: 'CLOSED', outcome: 'maybe-written' } }]);
+});
