@@ -34,6 +34,7 @@ export class ConsumerParts {
   #timer: Timer | undefined;
   #committedMs: number;
   #isCommitting = false;
+  #isClosing = false;
 
   constructor(parts: ClientParts, settings: ConsumerSettings) {
     this.#parts = parts;
@@ -122,6 +123,11 @@ export class ConsumerParts {
   async commitAll(): Promise<void> {
     await this.commitFinished();
     this.#lostWork.check(this.holder.owned());
+  }
+
+  /** What is handled is committed at each tick from now on: a handler may outlast the time for the last commit. */
+  beginClose(): void {
+    this.#isClosing = true;
   }
 
   close(): void {
@@ -268,7 +274,7 @@ export class ConsumerParts {
       owned.reportedMs = beganMs;
       settings.onEvent({ kind: 'slow-handler', elapsedMs, ...owned.place });
     }
-    const isDue = nowMs - this.#committedMs >= settings.autoCommitIntervalMs;
+    const isDue = this.#isClosing || nowMs - this.#committedMs >= settings.autoCommitIntervalMs;
     if (isDue && !this.#isCommitting && this.commitsFinished()) void this.#commit(nowMs);
   }
 

@@ -206,6 +206,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const deadlineMs = clock.now() + settings.closeTimeoutMs;
     this.#signal?.removeEventListener('abort', this.#onAbort);
     source.finish();
+    this.#parts.beginClose();
     const late = pause(clock, settings.closeTimeoutMs, this.#parts.signal).catch(() => undefined);
     await Promise.race([this.#settle(), late]);
     await membership.leave(deadlineMs);

@@ -27,3 +27,10 @@ it('a last commit that nobody has answered is told as failed', async () => {
   await run(consumer.close());
   expect(failures()).toMatchObject([{ error: { code: 'CLOSED', outcome: 'maybe-written' } }]);
 });
+
+it('what is handled is committed although another handler does not end', async () => {
+  const { client, run, consumer, failures } = await running(() => new Promise(() => undefined));
+  await run(consumer.close());
+  expect((await run(client.groups.describe('g'))).partitions).toMatchObject([{ committed: 1n }]);
+  expect(failures()).toEqual([]);
+});
