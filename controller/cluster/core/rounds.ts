@@ -264,11 +264,13 @@ function graceOf({ graceMs, open, slow }: RoundsState, awaited: NodeId | undefin
 }
 
 function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: number): OpenRound {
+  // A snapshot may pass over epochs, and who led an earlier one may lack what was written since.
+  const isNext = before?.leaderEpoch === after.leaderEpoch - 1;
   return {
     topicId,
     partition: after.partition,
     leaderEpoch: after.leaderEpoch,
-    formerLeader: before?.leader,
+    formerLeader: isNext ? before.leader : undefined,
     openedMs: nowMs,
     isOverdue: false,
     answers: new Map(),
