@@ -81,7 +81,10 @@ async function electIn(
     const target = { topic, partition: state.partition };
     const { candidates } = await admin.elect(target, { dryRun: true, signal });
     const answered = candidates.map(({ node }) => node);
-    const expectedCandidates = state.replicas.filter((id) => !givenUp.includes(id));
+    // Only silent ones are given up: an election that expects nobody would wait for all that run.
+    const expectedCandidates = state.replicas.filter(
+      (id) => answered.includes(id) || !givenUp.includes(id),
+    );
     const awaited = expectedCandidates.filter((id) => !answered.includes(id));
     const seen = { topic, state, candidates, awaited, isElected: false };
     if (input.has('dry-run') || awaited.length > 0 || candidates.length === 0) return seen;

@@ -46,3 +46,9 @@ it.each([3, 4])('broker %i is let go at its stop', async (id) => {
   await time.advance(5_000);
   expect(node?.starts).toBe(2);
 });
+
+it('it is given up also where the node that answers is named too, as for other partitions', async () => {
+  const { state, elect } = await withSilentSuccessor();
+  expect(await elect('--leaderless --without 2,3,4 --unclean')).toMatchObject({ code: 0 });
+  expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
+});
