@@ -66,8 +66,13 @@ function checkedGivenUp(input: VerbInput): number[] {
     );
   if (input.has('leader') || input.positionals.some((word) => word.includes('/')))
     throw new UsageError('--leaderless takes a topic or nothing, and no partition or --leader');
+  return givenUpNodes(input) ?? [];
+}
+
+/** Those of `--without`, if that is given. */
+export function givenUpNodes(input: VerbInput): number[] | undefined {
   const nodes = input.option('without');
-  return nodes === undefined ? [] : nodeList(nodes, '--without');
+  return nodes === undefined ? undefined : nodeList(nodes, '--without');
 }
 
 async function electIn(

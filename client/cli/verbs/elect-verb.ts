@@ -7,7 +7,7 @@ import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
 import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { belowMinimum } from './below-minimum.ts';
 import { partitionArgument } from './cluster-verbs.ts';
-import { candidateColumns, electLeaderless } from './elect-leaderless.ts';
+import { candidateColumns, electLeaderless, givenUpNodes } from './elect-leaderless.ts';
 
 /** A hand-over takes some milliseconds; where the leader hangs in it, as long as a broker's session. */
 const handOverMsMax = 10_000;
@@ -26,7 +26,7 @@ export const clusterElectVerb: Verb = {
     {
       name: 'without',
       value: 'NODE,…',
-      meaning: 'With --leaderless: nodes that are lost for good, and not waited for.',
+      meaning: 'Nodes that are lost for good; a replica on any other has to answer.',
     },
     ...clusterOptions,
   ],
@@ -41,7 +41,8 @@ export const clusterElectVerb: Verb = {
     if (input.has('leaderless')) return electLeaderless(input);
     if (input.positionals.length === 0)
       throw new UsageError('give topic/partition, or --leaderless');
-    if (input.has('without')) throw new UsageError('--without goes with --leaderless');
+    if (input.has('without') && !input.has('unclean'))
+      throw new UsageError('--without goes with --unclean or --leaderless');
     return withClient(input, (client) => electOne(client, input));
   },
 };
@@ -49,11 +50,14 @@ export const clusterElectVerb: Verb = {
 async function electOne(client: Client, input: VerbInput): Promise<number> {
   const target = partitionArgument(input);
   const leader = wholeNumber(input, 'leader', 1);
+  const givenUp = givenUpNodes(input);
   const before = await partitionOf(client, target, input);
   checkElection(input, target, before, leader);
+  const expected = givenUp && before?.replicas.filter((id) => !givenUp.includes(id));
   const { candidates, hindrance } = await client.admin.elect(target, {
     unclean: input.has('unclean'),
     dryRun: input.has('dry-run'),
+    expectedCandidates: expected ?? [],
     signal: input.signal,
     ...(leader === undefined ? {} : { leader }),
   });

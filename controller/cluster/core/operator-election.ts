@@ -6,9 +6,10 @@ import { isLeaving, mayBePlannedLeader } from '../../../proto/metadata/eligibili
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { type PartitionState, record } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
-import { decided, type Outcome, refused } from './decision.ts';
+import { decided, type Outcome, type Refused, refused } from './decision.ts';
 import {
   compareAnswers,
+  type ElectionRound,
   mayEndCleanly,
   type RoundAnswer,
   withCopiedEpochs,
@@ -86,20 +87,36 @@ export function decideElectLeader(
   const expected = request.expectedCandidates ?? [];
   const silent = without(expected, answered).join(',');
   if (silent !== '') {
-    const text = `${subject}: broker ${silent} was expected, and has not answered; see what is left with a dry run`;
+    const text = `${subject}: broker ${silent} has not answered, and is not given up; see what is left with a dry run`;
     return refused('INVALID_REQUEST', text, { silent });
   }
-  // Who names those that have to take part has given up the others; those that have answered may still suffice.
+  // Who names those that have to take part has given up the others.
   const isGivenUp = round.isOverdue && expected.length > 0;
-  const reachable = isGivenUp ? answered : (election?.reachable ?? []);
-  // Clients wait this out, and are then told who leads.
-  if (election !== undefined && mayEndCleanly({ ...election, reachable })) {
-    const awaited = without(election.reachable, answered).join(',');
-    const givenUp = without(partition.replicas, answered).join(',');
-    const text = `${subject} needs no unclean election if broker ${awaited} answers, which runs. To lose what only the silent ones have: highwater cluster elect ${topic.name} --leaderless --without ${givenUp} --unclean`;
-    return refused('LEADER_NOT_AVAILABLE', text, { awaited });
-  }
-  return unclean(hosted, round, answers, leader ?? greatest(answers)?.nodeId, preview);
+  return (
+    (election && needless(subject, election, request, isGivenUp)) ??
+    unclean(hosted, round, answers, leader ?? greatest(answers)?.nodeId, preview)
+  );
+}
+
+/** The refusal where the round may end without a loss. Clients wait it out, and are then told who leads. */
+function needless(
+  subject: string,
+  election: ElectionRound,
+  { leader }: ElectLeader,
+  isGivenUp: boolean,
+): Refused | undefined {
+  const answered = election.answers.map(({ nodeId }) => nodeId);
+  const text = `${subject} needs no unclean election`;
+  if (mayEndCleanly({ ...election, reachable: answered }))
+    return refused('LEADER_NOT_AVAILABLE', `${text}: those that have answered suffice`);
+  if (isGivenUp || !mayEndCleanly(election)) return undefined;
+  // None that is down is suggested: it may only restart.
+  const awaited = without(election.reachable, answered).join(',');
+  const wanted = leader === undefined ? '' : ` --leader ${leader}`;
+  const command = `highwater cluster elect ${subject} --unclean${wanted} --without ${awaited}`;
+  const hint = answered.length === 0 ? '' : `. To lose what only that has: ${command}`;
+  const message = `${text} if broker ${awaited} answers, which runs${hint}`;
+  return refused('LEADER_NOT_AVAILABLE', message, { awaited });
 }
 
 function planned(

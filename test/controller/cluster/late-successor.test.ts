@@ -168,7 +168,10 @@ describe('a successor that answers late', () => {
     world.answer('orders', 3, 1, 10);
     const request = { ...place, unclean: true, dryRun: false, expectedCandidates: [nodeId(3)] };
     const outcome = decideElectLeader(world.image, world.upkeep.rounds, request);
-    expect(outcome).toMatchObject({ kind: 'refused', code: 'LEADER_NOT_AVAILABLE' });
+    expect(outcome).toMatchObject({
+      code: 'LEADER_NOT_AVAILABLE',
+      message: 'orders/0 needs no unclean election: those that have answered suffice',
+    });
     expect(leaderAfter(world, holdersGraceMs)).toBe(3);
     expect(world.partition('orders').uncleanEpoch).toBeUndefined();
   });

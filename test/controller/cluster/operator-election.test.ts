@@ -46,7 +46,9 @@ describe('an operator’s election', () => {
 
   it('says that none is needed, that no replica has answered, or who has', () => {
     const world = leaderless();
-    expect(refusal(asked(world, { unclean: true })).message).toMatch(/needs no unclean election/);
+    expect(refusal(asked(world, { unclean: true })).message).toBe(
+      'orders/0 needs no unclean election if broker 2,3 answers, which runs',
+    );
     for (const id of [2, 3]) world.restart(id, 2, { storageId: storageId(uuid(900 + id)) });
     expect(refusal(asked(world, { unclean: true })).message).toMatch(
       /^orders\/0: no replica has answered/,

@@ -28,13 +28,22 @@ async function withSilentSuccessor() {
   return { time, cluster, state, elect };
 }
 
-it('an unclean election names it, and is made once the operator has given it up', async () => {
+it('an unclean election is made once the operator has given it up', async () => {
   const { state, elect } = await withSilentSuccessor();
-  const refused = await elect('t/0 --unclean');
-  expect(refused.code).toBe(1);
-  expect(refused.err).toMatch(/broker 3 answers.* t --leaderless --without 2,3 --unclean/);
   expect(await elect('t --leaderless --without 2 --unclean')).toMatchObject({ code: 1 });
   expect(await elect('t --leaderless --without 2,3 --unclean')).toMatchObject({ code: 0 });
+  expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
+});
+
+it('the command that a refusal suggests is for that partition, and gives up no node that is down', async () => {
+  const { state, elect } = await withSilentSuccessor();
+  const refused = await elect('t/0 --unclean --leader 4');
+  expect(refused.code).toBe(1);
+  const suggested = 't/0 --unclean --leader 4 --without 3';
+  expect(refused.err).toContain(`highwater cluster elect ${suggested}`);
+  expect((await elect(suggested)).err).toContain('broker 2 has not answered, and is not given up');
+  expect(state()?.leader).toBeUndefined();
+  expect(await elect(`${suggested},2`)).toMatchObject({ code: 0 });
   expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
 });
 
