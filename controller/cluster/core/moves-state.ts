@@ -3,6 +3,7 @@ import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 
 /** Lives in memory; rebuilt from the image. */
 export interface MovesState {
@@ -23,6 +24,7 @@ export interface Move {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly leader: NodeId | undefined;
+  readonly leaderEpoch: LeaderEpoch;
   readonly successor: NodeId;
   readonly sinceMs: number;
   /** Its round is still open when its time is up: it takes no room any more, and its outcome is still noted. */
@@ -56,9 +58,8 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
       if (after.successor === undefined && moves.inFlight.size === 0) continue;
       const key = `${topic.topicId}/${after.partition}`;
       const move = moves.inFlight.get(key);
-      if (move !== undefined && !isDrainedBy(delta, move.successor))
-        noteOutcome(moves, move, after, nowMs);
-      const { partition, leader, successor } = after;
+      if (move !== undefined) noteOutcome(moves, move, after, nowMs);
+      const { partition, leader, leaderEpoch, successor } = after;
       if (successor === undefined) moves.inFlight.delete(key);
       else if (successor !== before?.successor) {
         const { topicId } = topic;
@@ -66,6 +67,7 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
           topicId,
           partition,
           leader,
+          leaderEpoch,
           successor,
           sinceMs: nowMs,
           isOverdue: false,
@@ -82,31 +84,28 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
   }
 }
 
-/** A drain takes back the hand-overs to its broker, which has missed nothing by that. */
-function isDrainedBy({ brokers }: ImageDelta, node: NodeId): boolean {
-  return brokers.some(({ nodeId, intent }) => nodeId === node && intent !== 'serve');
-}
-
-/**
- * Who was not asked any more, for another one or because its replica is dropped, has missed nothing. One that is to be
- * dropped and is still in sync has had its time like any other.
- */
-function noteOutcome(
-  { missed, undone }: MovesState,
-  move: Move,
-  after: PartitionState,
-  nowMs: number,
-): void {
+function noteOutcome(moves: MovesState, move: Move, after: PartitionState, nowMs: number): void {
+  const { missed, undone, timeoutMs } = moves;
   const { successor } = move;
   if (successor === after.successor) return;
   if (after.leader === successor) {
     missed.delete(successor);
     undone.delete(pairOf(move));
-  } else if (after.leader !== move.leader || after.successor !== undefined) return;
-  else if (after.isr.includes(successor) || stayingReplicas(after).includes(successor)) {
+  } else if (isMissed(move, after, nowMs - move.sinceMs >= timeoutMs / 2)) {
     missed.add(successor);
     undone.set(pairOf(move), undoneAfter(undone.get(pairOf(move)), move, nowMs));
   }
+}
+
+/**
+ * Who is not asked any more, for another one or because its replica is dropped, has missed nothing. Nor has one whose
+ * move an operator or a drain took back in the first half of its time: the record is the same as when that is over,
+ * and not every controller measures all of it. One that is to be dropped and is still in sync is like any other.
+ */
+function isMissed(move: Move, after: PartitionState, hadTime: boolean): boolean {
+  if (after.leader !== move.leader || after.successor !== undefined) return false;
+  if (!after.isr.includes(move.successor)) return stayingReplicas(after).includes(move.successor);
+  return hadTime || after.leaderEpoch !== move.leaderEpoch;
 }
 
 function undoneAfter(last: Undone | undefined, move: Move, nowMs: number): Undone {

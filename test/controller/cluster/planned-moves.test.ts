@@ -162,6 +162,16 @@ describe('a planned move', () => {
     expect(world.upkeep.moves.missed.size).toBe(0);
   });
 
+  it('that an operator takes back does not keep the next from its successor', () => {
+    const world = fourBrokers();
+    world.commit(decideIntent(world.image, nodeId(3), 'drain'));
+    elect(world, 'orders', 2);
+    elect(world, 'orders', 1);
+    world.heartbeat(1, { wantsShutdown: true });
+    world.settle();
+    expect(world.partition('orders').successor).toBe(2);
+  });
+
   it.each([0, 1, 2])(
     'that is never done (%i) holds back no other for ever, nor any from elsewhere',
     (stuck) => {
