@@ -128,6 +128,7 @@ export class ConsumerParts {
   /** What is handled is committed at each tick from now on: a handler may outlast the time for the last commit. */
   beginClose(): void {
     this.#isClosing = true;
+    this.#tickLater();
   }
 
   close(): void {
@@ -250,8 +251,10 @@ export class ConsumerParts {
   }
 
   #tickLater(): void {
-    const { autoCommitIntervalMs, slowHandlerMs } = this.settings;
-    const everyMs = Math.max(10, Math.min(autoCommitIntervalMs, slowHandlerMs / 2, 1_000));
+    const { autoCommitIntervalMs, slowHandlerMs, closeTimeoutMs } = this.settings;
+    const commitMs = this.#isClosing ? closeTimeoutMs / 10 : autoCommitIntervalMs;
+    const everyMs = Math.max(10, Math.min(commitMs, slowHandlerMs / 2, 1_000));
+    this.#timer?.cancel();
     this.#timer = this.#parts.machine.clock.after(everyMs, () => {
       if (this.#stop.signal.aborted) return;
       this.#tick();

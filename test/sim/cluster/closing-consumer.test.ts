@@ -4,7 +4,7 @@ import type { ConsumerEvent } from '../../../client/consumer/consumer-options.ts
 import { runningCluster } from './calm-cluster.ts';
 
 /** A run that has handled the record `a`, committed nothing of it, and has `b` with that handler. */
-async function running(last: () => Promise<void>) {
+async function running(last: () => Promise<void>, closeTimeoutMs = 5_000) {
   const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
@@ -12,6 +12,7 @@ async function running(last: () => Promise<void>) {
   const events: ConsumerEvent[] = [];
   const consumer = client.consumer({
     ...{ group: 'g', topics: ['t'], from: 'earliest', autoCommitIntervalMs: 60_000 },
+    closeTimeoutMs,
     onEvent: (event) => void events.push(event),
   });
   let begun = 0;
@@ -28,9 +29,15 @@ it('a last commit that nobody has answered is told as failed', async () => {
   expect(failures()).toMatchObject([{ error: { code: 'CLOSED', outcome: 'maybe-written' } }]);
 });
 
-it('what is handled is committed although another handler does not end', async () => {
-  const { client, run, consumer, failures } = await running(() => new Promise(() => undefined));
-  await run(consumer.close());
-  expect((await run(client.groups.describe('g'))).partitions).toMatchObject([{ committed: 1n }]);
-  expect(failures()).toEqual([]);
-});
+it.each([5_000, 200])(
+  'what is handled is committed in %i ms although another handler does not end',
+  async (ms) => {
+    const { client, run, consumer, failures } = await running(
+      () => new Promise(() => undefined),
+      ms,
+    );
+    await run(consumer.close());
+    expect((await run(client.groups.describe('g'))).partitions).toMatchObject([{ committed: 1n }]);
+    expect(failures()).toEqual([]);
+  },
+);
