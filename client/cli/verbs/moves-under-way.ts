@@ -3,13 +3,11 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isCopy, type PlannedMove } from '../../admin/core/spread-plan.ts';
 import { isHeldUp, type ReassignmentInfo } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
-import { nameOf } from '../../metadata/partition-names.ts';
+import { nameOf, someOf } from '../../metadata/partition-names.ts';
 import type { Output } from '../output.ts';
 
 /** Of one move, and no reason to leave the others: it was placed anew, its topic is gone, or its broker has died. */
 const refusals = ['INVALID_REASSIGNMENT', 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'];
-/** Partitions that the line of a terminal names. */
-const namedMax = 5;
 /** Looks after which somebody who is told nothing new is told that it goes on. */
 const quietLooksMax = 120;
 
@@ -162,9 +160,7 @@ export class MovesUnderWay {
   }
 
   #statusLine(): string {
-    const names = [...this.#running.keys()];
-    const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
-    return `${names.slice(0, namedMax).join(', ')}${more} on the way, ${this.#planned.length} to begin`;
+    return `${someOf([...this.#running.keys()])} on the way, ${this.#planned.length} to begin`;
   }
 }
 

@@ -2,7 +2,7 @@
 import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
-import { nameOf } from '../../metadata/partition-names.ts';
+import { nameOf, someOf } from '../../metadata/partition-names.ts';
 import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
 import type { Output } from '../output.ts';
 import { clockOf, exitCodes, type Verb, type VerbInput } from '../verb.ts';
@@ -115,6 +115,6 @@ function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
 function tellRest(output: Output, { leaderless }: SpreadPlan, allIsWell: string): void {
   if (leaderless.length === 0) return output.say(allIsWell);
   output.note(
-    `Not every broker holds its share: ${leaderless.map(nameOf).join(', ')} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
+    `Not every broker holds its share: ${someOf(leaderless.map(nameOf))} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
   );
 }

@@ -209,7 +209,7 @@ it('a removal ends and says why where a partition has no leader though all nodes
 
 it('a spread says which partitions without a leader keep brokers from their share', async () => {
   const { time, cluster, admin, run, type } = await clusterWith([2]);
-  await run(admin.createTopic({ name: 'u', assignment: [[2], [2]] }));
+  await run(admin.createTopic({ name: 'u', assignment: Array.from({ length: 11 }, () => [2]) }));
   await time.advance(1_000);
   cluster.node(2)?.kill();
   cluster.node(2)?.loseDisk();
@@ -219,7 +219,7 @@ it('a spread says which partitions without a leader keep brokers from their shar
     const told = await type(clusterSpreadVerb, line);
     expect(told.out).not.toContain('holds its share');
     expect(told.err).toMatch(
-      /^Not every broker holds its share: [tu]\/\d, [tu]\/\d cannot move without a leader/,
+      /^Not every broker holds its share: ([tu]\/\d+,? ){5}and \d more cannot move without a leader/,
     );
     expect(told.code).toBe(code);
   }
