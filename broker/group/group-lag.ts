@@ -14,7 +14,7 @@ import type { Clock } from '../../proto/ports/clock.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import { horizonOf } from '../log/compaction/batch-rewrite.ts';
 import { isSettled } from '../replication/core/reading.ts';
-import { measuredInTime } from '../replication/measuring-time.ts';
+import { type MeasuringTime, measuredInTime } from '../replication/measuring-time.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import {
   type GroupState,
@@ -59,7 +59,7 @@ export async function lagsOf(
   facts: readonly Facts[],
   image: MetadataImage,
   find: (topicId: TopicId, partition: number) => PartitionDriver | undefined,
-  clock: Clock,
+  time: MeasuringTime,
 ): Promise<GroupLag[]> {
   const counted = facts.flatMap(({ key, committed, member }) => {
     const { topicId, partition } = placeOf(key);
@@ -73,9 +73,9 @@ export async function lagsOf(
   });
   const lags = await measuredInTime(
     counted,
-    clock,
+    time,
     ({ lagRecords = 0 }) => lagRecords,
-    (lag) => measuredOn(find(lag.topicId, lag.partition), lag, clock),
+    (lag) => measuredOn(find(lag.topicId, lag.partition), lag, time.clock),
   );
   return lags.sort((a, b) =>
     a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,

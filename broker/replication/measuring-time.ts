@@ -4,17 +4,26 @@
  */
 import type { Clock } from '../../proto/ports/clock.ts';
 
-/** No log is asked after this. A third of what the dashboard waits. */
-const measuringMs = 1_000;
+const measuringMsMax = 1_000;
+
+/** No log is asked after its end. */
+export interface MeasuringTime {
+  readonly clock: Clock;
+  readonly endMs: number;
+}
+
+/** It begins when the call comes: else each in a line of descriptions would wait a second for each before it. */
+export function measuringTime(clock: Clock, deadlineMs: number): MeasuringTime {
+  return { clock, endMs: clock.now() + Math.min(measuringMsMax, deadlineMs / 3) };
+}
 
 /** The rows in their order, with those replaced that lag and for which there was time. */
 export async function measuredInTime<Row>(
   rows: readonly Row[],
-  clock: Clock,
+  { clock, endMs }: MeasuringTime,
   recordsOf: (row: Row) => number,
   measure: (row: Row) => Promise<Row>,
 ): Promise<Row[]> {
-  const endMs = clock.now() + measuringMs;
   const lagging = rows
     .map((row, at) => ({ row, at, records: recordsOf(row) }))
     .filter(({ records }) => records > 0)

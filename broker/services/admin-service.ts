@@ -25,6 +25,7 @@ import type {
   UnaryMethod,
 } from '../../proto/ports/rpc.ts';
 import type { Authorizer } from '../access/authorizer.ts';
+import { type MeasuringTime, measuringTime } from '../replication/measuring-time.ts';
 import type { ControllerForward } from './controller-forward.ts';
 import { deleteRecords } from './delete-records.ts';
 import { describeCluster } from './describe-cluster.ts';
@@ -83,7 +84,10 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
         kind: 'topic',
         name: request.name,
       });
-      return descriptions.make(request.name, context, () => describeTopic(options, request.name));
+      const time = measuringTime(options.clock, context.deadlineMs);
+      return descriptions.make(request.name, context, () =>
+        describeTopic(options, request.name, time),
+      );
     }),
   );
   registry.unary(
@@ -125,8 +129,9 @@ function absence(partitions: HostedPartitions, name: string): HighwaterError {
 }
 
 async function describeTopic(
-  { source, partitions, clock }: AdminServiceOptions,
+  { source, partitions }: AdminServiceOptions,
   name: string,
+  time: MeasuringTime,
 ): Promise<DescribeTopicResponse> {
   const { image } = source;
   const topic = topicNamed(image, name);
@@ -137,7 +142,7 @@ async function describeTopic(
     const found = partitions.find({ topicId, topic: name, partition });
     return found.kind === 'hosted' ? found.replica : undefined;
   });
-  const progress = await measuredProgressOf(hosted, clock);
+  const progress = await measuredProgressOf(hosted, time);
   const [first] = states;
   // The one default that depends on the topic is told as it applies there.
   const minInsyncReplicas = String(first === undefined ? 1 : minimumOf(topic, first));

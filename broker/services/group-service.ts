@@ -23,6 +23,7 @@ import { type GroupState, type PartitionKey, phaseOf, placeOf } from '../group/c
 import type { GroupCoordinator } from '../group/group-coordinator.ts';
 import { keyNamed, keysNamed, lagFacts, lagsOf } from '../group/group-lag.ts';
 import type { GroupShard } from '../group/group-shard.ts';
+import { type MeasuringTime, measuringTime } from '../replication/measuring-time.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { checkClientName } from './client-name.ts';
 import { Descriptions } from './descriptions.ts';
@@ -93,7 +94,8 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   registry.unary(groupService.describeGroup, async ({ group }, context) => {
     allowed(context, 'read', group);
     const shard = coordinator.shardOf(group);
-    return descriptions.make(shard, context, () => describeGroup(options, group));
+    const time = measuringTime(options.clock, context.deadlineMs);
+    return descriptions.make(shard, context, () => describeGroup(options, group, time));
   });
   registry.unary(groupService.deleteGroup, async (request, context) => {
     const { group } = request;
@@ -209,8 +211,9 @@ function offsetOf(image: MetadataImage, state: GroupState | undefined, key: Part
 }
 
 async function describeGroup(
-  { coordinator, image, clock, find }: GroupServiceOptions,
+  { coordinator, image, find }: GroupServiceOptions,
   group: string,
+  time: MeasuringTime,
 ): Promise<DescribeGroupResponse> {
   const described = await coordinator.shardOf(group).read(group, (state) => {
     if (state === undefined) return undefined;
@@ -227,7 +230,7 @@ async function describeGroup(
   });
   if (described === undefined) throw unknownGroup(group);
   const { facts, ...rest } = described;
-  const lags = await lagsOf(facts, image(), find, clock);
+  const lags = await lagsOf(facts, image(), find, time);
   return { group, ...rest, lags };
 }
 

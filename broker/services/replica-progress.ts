@@ -2,10 +2,9 @@
 import type { ReplicaProgress } from '../../proto/generated/highwater/v1/admin.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
 import { behindSinceMs } from '../replication/core/lag.ts';
 import { lagBytesOf } from '../replication/lag-bytes.ts';
-import { measuredInTime } from '../replication/measuring-time.ts';
+import { type MeasuringTime, measuredInTime } from '../replication/measuring-time.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'ledSinceMs'> &
@@ -14,7 +13,7 @@ type TimedReplica = Pick<PartitionDriver, 'state' | 'watermark' | 'nowMs' | 'led
 /** For each replica its rows, with the bytes that followers have not stored as far as there is time to measure them. */
 export async function measuredProgressOf(
   replicas: readonly (PartitionDriver | undefined)[],
-  clock: Clock,
+  time: MeasuringTime,
 ): Promise<ReplicaProgress[][]> {
   const counted = replicas.map((replica) => ({
     replica,
@@ -22,7 +21,7 @@ export async function measuredProgressOf(
   }));
   const measured = await measuredInTime(
     counted,
-    clock,
+    time,
     ({ rows }) =>
       Math.max(0, ...rows.slice(1).map((row) => (rows[0]?.logEnd ?? 0) - row.storedEnd)),
     async ({ replica, rows }) => ({ replica, rows: replica ? await withBytes(replica, rows) : [] }),

@@ -1,5 +1,6 @@
 /** What a description tells of a follower is what the metrics tell. */
 import { expect, it } from 'vitest';
+import { measuringTime } from '../../../broker/replication/measuring-time.ts';
 import { measuredProgressOf } from '../../../broker/services/replica-progress.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -23,7 +24,9 @@ it('one that copies below the start of the epoch lacks the rest, not the whole l
   const isHeard = () =>
     leader?.state.role.kind === 'leader' && leader.state.role.followers.size > 0;
   for (let ms = 0; ms < 5_000 && !isHeard(); ms++) await world.time.advance(1);
-  const [[, follower] = []] = await run(measuredProgressOf([leader], world.time.clock));
+  const [[, follower] = []] = await run(
+    measuredProgressOf([leader], measuringTime(world.time.clock, 3_000)),
+  );
   expect(follower).toMatchObject({ nodeId: 3, logEnd: 1, storedEnd: 1 });
   expect(follower?.lagBytes).toSatisfy((bytes: number) => bytes > 0 && bytes < 1_000);
 });
