@@ -7,7 +7,7 @@ import {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
-import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
+import type { Clock } from '../../proto/ports/clock.ts';
 import type { RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
@@ -17,33 +17,32 @@ import { shortenedTo } from './failed-parts.ts';
 import { failureFrom, failureOf, watermarkUnknown } from './failure.ts';
 import { type HostedPartitions, namingLeader } from './hosted.ts';
 import { type Prover, proverUntil } from './leadership-proof.ts';
-
-/** Each holds a piece of a file: one question may name as many partitions as a topic has. */
-const timeLookupsMax = 8;
+import { type LookUp, TimeLookups } from './time-lookups.ts';
 
 export interface ListOffsetsOptions {
   readonly partitions: HostedPartitions;
   readonly authorizer: Authorizer;
   readonly proof: Prover;
+  readonly clock: Clock;
 }
 
 export function registerListOffsets(registry: RpcRegistry, options: ListOffsetsOptions): void {
-  const lookups = new FewAtOnce(timeLookupsMax);
+  const lookups = new TimeLookups(options.clock);
   registry.unary(fetchService.listOffsets, async (request, context) => {
     const principal = options.authorizer.principalOf(context);
-    const { signal } = context;
-    const turns = { ...options, lookups, signal, proof: proverUntil(signal, options.proof) };
-    const answers = request.partitions.map((query) =>
-      answerQuery(turns, principal, request, query),
-    );
-    return { partitions: shortenedTo(await Promise.all(answers), limits.clientMessageBytesMax) };
+    const proof = proverUntil(context.signal, options.proof);
+    const answers = await lookups.ofCall(context, (lookUp) => {
+      const turns = { ...options, lookUp, proof };
+      return Promise.all(
+        request.partitions.map((query) => answerQuery(turns, principal, request, query)),
+      );
+    });
+    return { partitions: shortenedTo(answers, limits.clientMessageBytesMax) };
   });
 }
 
-/** Lookups by time take turns; those whose caller has gone give theirs up. */
 interface Lookups {
-  readonly lookups: FewAtOnce;
-  readonly signal: AbortSignal;
+  readonly lookUp: LookUp;
 }
 
 async function answerQuery(
@@ -80,17 +79,14 @@ async function answerQuery(
 async function positionOf(
   replica: PartitionDriver,
   query: OffsetQuery,
-  { lookups, signal }: Lookups,
+  { lookUp }: Lookups,
 ): Promise<Pick<OffsetAnswer, 'position' | 'timestamp'>> {
   const { log, state, watermark } = replica;
   if (query.at?.kind === 'earliest') return { position: place(replica, log.startOffset) };
   const latest = latestOffset(state);
   if (query.at?.kind === 'timestamp') {
     const { value } = query.at;
-    const found = await lookups.run(async () => {
-      signal.throwIfAborted();
-      return log.firstAt(value, watermark);
-    });
+    const found = await lookUp(() => log.firstAt(value, watermark));
     if (found !== undefined)
       return { position: place(replica, found.offset), timestamp: found.timestamp };
     // Of a new leader that is no answer: the record may lie where its watermark is not yet.
