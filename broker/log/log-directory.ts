@@ -8,6 +8,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type BrokerEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { inTurns } from '../../proto/ports/in-turns.ts';
 import { BackgroundWork } from './background-work.ts';
 import { BusyLogs, closeAll } from './busy-logs.ts';
 import {
@@ -272,7 +273,8 @@ export class LogDirectory {
   }
 
   async #forget(keys: readonly LogKey[]): Promise<void> {
-    for (const key of keys) {
+    // Each closes its files: thousands in one turn would cost the node its lease.
+    for await (const key of inTurns(keys, this.#context.clock)) {
       const open = this.#logs.get(logName(key));
       this.#logs.delete(logName(key));
       if (open === undefined) continue;

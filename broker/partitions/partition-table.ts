@@ -15,6 +15,7 @@ import {
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import { inTurns } from '../../proto/ports/in-turns.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
@@ -24,7 +25,6 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
 import { CutEnds } from './cut-ends.ts';
 import { FormerReplicas } from './former-replicas.ts';
-import { inTurns } from './in-turns.ts';
 import { LeavingLogs } from './leaving-logs.ts';
 import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
 import { openReplica, type ReplicaHost } from './open-replica.ts';

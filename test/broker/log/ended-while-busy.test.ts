@@ -55,3 +55,15 @@ test('a log that is deleted while it is flushed is not looked at for ever', asyn
   await world.settle(60_000);
   expect(world.time.pendingCount).toBe(0);
 });
+
+test('very many logs are deleted over several turns, so that the node keeps its lease', async () => {
+  const world = new LogWorld();
+  await world.start();
+  const keys = Array.from({ length: 300 }, (_, partition) => keyOf(partition));
+  const logs = await world.run(world.directory.create(keys));
+  const closed = (): number => logs.filter((log) => log.refusalOf(1) === 'CLOSED').length;
+  const inNextTurn = new Promise<number>((resolve) => world.clock.soon(() => resolve(closed())));
+  await world.run(world.directory.delete(keys));
+  expect(await world.run(inNextTurn)).toBeLessThan(keys.length / 2);
+  expect(closed()).toBe(keys.length);
+});

@@ -1,5 +1,5 @@
-import type { Clock } from '../../proto/ports/clock.ts';
-import { afterTurn } from '../../proto/ports/once-per-turn.ts';
+import type { Clock } from './clock.ts';
+import { afterTurn } from './once-per-turn.ts';
 
 /** What is done with each costs microseconds; beyond this many the node would keep its peers waiting. */
 const perTurn = 100;
