@@ -3,7 +3,6 @@ import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
-import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 
 /** Lives in memory; rebuilt from the image. */
 export interface MovesState {
@@ -24,8 +23,9 @@ export interface Move {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly leader: NodeId | undefined;
-  readonly leaderEpoch: LeaderEpoch;
   readonly successor: NodeId;
+  /** The leader epoch in which it was asked for; its round has the next one. */
+  readonly askedIn: number;
   readonly sinceMs: number;
   /** Its round is still open when its time is up: it takes no room any more, and its outcome is still noted. */
   isOverdue: boolean;
@@ -54,21 +54,23 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
       if (move.topicId === topicId) moves.inFlight.delete(key);
   }
   for (const { topic, partitions } of delta.topics) {
-    for (const { before, after } of partitions) {
+    for (const { after } of partitions) {
       if (after.successor === undefined && moves.inFlight.size === 0) continue;
       const key = `${topic.topicId}/${after.partition}`;
       const move = moves.inFlight.get(key);
       if (move !== undefined) noteOutcome(moves, move, after, nowMs);
-      const { partition, leader, leaderEpoch, successor } = after;
+      const { partition, leader, successor } = after;
+      // An election may ask the same successor again in the change that ends a move, and a snapshot may show that.
+      const askedIn = after.leaderEpoch - (leader === undefined ? 1 : 0);
       if (successor === undefined) moves.inFlight.delete(key);
-      else if (successor !== before?.successor) {
+      else if (successor !== move?.successor || askedIn !== move.askedIn) {
         const { topicId } = topic;
         moves.inFlight.set(key, {
           topicId,
           partition,
           leader,
-          leaderEpoch,
           successor,
+          askedIn,
           sinceMs: nowMs,
           isOverdue: false,
         });
@@ -104,8 +106,10 @@ function noteOutcome(moves: MovesState, move: Move, after: PartitionState, nowMs
  */
 function isMissed(move: Move, after: PartitionState, hadTime: boolean): boolean {
   if (after.leader !== move.leader || after.successor !== undefined) return false;
+  // A snapshot that passes over a later round does not tell who won the first.
+  if (after.leaderEpoch > move.askedIn + 1) return false;
   if (!after.isr.includes(move.successor)) return stayingReplicas(after).includes(move.successor);
-  return hadTime || after.leaderEpoch !== move.leaderEpoch;
+  return hadTime || after.leaderEpoch !== move.askedIn;
 }
 
 function undoneAfter(last: Undone | undefined, move: Move, nowMs: number): Undone {

@@ -1,18 +1,8 @@
 /** A controller learns of the round of a hand-over from a snapshot, and then has to decide it. */
 import { describe, expect, it } from 'vitest';
-import { decideElectLeader } from '../../../controller/cluster/core/operator-election.ts';
 import { slowGraceMs } from '../../../controller/cluster/core/rounds.ts';
-import { followImage } from '../../../controller/cluster/core/upkeep.ts';
-import { deltaBetween } from '../../../proto/metadata/delta.ts';
-import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { DecisionWorld, fourBrokers, leaderAfter } from './decision-world.ts';
-
-function handOver(world: DecisionWorld, successor: number): void {
-  const leader = nodeId(successor);
-  const request = { topic: 'orders', partition: partitionNumber(0), unclean: false, dryRun: false };
-  world.commit(decideElectLeader(world.image, world.upkeep.rounds, { ...request, leader }));
-  world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: leader }));
-}
+import { handOver, restore } from './snapshot-steps.ts';
 
 /** The lead has gone from 1 to 2, which hands over to 3. Broker 1 lacks the last record, and answers first. */
 function catchUp(behind: DecisionWorld): DecisionWorld {
@@ -20,8 +10,7 @@ function catchUp(behind: DecisionWorld): DecisionWorld {
   handOver(active, 2);
   active.electAll(2);
   handOver(active, 3);
-  followImage(behind.upkeep, deltaBetween(behind.image, active.image), behind.nowMs);
-  behind.image = active.image;
+  restore(behind, active);
   behind.answer('orders', 1, 1, 9);
   return behind;
 }
