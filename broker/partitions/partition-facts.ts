@@ -30,6 +30,7 @@ export function partitionMetadata(
     partitionEpoch: state.partitionEpoch,
     replicas: replicasOf(image, { topic, partition: state }),
     isr: state.isr,
+    elr: state.elr,
     semiSyncMembers: state.semiSyncMembers,
     semiSyncReplicas: state.semiSyncReplicas,
     uncleanEpoch: state.uncleanEpoch,

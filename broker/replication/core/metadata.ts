@@ -1,9 +1,4 @@
-/**
- * What the controllers have committed about one partition, as the broker's image tells it.
- *
- * The eligible leader replicas are not here: they are the controllers' business, and a leader that
- * looked at them could not tell a member from a former one (rule B1.2).
- */
+/** What the controllers have committed about one partition, as the broker's image tells it. */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, PartitionEpoch } from '../../../proto/model/offset.ts';
 
@@ -19,6 +14,11 @@ export interface PartitionMetadata {
   readonly replicas: readonly ReplicaMetadata[];
   /** The committed in-sync set. Holds the leader where there is one. */
   readonly isr: readonly NodeId[];
+  /**
+   * The eligible leader replicas, in which a suspect replica looks for itself. A leader does not look at them: it
+   * could not tell a member from a former one (rule B1.2).
+   */
+  readonly elr: readonly NodeId[];
   /** Everybody who may hold a record acknowledged at `semi-sync`; empty: the level is not in use. */
   readonly semiSyncMembers: readonly NodeId[];
   /** The k that election rounds count with. Below `settings.semiSyncReplicas` until settled. */

@@ -5,6 +5,8 @@
  * leader" was applied, nothing is taken from, sent to or acknowledged under a lower epoch: that is
  * the promise on which elections rest (rule 6.5).
  */
+import { hasForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
 import { becomeFollower } from './follower.ts';
@@ -27,9 +29,7 @@ export function onMetadata(
   const isOlder = before !== undefined && metadata.partitionEpoch < before.partitionEpoch;
   if (isOlder && state.rules.ignoresOlder) return;
   state.metadata = metadata;
-  // Without a leader the set is as it was before the damage was found, unless this very change lets it in.
-  const isCurrent = metadata.leader !== undefined || before?.isr.includes(state.self) === false;
-  if (isCurrent && metadata.isr.includes(state.self)) state.isSuspect = false;
+  if (state.isSuspect && wasLetIn(state.self, before, metadata)) state.isSuspect = false;
   const hasNewRole =
     before === undefined ||
     metadata.leaderEpoch > before.leaderEpoch ||
@@ -43,6 +43,21 @@ export function onMetadata(
     maybePropose(state, state.role, effects);
     advance(state, state.role, effects);
   }
+}
+
+/** True if the in-sync set has taken a suspect replica in, which ends its suspicion (rule 6.6). */
+function wasLetIn(
+  self: NodeId,
+  before: PartitionMetadata | undefined,
+  { leader, leaderEpoch, isr, elr }: PartitionMetadata,
+): boolean {
+  const wasOutside = before?.isr.includes(self) === false;
+  // Without a leader the set is as it was before the damage was found, unless this very change lets it in.
+  if (isr.includes(self)) return leader !== undefined || wasOutside;
+  // A snapshot may pass over its time in the set: only who leaves that becomes eligible.
+  const hasLeft = wasOutside && !before.elr.includes(self) && elr.includes(self);
+  // The sets after a lost quorum may be from before the suspicion.
+  return hasLeft && !hasForgottenEpochs(before.leaderEpoch, leaderEpoch);
 }
 
 /** Answers an open round again: the answer was lost, or the controller is another one. */

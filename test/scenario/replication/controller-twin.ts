@@ -252,6 +252,7 @@ function publish(controller: Controller): void {
       isEligible: true,
     })),
     isr: controller.isr,
+    elr: controller.elr,
     semiSyncMembers: controller.semiSyncMembers,
     semiSyncReplicas: options.semiSyncReplicas,
     uncleanEpoch: undefined,

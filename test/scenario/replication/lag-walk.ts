@@ -195,6 +195,7 @@ class LagWalk {
         isEligible: true,
       })),
       isr: this.#isr.map(nodeId),
+      elr: [],
       semiSyncMembers: [],
       semiSyncReplicas: 0,
       uncleanEpoch: undefined,

@@ -38,6 +38,7 @@ export function metadata(
       isEligible: true,
     })),
     isr: nodes(1, 2, 3),
+    elr: [],
     semiSyncMembers: [],
     semiSyncReplicas: 2,
     uncleanEpoch: undefined,

@@ -1,9 +1,10 @@
 /** How far a follower cuts its log, and what it does until the cut is durable. */
 import { expect, test } from 'vitest';
 import type { PartitionStart } from '../../../../broker/replication/core/partition.ts';
+import { epochLeap } from '../../../../proto/metadata/forgotten-history.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { committed, only, replica, stored, take } from './builders.ts';
+import { committed, nodes, only, replica, stored, take } from './builders.ts';
 import { answered, diverged, follower, replicated, started } from './follower-builders.ts';
 
 const leadBy = (node: number | undefined, epoch: number) => ({
@@ -122,6 +123,16 @@ test('a suspect replica stays so in a round, whose in-sync set is from before th
   const state = replica(3, { isSuspect: true });
   const effects = take(state, committed(1, leadBy(undefined, 2)));
   expect(only(effects, 'answer-promise')).toMatchObject([{ isSuspect: true }]);
+});
+
+test.each([
+  ['is none once it has become eligible', 3, false],
+  ['stays so where the sets that a lost quorum left have it', epochLeap, true],
+])('a suspect replica outside the sets %s', (_, epoch, isSuspect) => {
+  const state = replica(3, { isSuspect: true });
+  take(state, committed(1, { ...leadBy(2, 2), isr: nodes(2, 3) }));
+  const round = { ...leadBy(undefined, epoch), isr: [], elr: nodes(1, 2) };
+  expect(only(take(state, committed(5, round)), 'answer-promise')).toMatchObject([{ isSuspect }]);
 });
 
 test('an epoch that was on its way to the disk when the log was emptied is forgotten too', () => {
