@@ -9,17 +9,22 @@
  * dropped.
  *
  * What clients ask for waits behind everything else, and has a bound of its own: a heartbeat that waited
- * behind the changes of all brokers' clients would come back after the lease that it was to renew.
+ * behind the changes of all brokers' clients would come back after the lease that it was to renew. Nor do
+ * their decisions keep the event loop: one may go through every partition, and without records it awaits no commit.
  */
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import { encodeRecords, type MetadataRecord } from '../proto/metadata/records.ts';
 import { replay } from '../proto/metadata/replay.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
+import { limits } from '../proto/model/limits.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
+import type { Clock } from '../proto/ports/clock.ts';
+import { afterTurn } from '../proto/ports/once-per-turn.ts';
 import type { Decided, EventDraft, Outcome, Refused } from './cluster/core/decision.ts';
 
 /** What the queue stands on: the committed image and a way to commit more. */
 export interface DecisionGround {
+  readonly clock: Pick<Clock, 'now' | 'soon'>;
   readonly image: MetadataImage;
   /** This controller leads and has applied everything before its term. */
   readonly isActive: boolean;
@@ -57,6 +62,8 @@ export class DecisionQueue {
   readonly #ofCluster: Waiting[] = [];
   readonly #ofClients: Waiting[] = [];
   #isRunning = false;
+  /** What the decisions for clients have taken since the event loop was last left to others. */
+  #clientsMs = 0;
 
   constructor(ground: DecisionGround) {
     this.#ground = ground;
@@ -67,7 +74,13 @@ export class DecisionQueue {
   }
 
   decideForClient<Response>(decide: Decision<Response>): Promise<Committed<Response>> {
-    return this.#join(this.#ofClients, decide);
+    const { clock } = this.#ground;
+    return this.#join(this.#ofClients, (image) => {
+      const startMs = clock.now();
+      const outcome = decide(image);
+      this.#clientsMs += clock.now() - startMs;
+      return outcome;
+    });
   }
 
   /** Resolves once a majority has confirmed that what was decided without a change still holds. */
@@ -96,13 +109,21 @@ export class DecisionQueue {
         break;
       }
       await this.#runBatch();
+      if (this.#isTurnOver) {
+        await afterTurn(this.#ground.clock);
+        this.#clientsMs = 0;
+      }
     }
     this.#isRunning = false;
   }
 
+  get #isTurnOver(): boolean {
+    return this.#clientsMs >= limits.rpcTurnMs;
+  }
+
   async #runBatch(): Promise<void> {
     const batch = new Batch(this.#ground.image);
-    while (batch.count < batchMax && !batch.isSealed) {
+    while (batch.count < batchMax && !batch.isSealed && !this.#isTurnOver) {
       const next = this.#ofCluster.shift() ?? this.#ofClients.shift();
       if (next === undefined) break;
       batch.add(next);

@@ -5,7 +5,7 @@ import { adminDecisions } from '../../controller/admin-decisions.ts';
 import { probeBroker } from '../../controller/broker-probe.ts';
 import { ClusterWatch } from '../../controller/cluster-watch.ts';
 import { controlService } from '../../controller/control-service.ts';
-import { DecisionQueue } from '../../controller/decision-queue.ts';
+import { type DecisionGround, DecisionQueue } from '../../controller/decision-queue.ts';
 import { EventJournal } from '../../controller/event-journal.ts';
 import { found } from '../../controller/founding.ts';
 import { handOver } from '../../controller/hand-over.ts';
@@ -149,17 +149,7 @@ export class ControllerRole {
     const { machine, endpoint, nodeId, clusterId, storageId, sessionMs, electionMs } = options;
     const { clock, logger, random } = machine;
     const journal = new EventJournal({ clock, logger });
-    const queue = new DecisionQueue({
-      get image() {
-        return state.image;
-      },
-      get isActive() {
-        return quorum.isActive;
-      },
-      propose: (data) => quorum.propose(data),
-      confirm: () => quorum.readIndex(),
-      onCommitted: (events, at) => journal.add(events, at),
-    });
+    const queue = new DecisionQueue(groundOf(quorum, state, journal, clock));
     const watch = new ClusterWatch({
       machine: state,
       queue,
@@ -246,4 +236,24 @@ function foundersOf({ voters }: Formation, quorum: readonly PeerAddress[]): Vote
       port: address?.port ?? 0,
     };
   });
+}
+
+function groundOf(
+  quorum: Quorum,
+  state: MetadataMachine,
+  journal: EventJournal,
+  clock: Clock,
+): DecisionGround {
+  return {
+    clock,
+    get image() {
+      return state.image;
+    },
+    get isActive() {
+      return quorum.isActive;
+    },
+    propose: (data) => quorum.propose(data),
+    confirm: () => quorum.readIndex(),
+    onCommitted: (events, at) => journal.add(events, at),
+  };
 }

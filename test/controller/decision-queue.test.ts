@@ -9,6 +9,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId, storageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { brokerEpoch, revision } from '../../proto/model/offset.ts';
+import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
 import { uuid } from '../proto/metadata/metadata-builders.ts';
 import { loneController } from './lone-controller.ts';
 
@@ -88,4 +89,21 @@ it('a decision that fails, or that no node would apply, takes none with it that 
   );
   expect(await Promise.all(outcomes)).toEqual(['done', 'done', 'INTERNAL', 'INTERNAL', 'done']);
   expect(machine.image.brokers.get(nodeId(1))?.storageStamp).toBe(4);
+});
+
+it('slow decisions for clients leave the event loop to others, and a heartbeat passes them (F36)', async () => {
+  const time = new VirtualTime();
+  const order: string[] = [];
+  // Virtual time stands still while code runs: here each decision takes a whole turn.
+  const clock = {
+    now: () => order.length * limits.rpcTurnMs,
+    soon: (callback: () => void) => time.clock.soon(callback),
+  };
+  const queue = new DecisionQueue(Object.assign(loneController().ground, { clock }));
+  const noted = (who: string) => () => decided(order.push(who));
+  clock.soon(() => void queue.decide(noted('heartbeat')));
+  const asked = Array.from({ length: 3 }, () => queue.decideForClient(noted('client')));
+  await time.advance(1);
+  await Promise.all(asked);
+  expect(order).toEqual(['client', 'heartbeat', 'client', 'client']);
 });

@@ -4,6 +4,7 @@ import { MetadataMachine } from '../../controller/metadata-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/ports/logger.ts';
+import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
 import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
 
 /** Broker 1 is registered, under epoch 1. */
@@ -21,6 +22,7 @@ export function loneController(): { machine: MetadataMachine; ground: DecisionGr
     ]),
   );
   const ground = {
+    clock: new VirtualTime().clock,
     get image() {
       return machine.image;
     },
