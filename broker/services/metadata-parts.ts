@@ -6,6 +6,7 @@ import type { MetadataUpdate, Topic } from '../../proto/generated/highwater/v1/m
 
 /** Topics, settings and partitions of one message: with the longest names it stays below 4 MiB. */
 const entriesMax = 10_000;
+const entryBytes = 64;
 
 /** Mostly the update itself. Else its topics go ahead of it, and a large one in several pieces. */
 export function* partsOf(update: MetadataUpdate): Generator<MetadataUpdate> {
@@ -16,7 +17,7 @@ export function* partsOf(update: MetadataUpdate): Generator<MetadataUpdate> {
   let topics: Topic[] = [];
   let entries = 0;
   for (const piece of update.topics.flatMap(piecesOf)) {
-    const more = 1 + piece.config.size + piece.partitions.length;
+    const more = entriesOf(piece);
     if (topics.length > 0 && entries + more > entriesMax) {
       yield { ...ahead, topics };
       topics = [];
@@ -26,6 +27,18 @@ export function* partsOf(update: MetadataUpdate): Generator<MetadataUpdate> {
     entries += more;
   }
   yield { ...update, topics, deletedTopics };
+}
+
+/** What an update takes while it is not sent, roughly. */
+export function bytesOf({ topics, brokers, deletedTopics }: MetadataUpdate): number {
+  return topics.reduce(
+    (sum, topic) => sum + topic.name.length + entryBytes * entriesOf(topic),
+    entryBytes * (1 + brokers.length + deletedTopics.length),
+  );
+}
+
+function entriesOf({ config, partitions }: Topic): number {
+  return 1 + config.size + partitions.length;
 }
 
 function piecesOf(topic: Topic): Topic[] {

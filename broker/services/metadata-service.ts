@@ -28,7 +28,7 @@ import { ConnectionLoad, type LoadShare } from '../../proto/rpc/connection-load.
 import type { Authorizer } from '../access/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
 import { awaitCommitted, awaitRevision } from './await-revision.ts';
-import { partsOf } from './metadata-parts.ts';
+import { bytesOf, partsOf } from './metadata-parts.ts';
 import { brokerStops, type MetadataSource } from './metadata-source.ts';
 import { deltaUpdate, snapshotUpdate, type TopicFilter } from './metadata-view.ts';
 
@@ -50,9 +50,11 @@ export function registerMetadata(registry: RpcRegistry, options: MetadataService
     return snapshotUpdate(options.source.image, filterOf(request.topics), factsOf(options.source));
   });
   const names = new ConnectionLoad();
+  const unsent = new ConnectionLoad();
   registry.stream(metadataService.watchMetadata, (stream, context) => {
     authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
-    return new MetadataStream(stream, options, names.shareOf(context.remote), context).handlers;
+    const loads = { names: names.shareOf(context.remote), unsent: unsent.shareOf(context.remote) };
+    return new MetadataStream(stream, options, loads, context).handlers;
   });
 }
 
@@ -100,10 +102,13 @@ async function reached(
   signal.throwIfAborted();
 }
 
+/** A stream's shares of what its connection holds. */
+type Loads = Readonly<Record<'names' | 'unsent', LoadShare>>;
+
 class MetadataStream {
   readonly #stream: RpcStream<MetadataUpdate>;
   readonly #options: MetadataServiceOptions;
-  readonly #load: LoadShare;
+  readonly #loads: Loads;
   readonly #stop: () => void;
   #wanted: TopicFilter;
   /** What the client was told last; undefined before it has asked, or while its revision is not reached. */
@@ -114,16 +119,17 @@ class MetadataStream {
   #isAsked = false;
   #takesParts = false;
   #hasRoom = true;
+  #unsentBytes = 0;
   readonly #tellSoon: () => void;
 
   constructor(
     stream: RpcStream<MetadataUpdate>,
     options: MetadataServiceOptions,
-    load: LoadShare,
+    loads: Loads,
     turns: Pick<RpcCallContext, 'soon'>,
   ) {
     this.#stream = stream;
-    this.#load = load;
+    this.#loads = loads;
     this.#options = options;
     this.#tellSoon = oncePerTurn(turns, () => this.#tell());
     this.#stop = options.source.watch(() => this.#schedule());
@@ -133,13 +139,11 @@ class MetadataStream {
     onMessage: (request) => this.#ask(request),
     // Who asks once and sends no more is told of every change all the same.
     onEnd: () => undefined,
-    onDrain: () => {
-      this.#hasRoom = true;
-      this.#schedule();
-    },
+    onDrain: () => this.#goOn(),
     onClose: () => {
       this.#stop();
-      this.#load.set(0);
+      this.#loads.names.set(0);
+      this.#loads.unsent.set(0);
       this.#isAsked = false;
       this.#stream.end();
     },
@@ -147,7 +151,7 @@ class MetadataStream {
 
   #ask(request: WatchMetadataRequest): void {
     const { source } = this.#options;
-    holdNames(this.#load, request.topics);
+    holdNames(this.#loads.names, request.topics);
     const wanted = filterOf(request.topics);
     // Of topics that were not wanted before, or are not told yet, the client holds nothing of any revision.
     const holdsAll = this.#told !== undefined && isWithin(wanted, this.#wanted);
@@ -165,6 +169,11 @@ class MetadataStream {
     if (this.#isAsked && this.#hasRoom) this.#tellSoon();
   }
 
+  #goOn(): void {
+    this.#hasRoom = true;
+    this.#schedule();
+  }
+
   #tell(): void {
     const { source } = this.#options;
     // Its callers are given time to finish. One that waited here would miss who leads in its place.
@@ -174,6 +183,7 @@ class MetadataStream {
     const factsText = JSON.stringify(facts);
     if (!this.#isAsked || (image === this.#told && factsText === this.#toldFacts)) return;
     if (this.#held > image.revision && factsText === this.#toldFacts) return;
+    if (this.#loads.unsent.total() >= limits.connectionUpdateBytesMax) return this.#holdBack();
     // No change can say that partitions are gone from a topic, as those are that a lost quorum had added.
     const update =
       this.#told === undefined || hasForgotten(this.#told, image)
@@ -183,7 +193,30 @@ class MetadataStream {
     // that would not name what came and went in between, and the client may hold it.
     this.#told = this.#held > image.revision ? undefined : image;
     this.#toldFacts = factsText;
-    for (const part of this.#takesParts ? partsOf(update) : [update])
-      this.#hasRoom = this.#stream.send(part);
+    for (const part of this.#takesParts ? partsOf(update) : [update]) this.#send(part);
+  }
+
+  /**
+   * Its connection has too much unread (row F31). Ended, a stream would keep what it has not sent, behind its status:
+   * so that one waits for its reader. One that has nothing unsent has nothing of its own to wait for.
+   */
+  #holdBack(): void {
+    this.#hasRoom = false;
+    if (this.#unsentBytes > 0) return;
+    const text = `the metadata that this connection has not read takes ${this.#loads.unsent.total()} bytes; expected less than ${limits.connectionUpdateBytesMax}`;
+    this.#stream.cancel(new HighwaterError('OVERLOADED', text));
+  }
+
+  #send(part: MetadataUpdate): void {
+    const bytes = bytesOf(part);
+    this.#countUnsent(bytes);
+    this.#hasRoom = this.#stream.send(part, () => this.#countUnsent(-bytes));
+  }
+
+  #countUnsent(bytes: number): void {
+    if (!this.#isAsked) return;
+    this.#unsentBytes += bytes;
+    this.#loads.unsent.set(this.#unsentBytes);
+    if (this.#unsentBytes === 0 && !this.#hasRoom) this.#goOn();
   }
 }

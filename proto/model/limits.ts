@@ -30,6 +30,8 @@ export const limits = {
    * names of the topics that it watches may take as much again.
    */
   rpcConnectionRequestBytesMax: 64 * MiB,
+  /** Updates of the metadata that one connection has not read; beyond it its streams wait, or are OVERLOADED. */
+  connectionUpdateBytesMax: 32 * MiB,
   /** A request that is small: taken whatever its connection holds. */
   rpcSmallRequestBytesMax: 1 * KiB,
   /** gRPC connections of one server; more are closed at once. */

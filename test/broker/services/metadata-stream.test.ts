@@ -76,6 +76,36 @@ describe('a stream of metadata', () => {
     expect((await watching({ topics })).updates).toHaveLength(1);
   });
 
+  it('holds back or is refused where those of its connection leave too much unread, until they read (F31)', async () => {
+    const config = new Map<string, string>();
+    const partitions = [state([2])];
+    const large = Array.from({ length: 5_000 }, (_, at) => {
+      const made = { topicId: topicId(uuid(1_000 + at)), name: String(at).padEnd(249, 'n') };
+      return record('topicCreated', { ...made, isInternal: false, config, partitions });
+    });
+    known.take(after(known.image, ...large));
+    const refusals: unknown[] = [];
+    const toldLast = new Map<number, number>();
+    const unread = Array.from({ length: 24 }, (_, at) => {
+      const stream = channel.stream(metadataService.watchMetadata, {
+        onMessage: (update) => toldLast.set(at, update.revision),
+        onClose: (error) => refusals.push(error?.code),
+      });
+      stream.pause();
+      stream.send({ revision: revision(0), topics: [], takesParts: false });
+      return stream;
+    });
+    await bed.time.advance(10);
+    another('later', 200);
+    await bed.time.advance(10);
+    for (const stream of unread) stream.resume();
+    await bed.time.advance(10);
+    expect(new Set(refusals)).toEqual(new Set(['OVERLOADED']));
+    expect(toldLast.size + refusals.length).toBe(unread.length);
+    expect(new Set(toldLast.values())).toEqual(new Set([known.image.revision]));
+    expect((await watching({})).updates).toHaveLength(1);
+  });
+
   it('tells who asks once and sends no more of every change', async () => {
     const { updates, stream } = await watching({});
     stream.end();
