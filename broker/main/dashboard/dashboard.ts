@@ -21,7 +21,7 @@ import {
 } from './dashboard-access.ts';
 import { sharedGroups } from './group-pages.ts';
 import { OwnClients, type OwnClientsOptions } from './own-clients.ts';
-import { readRecords, recordsQuestion } from './record-pages.ts';
+import { recordPages, recordsQuestion } from './record-pages.ts';
 import { serveFile, serveJson, serveJsonBytes } from './serve-static.ts';
 
 export interface DashboardOptions extends OwnClientsOptions {
@@ -67,11 +67,12 @@ export class Dashboard {
         leave();
       });
     });
+    const readRecords = recordPages(clock);
     this.#question(http, '/api/records', async (request, response) => {
       const left = leftOf(response);
       const client = await this.#clients.of(tokenOf(request.headers));
       const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
-      serveJson(response, 200, await readRecords(client, question, clock, left));
+      serveJson(response, 200, await readRecords(client, question, left));
     });
     const groupsOf = sharedGroups(clock);
     this.#question(http, '/api/groups', async (request, response) => {

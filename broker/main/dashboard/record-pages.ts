@@ -8,6 +8,7 @@ import type { ReadStart } from '../../../client/reader/start-offsets.ts';
 import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
+import { Descriptions } from '../../services/descriptions.ts';
 
 export interface RecordsQuestion {
   readonly topic: string;
@@ -48,23 +49,35 @@ export function recordsQuestion(query: URLSearchParams): RecordsQuestion {
 }
 
 /** Reads up to the watermark of now, unless whoever asked has left. */
-export async function readRecords(
+export type ReadRecords = (
   client: Client,
   question: RecordsQuestion,
-  clock: Clock,
   left: AbortSignal,
-): Promise<RecordsAnswer> {
-  const late = new AbortController();
-  const timer = clock.after(answerMs, () => late.abort());
-  try {
-    return await readPage(client, question, AbortSignal.any([late.signal, left]));
-  } catch (caught) {
-    if (!late.signal.aborted) throw caught;
-    const text = `${question.topic}/${question.partition} was not read within ${answerMs / 1000} s: it may have no leader, or the node that has it does not answer`;
-    throw new HighwaterError('DEADLINE_EXCEEDED', text, { cause: caught });
-  } finally {
-    timer.cancel();
-  }
+) => Promise<RecordsAnswer>;
+
+/**
+ * Of one partition few pages are read at a time (row F7). Each reader fetches megabytes, on a connection that they
+ * share: a hundred at once would all be too late.
+ */
+export function recordPages(clock: Clock): ReadRecords {
+  const pages = new Descriptions<string>();
+  return async (client, question, left) => {
+    const { topic, partition, replica } = question;
+    const late = new AbortController();
+    const timer = clock.after(answerMs, () => late.abort());
+    const signal = AbortSignal.any([late.signal, left]);
+    const asker = { signal, soon: (callback: () => void) => clock.soon(callback) };
+    try {
+      const source = `${topic}/${partition} at ${replica}`;
+      return await pages.make(source, asker, () => readPage(client, question, signal));
+    } catch (caught) {
+      if (!late.signal.aborted) throw caught;
+      const text = `${topic}/${partition} was not read within ${answerMs / 1000} s: it may have no leader, or the node that has it does not answer`;
+      throw new HighwaterError('DEADLINE_EXCEEDED', text, { cause: caught });
+    } finally {
+      timer.cancel();
+    }
+  };
 }
 
 async function readPage(

@@ -1,13 +1,13 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
-import { readRecords, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
+import { recordPages, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
 import { type Client, connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
 function page(client: Client, query: string, clock = nodeClock, left = new AbortController()) {
   const question = recordsQuestion(new URLSearchParams(`topic=orders&${query}`));
-  return readRecords(client, question, clock, left.signal);
+  return recordPages(clock)(client, question, left.signal);
 }
 
 it('says that there are more records only where there are', async () => {
@@ -82,5 +82,24 @@ it('says how many headers a record has, also where only the first are shown', as
   await cluster.run(client.producer().send({ topic: 'orders', value: 'v', headers }));
   const { records } = await cluster.run(page(client, 'from=earliest', cluster.clientClock));
   expect(records.map((one) => [one.headers.length, one.headerCount])).toEqual([[20, 23]]);
+  await cluster.close();
+});
+
+it('reads few pages of a partition at a time, and those of another meanwhile (F7)', async () => {
+  const cluster = new FakeCluster();
+  const orders = cluster.createTopic('orders', 2);
+  cluster.elect(orders, 0, undefined);
+  const client = await cluster.connect();
+  const readers = vi.spyOn(client, 'reader');
+  const read = recordPages(cluster.clientClock);
+  const ask = (partition: number) => {
+    const question = recordsQuestion(new URLSearchParams(`topic=orders&partition=${partition}`));
+    return read(client, question, new AbortController().signal);
+  };
+  const waiting = Promise.all(Array.from({ length: 20 }, () => ask(0)));
+  await cluster.run(ask(1));
+  expect(readers.mock.calls.map(([{ partition }]) => partition)).toEqual([0, 0, 1]);
+  cluster.elect(orders, 0, 1);
+  expect(await cluster.run(waiting)).toHaveLength(20);
   await cluster.close();
 });
