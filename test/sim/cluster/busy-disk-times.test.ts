@@ -1,9 +1,11 @@
 /** Where a time lies is read from the disk, for each partition: on a slow one that takes longer than one call may. */
 import { expect, it } from 'vitest';
+import type { Client } from '../../../client/client.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 const partitions = 150;
 const since = { timestamp: 1 };
+const from = { topic: 't', from: since };
 
 /** Eight lookups at a time take 7.5 s for all. */
 async function slowReader() {
@@ -34,4 +36,18 @@ it('a question for one partition does not wait for all of one for many', async (
   const narrow = { topic: 't', partition: 0, to: since };
   expect(await run(client.groups.reset('h', narrow, { timeoutMs: 2_000 }))).toHaveLength(1);
   await run(wide);
+});
+
+it.each([
+  ['a reader with an end', (client: Client) => client.reader({ ...from, follow: false })],
+  ['a reader without one', (client: Client) => client.reader(from)],
+])('%s asks again for what was refused', async (_, open) => {
+  const { client, run } = await slowReader();
+  const read = async () => {
+    const seen = new Set<number>();
+    for await (const { partition } of open(client))
+      if (seen.add(partition).size === partitions) break;
+    return seen.size;
+  };
+  expect(await run(read())).toBe(partitions);
 });
