@@ -18,6 +18,7 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { topicSettings } from '../../proto/model/topic-settings.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { FewPerSource } from '../../proto/ports/few-per-source.ts';
 import type {
   RpcCallContext,
   RpcRegistry,
@@ -29,7 +30,6 @@ import { type MeasuringTime, measuringTime } from '../replication/measuring-time
 import type { ControllerForward } from './controller-forward.ts';
 import { deleteRecords } from './delete-records.ts';
 import { describeCluster } from './describe-cluster.ts';
-import { Descriptions } from './descriptions.ts';
 import { errorOf } from './failure.ts';
 import { type HostedPartitions, noTopicId } from './hosted.ts';
 import type { MetadataSource } from './metadata-source.ts';
@@ -47,7 +47,8 @@ export interface AdminServiceOptions {
 /** Registers every method of the admin service that a broker answers. */
 export function registerAdmin(registry: RpcRegistry, options: AdminServiceOptions): void {
   const { authorizer, forward } = options;
-  const descriptions = new Descriptions<string>();
+  // One that measures lag holds a row for each partition while it waits for the disk (row F29).
+  const descriptions = new FewPerSource<string>();
   const change = <Request extends { readonly requestId: string }, Response>(
     method: UnaryMethod<Request, Response>,
   ): void =>
@@ -85,7 +86,7 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
         name: request.name,
       });
       const time = measuringTime(options.clock, context.deadlineMs);
-      return descriptions.make(request.name, context, () =>
+      return descriptions.run(request.name, context, () =>
         describeTopic(options, request.name, time),
       );
     }),

@@ -17,6 +17,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { FewPerSource } from '../../proto/ports/few-per-source.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/ports/rpc.ts';
 import type { Authorizer, Operation } from '../access/authorizer.ts';
 import { type GroupState, type PartitionKey, phaseOf, placeOf } from '../group/core/group-state.ts';
@@ -26,7 +27,6 @@ import type { GroupShard } from '../group/group-shard.ts';
 import { type MeasuringTime, measuringTime } from '../replication/measuring-time.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { checkClientName } from './client-name.ts';
-import { Descriptions } from './descriptions.ts';
 import { DoneRequests } from './done-requests.ts';
 import { failureOf } from './failure.ts';
 import { groupPage } from './group-page.ts';
@@ -49,7 +49,8 @@ export interface GroupServiceOptions {
 export function registerGroups(registry: RpcRegistry, options: GroupServiceOptions): void {
   const { coordinator, authorizer } = options;
   const done = new DoneRequests();
-  const descriptions = new Descriptions<GroupShard>();
+  // One that measures lag holds a row for each partition while it waits for the disk (row F29).
+  const descriptions = new FewPerSource<GroupShard>();
   const allowed = (context: RpcCallContext, operation: Operation, group: string): void => {
     const principal = authorizer.principalOf(context);
     checkClientName('group name', group, 1);
@@ -95,7 +96,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
     allowed(context, 'read', group);
     const shard = coordinator.shardOf(group);
     const time = measuringTime(options.clock, context.deadlineMs);
-    return descriptions.make(shard, context, () => describeGroup(options, group, time));
+    return descriptions.run(shard, context, () => describeGroup(options, group, time));
   });
   registry.unary(groupService.deleteGroup, async (request, context) => {
     const { group } = request;

@@ -8,7 +8,7 @@ import type { ReadStart } from '../../../client/reader/start-offsets.ts';
 import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
-import { Descriptions } from '../../services/descriptions.ts';
+import { FewPerSource } from '../../../proto/ports/few-per-source.ts';
 
 export interface RecordsQuestion {
   readonly topic: string;
@@ -60,7 +60,7 @@ export type ReadRecords = (
  * share: a hundred at once would all be too late.
  */
 export function recordPages(clock: Clock): ReadRecords {
-  const pages = new Descriptions<string>();
+  const pages = new FewPerSource<string>();
   return async (client, question, left) => {
     const { topic, partition, replica } = question;
     const late = new AbortController();
@@ -69,7 +69,7 @@ export function recordPages(clock: Clock): ReadRecords {
     const asker = { signal, soon: (callback: () => void) => clock.soon(callback) };
     try {
       const source = `${topic}/${partition} at ${replica}`;
-      return await pages.make(source, asker, () => readPage(client, question, signal));
+      return await pages.run(source, asker, () => readPage(client, question, signal));
     } catch (caught) {
       if (!late.signal.aborted) throw caught;
       const text = `${topic}/${partition} was not read within ${answerMs / 1000} s: it may have no leader, or the node that has it does not answer`;

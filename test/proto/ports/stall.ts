@@ -1,0 +1,10 @@
+/** What answers nothing until it is released. */
+export function stall() {
+  const stalled = { asked: 0, release: (): void => undefined };
+  const released = new Promise<void>((resolve) => (stalled.release = resolve));
+  const wait = (): Promise<void> => {
+    stalled.asked++;
+    return released;
+  };
+  return { stalled, wait };
+}
