@@ -42,6 +42,8 @@ export interface ServerHttp2Stream {
   readonly closed: boolean;
   /** Its peer reset it, or its connection broke, before this side had ended. */
   readonly aborted: boolean;
+  /** Bytes that were written and have not left. */
+  readonly writableLength: number;
   close(code: number): void;
   once(event: 'wantTrailers' | 'close', listener: () => void): unknown;
   on(event: 'data', listener: (chunk: Buffer) => void): unknown;

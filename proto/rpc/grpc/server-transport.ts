@@ -4,6 +4,7 @@
  */
 import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
+import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
 import { subjectOf } from '../../ports/node/tls-rules.ts';
 import type { RpcBytes } from '../../ports/rpc.ts';
@@ -47,7 +48,7 @@ export interface ServerTransportOptions extends Partial<ArrivingStream> {
   readonly accept: AcceptCall;
   /** Messages that are not complete or not taken yet. */
   readonly received: HeldBytes;
-  /** Answers that were given at once and are not read yet; streams have their own bound. */
+  /** Answers that were given at once and are not read yet; streams have their own bound until they end. */
   readonly answers: HeldBytes;
 }
 
@@ -123,7 +124,7 @@ export class GrpcServerTransport implements ServerTransport {
 
   write(batch: readonly RpcBytes[], done: () => void): void {
     if (!this.#isClosed && !this.#isStream && this.#options.http2Stream !== undefined)
-      this.#answer.hold(bytesOf(batch));
+      this.#answer.hold(batch.reduce((sum, parts) => sum + lengthOf(parts), 0));
     // Also where that was too much, and this call is the one that is cut.
     if (this.#isClosed) return;
     if (this.#direct === undefined) {
@@ -149,6 +150,8 @@ export class GrpcServerTransport implements ServerTransport {
       metadata: trailersOf(status),
     });
     if (!this.#isHalfClosed) this.#resetAfterStatus();
+    // What it has not sent stays ahead of the status, and its handler counts that no more.
+    if (this.#isStream) this.#answer.hold(this.#options.http2Stream?.writableLength ?? 0);
   }
 
   inTurn(work: () => void): void {
@@ -291,10 +294,4 @@ export class GrpcServerTransport implements ServerTransport {
       deadlineMs: at === Number.POSITIVE_INFINITY ? undefined : Math.max(0, at - Date.now()),
     };
   }
-}
-
-function bytesOf(batch: readonly RpcBytes[]): number {
-  let bytes = 0;
-  for (const parts of batch) for (const part of parts) bytes += part.length;
-  return bytes;
 }

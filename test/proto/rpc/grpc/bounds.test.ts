@@ -159,6 +159,23 @@ describe('a caller that does not read', () => {
     await bed.close();
   });
 
+  it('is ended as well where it has streams refused that keep messages before their status (F6)', async () => {
+    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB } });
+    bed.server.stream(chat, (stream) => {
+      stream.send(Buffer.alloc(500_000));
+      return { onMessage() {}, onEnd: () => stream.cancel(), onClose() {} };
+    });
+    await bed.start();
+    const raw = new RawClient(bed.port, { initialWindowSize: 0 });
+    await once(raw.session, 'remoteSettings');
+    const ends = Array.from({ length: 10 }, () => raw.call(chat.path, frame(text('x'))));
+    expect((await Promise.race(ends)).rstCode).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    await expect.poll(() => Math.round(bed.server.usage().unreadBytes / 500_000)).toBe(4);
+    await raw.close();
+    await expect.poll(() => bed.server.usage().unreadBytes).toBe(0);
+    await bed.close();
+  });
+
   it('makes the server wait at the bound of unsent bytes, and holds up nobody else (F6)', async () => {
     const bed = new GrpcBed();
     const message = Buffer.alloc(64 * 1024, 1);
