@@ -62,7 +62,7 @@ export class DecisionQueue {
   readonly #ofCluster: Waiting[] = [];
   readonly #ofClients: Waiting[] = [];
   #isRunning = false;
-  /** What the decisions for clients have taken since the event loop was last left to others. */
+  /** What the decisions for clients and their replay have taken since the event loop was last left to others. */
   #clientsMs = 0;
 
   constructor(ground: DecisionGround) {
@@ -74,13 +74,7 @@ export class DecisionQueue {
   }
 
   decideForClient<Response>(decide: Decision<Response>): Promise<Committed<Response>> {
-    const { clock } = this.#ground;
-    return this.#join(this.#ofClients, (image) => {
-      const startMs = clock.now();
-      const outcome = decide(image);
-      this.#clientsMs += clock.now() - startMs;
-      return outcome;
-    });
+    return this.#join(this.#ofClients, decide);
   }
 
   /** Resolves once a majority has confirmed that what was decided without a change still holds. */
@@ -122,11 +116,15 @@ export class DecisionQueue {
   }
 
   async #runBatch(): Promise<void> {
-    const batch = new Batch(this.#ground.image);
+    const { clock, image } = this.#ground;
+    const batch = new Batch(image);
     while (batch.count < batchMax && !batch.isSealed && !this.#isTurnOver) {
-      const next = this.#ofCluster.shift() ?? this.#ofClients.shift();
+      const line = this.#ofCluster.length > 0 ? this.#ofCluster : this.#ofClients;
+      const next = line.shift();
       if (next === undefined) break;
+      const startMs = clock.now();
       batch.add(next);
+      if (line === this.#ofClients) this.#clientsMs += clock.now() - startMs;
     }
     if (batch.bytes === 0) {
       const at = this.#ground.image.revision;

@@ -107,3 +107,21 @@ it('slow decisions for clients leave the event loop to others, and a heartbeat p
   await Promise.all(asked);
   expect(order).toEqual(['client', 'heartbeat', 'client', 'client']);
 });
+
+it('the replay of a decision counts too: that of a deletion goes through every partition (F36)', async () => {
+  const time = new VirtualTime();
+  let nowMs = 0;
+  const clock = { now: () => nowMs, soon: (callback: () => void) => time.clock.soon(callback) };
+  const queue = new DecisionQueue(Object.assign(loneController().ground, { clock }));
+  const stamped = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1) };
+  const slowToReplay = (storageStamp: number) => () => ({
+    ...decided('done'),
+    get records() {
+      nowMs += limits.rpcTurnMs;
+      return [record('brokerStamped', { ...stamped, storageStamp })];
+    },
+  });
+  const asked = [1, 2, 3].map((stamp) => queue.decideForClient(slowToReplay(stamp)));
+  const answers = await time.complete(Promise.all(asked), 1_000);
+  expect(new Set(answers.map((one) => one.revision)).size).toBe(3);
+});
