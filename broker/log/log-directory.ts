@@ -252,8 +252,9 @@ export class LogDirectory {
 
   #open(key: LogKey): OpenLog | undefined {
     const name = logName(key);
+    if (this.#leaving.has(name)) return undefined;
     const open = this.#logs.get(name);
-    if (open !== undefined || this.#leaving.has(name)) return open;
+    if (open !== undefined) return open;
     const record = this.#context.store.record(key);
     if (record === undefined || record === 'damaged') return undefined;
     const used = this.#remember(key, new LogState(record));
