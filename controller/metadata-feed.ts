@@ -28,11 +28,14 @@ export class MetadataFeed implements MetadataWatcher {
   readonly #machine: MetadataMachine;
   readonly #logger: Logger;
   readonly #subscribers = new Set<Subscriber>();
-  #history = new ChangeHistory(revision(0));
+  readonly #historyBytes: number | undefined;
+  #history: ChangeHistory;
 
-  constructor(machine: MetadataMachine, logger: Logger) {
+  constructor(machine: MetadataMachine, logger: Logger, historyBytes?: number) {
     this.#machine = machine;
     this.#logger = logger;
+    this.#historyBytes = historyBytes;
+    this.#history = new ChangeHistory(revision(0), historyBytes);
     machine.watch(this);
   }
 
@@ -52,7 +55,7 @@ export class MetadataFeed implements MetadataWatcher {
   }
 
   onRestored(image: MetadataImage): void {
-    this.#history = new ChangeHistory(image.revision);
+    this.#history = new ChangeHistory(image.revision, this.#historyBytes);
     for (const subscriber of this.#subscribers) this.#feed(subscriber);
   }
 

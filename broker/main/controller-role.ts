@@ -195,7 +195,7 @@ export class ControllerRole {
       onUp: () => undefined,
       onDown: (peer, reason) => watch.linkDown(peer, reason === 'silent'),
     });
-    const feed = new MetadataFeed(state, logger);
+    const feed = new MetadataFeed(state, logger, machine.metadataHistoryBytes);
     feed.serve(endpoint);
     whenRemoved(quorum, voterId(nodeId, storageId), () => feed.dismiss());
     const follower = new JournalFollower({ nodeId, quorum, journal, endpoint, clock, logger });

@@ -77,6 +77,8 @@ export interface Machine {
   readonly logLimits?: Partial<LogLimits>;
   /** Of the controllers' metadata, where a simulation makes them so small that they are reached. */
   readonly snapshots?: SnapshotSizes;
+  /** Of changes that a controller keeps for brokers, where a simulation makes them so few that snapshots are sent. */
+  readonly metadataHistoryBytes?: number | undefined;
   /** Beyond which a log of groups is busy, where a simulation makes it so small that it is reached. */
   readonly groupBusyBytes?: number | undefined;
   /** Of one step of a broker's fence or return, where a simulation makes them so few that there are several. */

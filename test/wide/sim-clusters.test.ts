@@ -51,6 +51,12 @@ it('messages are late while leaders move and stop, and not even a write at leade
   expect(reached.get('stop-overdue'), 'it would excuse a loss').toBeUndefined();
 }, 300_000);
 
+it('nodes learn of several elections by one snapshot, and one of them has to decide the last', async () => {
+  const reached = await runSeeds(5, 8, { variants: ['skipping'] });
+  expect(reached.get('epochs passed: by a broker')).toBeGreaterThan(0);
+  expect(reached.get('epochs passed: and has to decide that round')).toBeGreaterThan(0);
+}, 300_000);
+
 /** The defects have tests of their own too: a change of timing gives a seed another story. */
 it.each([
   [2301, 'the answer to the proposal of another partition'],

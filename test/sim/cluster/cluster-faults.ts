@@ -9,6 +9,7 @@ import { copyStorage, type MachineStorage } from './machine-storage.ts';
 import type { Reduction } from './reduction.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
+import { LeftBehind } from './skipping.ts';
 
 /** More than any run writes. */
 const roomyBytes = 2 ** 40;
@@ -18,6 +19,7 @@ export class ClusterFaults {
   readonly #swarm: ClusterSwarm;
   readonly #chosen: Reduction['faults'];
   readonly #forks: SeededRandom;
+  readonly #leftBehind: LeftBehind;
   /** Of the present fault alone: leaving one out changes no other. */
   #random: SeededRandom;
   #isOver = false;
@@ -34,6 +36,7 @@ export class ClusterFaults {
     this.#chosen = chosen;
     this.#forks = cluster.world.random.fork('faults');
     this.#random = this.#forks;
+    this.#leftBehind = new LeftBehind(cluster);
   }
 
   /** Runs until it is healed. */
@@ -57,6 +60,7 @@ export class ClusterFaults {
   heal(): void {
     const { world, nodes } = this.#cluster;
     this.#isOver = true;
+    this.#leftBehind.stop();
     world.note('heal');
     world.network.healAll();
     for (const from of this.#hosts())
@@ -124,6 +128,10 @@ export class ClusterFaults {
         return this.#delay([[node, other]]);
       case 'delay-controller':
         return this.#delayControllers(this.#leader() ?? node);
+      case 'leave-broker':
+        return void this.#leftBehind.broker(this.#random);
+      case 'leave-standby':
+        return void this.#leftBehind.standby(this.#random);
     }
   }
 

@@ -25,7 +25,7 @@ export const clusterFaultKinds = [
 ] as const;
 /**
  * With `lose-disks`, which no promise covers, `full-disk` and `cut-off-leader`, which only some seeds have, those of
- * storage that goes back, and those of `delayed.ts`.
+ * storage that goes back, and those of `delayed.ts` and `skipping.ts`.
  */
 export type ClusterFaultKind =
   | (typeof clusterFaultKinds)[number]
@@ -36,7 +36,9 @@ export type ClusterFaultKind =
   | 'old-disk'
   | 'delay'
   | 'delay-controller'
-  | 'restart-amid-delays';
+  | 'restart-amid-delays'
+  | 'leave-broker'
+  | 'leave-standby';
 
 export interface TopicPlan {
   readonly name: string;
@@ -102,6 +104,10 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly goesBack?: boolean;
   /** Messages are late and nothing else happens: what was acknowledged at `leader` has to survive too. */
   readonly isOnlyDelayed?: boolean;
+  /** Leaders move all the time, and nodes that were cut off from the controllers learn of it by a snapshot. */
+  readonly skipsChanges?: boolean;
+  /** Of changes that a controller keeps for brokers; no seed draws it. */
+  readonly metadataHistoryBytes?: number;
   /** Of every node, by name; no seed draws any. */
   readonly settings?: Readonly<Record<string, string>>;
 }

@@ -52,6 +52,7 @@ export class SimCluster {
         bounds: {
           logLimits: swarm.bounds ?? {},
           snapshots: swarm.snapshots ?? snapshotSizes,
+          metadataHistoryBytes: swarm.metadataHistoryBytes,
           groupBusyBytes: swarm.groupBusyBytes,
           partitionsAtOnce: swarm.partitionsAtOnce,
         },

@@ -67,6 +67,7 @@ export class SimOperator {
       return this.#ask('delete records', () =>
         admin?.deleteRecords({ ...target, before: this.#deletable(target) }, limits),
       );
+    if (this.#swarm.skipsChanges === true && this.#random.below(4) > 0) return this.#passOn(target);
     if (this.#swarm.isOnlyDelayed === true && this.#random.below(16) > 0) return this.#urge(target);
     if (this.#swarm.moving !== undefined && this.#random.below(5) > 0)
       return this.#move(target, brokers);
@@ -101,6 +102,15 @@ export class SimOperator {
     const leader = state?.replicas.find((node) => node !== state.leader);
     if (leader === undefined || state?.successor !== undefined) return undefined;
     return this.#ask('urge', () => this.#client?.admin.elect(target, { leader, timeoutMs: 100 }));
+  }
+
+  /** To any other that is in sync, and waits for no end: the next move is soon asked for. */
+  async #passOn(target: Target): Promise<unknown> {
+    const state = this.#find(target)?.state;
+    const others = state?.isr.filter((node) => node !== state.leader) ?? [];
+    if (others.length === 0 || state?.successor !== undefined) return undefined;
+    const options = { leader: this.#one(others), timeoutMs: 100 };
+    return this.#ask('pass on', () => this.#client?.admin.elect(target, options));
   }
 
   /** Whatever runs is cancelled or replaced; the replicas stay as many as the faults of this run need. */

@@ -30,6 +30,8 @@ const formMs = 40_000;
 const safetyMs = 6_000;
 /** A move over slow links takes seconds. */
 const delayedMs = 40_000;
+/** A node is left behind for some elections, several times. */
+const skippingMs = 15_000;
 const uncleanMs = 300_000;
 /** Every fourth seed goes on until nothing moves any more. */
 const calmEvery = 4;
@@ -52,7 +54,7 @@ export async function simulateCluster(
     void faults.run();
     if (swarm.forgetsMs !== undefined) await forgetAndRecover(cluster, swarm.forgetsMs);
     const unclean = swarm.unclean && new UncleanOperator(cluster, swarm.unclean);
-    if (unclean === undefined) await world.time.advance(swarm.isOnlyDelayed ? delayedMs : safetyMs);
+    if (unclean === undefined) await world.time.advance(faultsMs(swarm));
     else await world.time.complete(unclean.run(), uncleanMs);
     faults.heal();
     void unclean?.electWhereHalted();
@@ -84,6 +86,11 @@ export async function simulateCluster(
     reached: world.reached,
     tail: world.trace.tail,
   };
+}
+
+function faultsMs({ isOnlyDelayed, skipsChanges }: ClusterSwarm): number {
+  if (isOnlyDelayed === true) return delayedMs;
+  return skipsChanges === true ? skippingMs : safetyMs;
 }
 
 function swarmOf({ random }: World, asked: readonly Variant[]): ClusterSwarm {

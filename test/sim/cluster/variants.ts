@@ -6,6 +6,7 @@ import { delayedMessages } from './delayed.ts';
 import { deletingRecords } from './deleting.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
+import { skippingChanges } from './skipping.ts';
 import { uncleanElections } from './unclean.ts';
 
 interface Reshaping {
@@ -34,6 +35,10 @@ export const variants = {
   delayed: {
     does: 'nothing breaks, but messages are late while leaders move: writes at leader survive too',
     reshape: (swarm, random) => delayedMessages(swarm, random.fork('delayed')),
+  },
+  skipping: {
+    does: 'nodes are cut off from the controllers while leaders move, and learn of it by a snapshot',
+    reshape: (swarm, random) => skippingChanges(swarm, random.fork('skipping')),
   },
 } as const satisfies Record<string, Reshaping>;
 

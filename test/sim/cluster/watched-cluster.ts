@@ -11,6 +11,7 @@ import { MaximalIsr } from '../checkers/maximal-isr.ts';
 import { Metadata } from '../checkers/metadata.ts';
 import { OneLeader } from '../checkers/one-leader.ts';
 import { OwnCuts } from '../checkers/own-cuts.ts';
+import { PassedEpochs } from '../checkers/passed-epochs.ts';
 import { PromisedRecords } from '../checkers/promised-records.ts';
 import { Watermark } from '../checkers/watermark.ts';
 import type { ToldCheckers } from './cluster-clients.ts';
@@ -83,5 +84,6 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
     metadata.wasTaken(...replica),
   );
   world.watch(metadata, watch, deletions, new Bounds(world.time, cluster.nodes));
+  if (swarm.snapshots !== undefined) world.watch(new PassedEpochs(world, cluster.nodes));
   return told;
 }
