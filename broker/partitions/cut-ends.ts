@@ -35,13 +35,13 @@ export class CutEnds {
     this.#had.set(log, { end: log.logEndOffset, verifiedEpoch: log.verifiedEpoch ?? 0 });
   }
 
-  /** True while it is in the in-sync set without what it had; then it is looked at again. Of a leader the loss was accepted. */
+  /** True while it is without what it had; in the in-sync set it is then looked at again. Of a leader the loss was accepted. */
   awaits(driver: PartitionDriver): boolean {
     const { self, metadata } = driver.state;
     const log = driver.log.isDamaged ? this.#logs.get(driver) : undefined;
     if (log === undefined || !this.#lacks(log)) return false;
-    if (metadata?.isr.includes(self) !== true || metadata.leader === self) return false;
-    if (this.#awaited.has(driver)) return true;
+    if (metadata?.leader === self) return false;
+    if (metadata?.isr.includes(self) !== true || this.#awaited.has(driver)) return true;
     this.#awaited.add(driver);
     this.#clock.after(lookMs, () => {
       this.#awaited.delete(driver);

@@ -161,7 +161,7 @@ export class PartitionTable {
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.followMoves(partition);
     if (this.#cutEnds.awaits(driver)) return;
-    if (!this.#repair.isWhole({ key: driver }, partition) || !driver.log.isDamaged) return;
+    if (!this.#repair.isWhole(driver, partition) || !driver.log.isDamaged) return;
     // The mark goes at once: the next change must not find a healthy replica with it.
     driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
   }

@@ -17,6 +17,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import { agreedEpoch } from '../replication/core/verified-epoch.ts';
+import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 /** `wait`: it must be cut and may not be yet, so it is not hosted. */
 export type RepairVerdict = 'host' | 'wait' | 'cut';
@@ -93,9 +94,11 @@ export class ReplicaRepair {
   }
 
   /** The in-sync set has taken a refilled replica in, which is told once; or what is left of it is all there is. */
-  isWhole(log: Pick<PartitionLog, 'key'>, partition: PartitionState): boolean {
-    if (!partition.isr.includes(this.#self)) return false;
-    return this.#refilling.delete(logName(log.key)) || this.#isChosen(partition);
+  isWhole(driver: PartitionDriver, partition: PartitionState): boolean {
+    // A snapshot may pass over its time in the set. One that has been eligible since before its cut is still suspect.
+    const wasLetIn = partition.elr.includes(this.#self) && !driver.state.isSuspect;
+    if (!partition.isr.includes(this.#self) && !wasLetIn) return false;
+    return this.#refilling.delete(logName(driver)) || this.#isChosen(partition);
   }
 
   /** Its loss was accepted when it was elected. */

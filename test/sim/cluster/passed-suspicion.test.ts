@@ -1,9 +1,12 @@
 /** A suspect replica is let in and leaves the in-sync set again, and its broker is told of both by one snapshot. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 
-it('it is elected as the eligible replica that it is', async () => {
+const causes = ['a power loss', 'damage'] as const;
+
+it.each(causes)('after %s it is elected as the eligible replica that it is', async (cause) => {
   const snapshots = { everyBytes: 100, trailingBytes: 0, chunkBytes: 4_096 };
   const { world, cluster } = calmCluster(['controller', 'broker', 'broker'], undefined, {
     snapshots,
@@ -20,7 +23,10 @@ it('it is elected as the eligible replica that it is', async () => {
   await run(client.admin.createTopic({ name: 't', assignment: [[leader.id, late.id]], config }));
   await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));
 
-  late.losePower();
+  if (cause === 'damage') {
+    for (const { log } of late.replicas) await run(log.markDamage(offset(0)));
+    late.kill();
+  } else late.losePower();
   await time.advance(3_000);
   late.start();
   while (cluster.image.brokers.get(nodeId(late.id))?.state !== 'active') await time.advance(1);
