@@ -12,7 +12,7 @@ import {
   type MetadataImage,
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
-import type { MetadataRecord } from '../../../proto/metadata/records.ts';
+import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from './decision.ts';
 import { type Move, type MovesState, pairOf, type Undone } from './moves-state.ts';
@@ -21,7 +21,10 @@ import { reassignmentSteps } from './reassignment.ts';
 import { everyClusterRule } from './rules.ts';
 import { successorAtStop, successorFor } from './successor.ts';
 
-/** Takes back what was not handed over in time, so that leader and controller agree again. */
+/**
+ * Takes back what was not handed over in time, so that leader and controller agree again. A reassignment goes on
+ * only with the next balance: each try stops the partition, and it might ask the same successor at once, for ever.
+ */
 export function decideMoveTimeouts(
   moves: MovesState,
   image: MetadataImage,
@@ -40,10 +43,10 @@ export function decideMoveTimeouts(
       move.isOverdue = true;
       continue;
     }
-    records.push(changed(topicId, stepped(topic, partition, { successor: undefined })));
     const evidence = { successor: partition.successor, afterMs: nowMs - sinceMs };
-    const subject = subjectOf({ topic, partition });
-    events.push({ kind: 'hand-over-cancelled', subject, reason: 'not done in time', evidence });
+    const { state, event } = cancelHandOver({ topic, partition }, 'not done in time', evidence);
+    records.push(changed(topicId, state));
+    events.push(event);
   }
   return decided(undefined, records, events);
 }
@@ -173,17 +176,22 @@ export function takeBackHandOver(
   const { topic, partition } = hosted;
   if (partition.leader === undefined || partition.successor !== successor)
     return { records: [], events: [] };
-  const state = stepped(topic, partition, { successor: undefined });
+  const { state, event } = cancelHandOver(hosted, reason, { successor });
   const steps = reassignmentSteps(image, { topic, partition: state });
-  const event = {
-    kind: 'hand-over-cancelled',
-    subject: subjectOf(hosted),
-    reason,
-    evidence: { successor },
-  } as const;
   return {
     records: [changed(topic.topicId, state), ...steps.records],
     events: [event, ...steps.events],
+  };
+}
+
+function cancelHandOver(
+  hosted: HostedPartition,
+  reason: string,
+  evidence: EventDraft['evidence'],
+): { readonly state: PartitionState; readonly event: EventDraft } {
+  return {
+    state: stepped(hosted.topic, hosted.partition, { successor: undefined }),
+    event: { kind: 'hand-over-cancelled', subject: subjectOf(hosted), reason, evidence },
   };
 }
 
