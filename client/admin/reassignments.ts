@@ -59,7 +59,8 @@ export function isHeldUp(move: ReassignmentInfo): boolean {
 export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<SpreadPlan> {
   const view = await viewWithMoves(parts, limits);
   const plan = planSpread(describedBy(view, isLed));
-  if (plan.moves.length > 0) return { ...plan, leaderless: [] };
+  const areAllLed = topicsOf(view).every(({ partitions }) => partitions.every(isLed));
+  if (plan.moves.length > 0 || areAllLed) return { ...plan, leaderless: [] };
   const wanted = planSpread(describedBy(view, () => true)).moves;
   const leaderless = wanted.filter(({ topic, partition }) => {
     const found = view.topicsByName.get(topic)?.partitions[partition];
