@@ -31,12 +31,15 @@ export function registerListOffsets(registry: RpcRegistry, options: ListOffsetsO
   registry.unary(fetchService.listOffsets, async (request, context) => {
     const principal = options.authorizer.principalOf(context);
     const proof = proverUntil(context.signal, options.proof);
-    const answers = await lookups.ofCall(context, (lookUp) => {
+    const answerAll = (lookUp: LookUp): Promise<OffsetAnswer[]> => {
       const turns = { ...options, lookUp, proof };
       return Promise.all(
         request.partitions.map((query) => answerQuery(turns, principal, request, query)),
       );
-    });
+    };
+    const answers = request.partitions.some(({ at }) => at?.kind === 'timestamp')
+      ? await lookups.ofCall(context, answerAll)
+      : await answerAll((find) => find());
     return { partitions: shortenedTo(answers, limits.clientMessageBytesMax) };
   });
 }
