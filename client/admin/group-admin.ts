@@ -55,7 +55,7 @@ export interface GroupPartitionInfo {
   readonly lagRecords: bigint | undefined;
   /** Of the batches that hold the records that are left; only where the coordinator has a replica in sync, and the time to read it. */
   readonly lagBytes: number | undefined;
-  /** How long the first record that is left has been waiting; known where the bytes are. */
+  /** How long the first record that is left has been waiting; on the same terms as the bytes, but either may be missing alone. */
   readonly lagMs: number | undefined;
 }
 
