@@ -1,13 +1,22 @@
 import { defineConfig } from 'vitest/config';
 
+/** They compute in processes of the lowest priority, so `.ci/run` has them beside the others: there they take long. */
+const seeds = ['test/wide/sim-clusters.test.ts', 'test/wide/sim-seeds.test.ts'];
+
 /** Tests with real processes and many rounds: minutes, not seconds. One file at a time: each owns the machine. */
 export default defineConfig({
   test: {
-    include: ['test/wide/**/*.test.ts'],
     pool: 'forks',
     fileParallelism: false,
     testTimeout: 300_000,
     hookTimeout: 60_000,
     reporters: ['default'],
+    projects: [
+      {
+        extends: true,
+        test: { name: 'wide', include: ['test/wide/**/*.test.ts'], exclude: seeds },
+      },
+      { extends: true, test: { name: 'seeds', include: seeds, testTimeout: 4_500_000 } },
+    ],
   },
 });

@@ -3,7 +3,7 @@
  * the outcome does not depend on how many processes there were or how fast each was.
  */
 import { type ChildProcess, fork } from 'node:child_process';
-import { availableParallelism } from 'node:os';
+import { availableParallelism, constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { plainCode } from '../support/plain-code.ts';
 import { runTimed, type SeedOrder, type SeedResult, type SeedRun } from './seed-run.ts';
@@ -61,9 +61,7 @@ async function* runInProcesses(
     }
   };
   const module = await plainCode(workerModule);
-  // With maps and errors kept on the way.
-  const start = () => fork(module, { serialization: 'advanced', execArgv: [] });
-  const workers = Array.from({ length: count }, start);
+  const workers = Array.from({ length: count }, () => startWorker(module));
   for (const worker of workers) {
     worker.on('message', (result: SeedResult) => {
       done.set(result.seed, result);
@@ -96,4 +94,12 @@ async function* runInProcesses(
       worker.disconnect();
     }
   }
+}
+
+/** Virtual time can wait: it gets what real clusters, or whoever works at this machine, leave of the processors. */
+function startWorker(module: string): ChildProcess {
+  // With maps and errors kept on the way.
+  const worker = fork(module, { serialization: 'advanced', execArgv: [] });
+  if (worker.pid !== undefined) setPriority(worker.pid, constants.priority.PRIORITY_LOW);
+  return worker;
 }

@@ -5,4 +5,4 @@ it('a quorum under faults keeps every invariant and comes to rest, for seeds 31 
   const reached = await runSeeds(31, 500, { of: 'quorum' });
   const missing = expectedSituations.filter((situation) => !reached.has(situation));
   expect(missing, 'the seeds have to get everywhere').toEqual([]);
-}, 600_000);
+});
