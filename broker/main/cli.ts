@@ -3,8 +3,8 @@
  * old Node is told what it lacks instead of failing at what it does not know.
  */
 import { refusalOf } from './node-version.ts';
+import { packageVersion } from './package-files.ts';
 import { verbs } from './verbs.ts';
-import { packageVersion } from './version.ts';
 
 const refusal = refusalOf(process.versions.node);
 if (refusal !== undefined) {

@@ -2,9 +2,8 @@
  * The machine that a node runs on: the ports with their Node implementations, and what of them the
  * settings decide. Tests and the simulator hand a node another machine.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { RoundRules } from '../../controller/cluster/core/election-round.ts';
 import type { Rules as QuorumRules } from '../../controller/raft/core/rules.ts';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
@@ -43,6 +42,7 @@ import {
   speaksHttps,
 } from './certificates.ts';
 import { shareOpenFiles } from './open-files.ts';
+import { packagePath } from './package-files.ts';
 
 /** The rules of the cores that can be broken, to see whether anybody notices. */
 export interface NodeRules {
@@ -175,12 +175,9 @@ function createServer(tls: RenewedTls | undefined, environment: GrpcServerOption
   return server;
 }
 
-/** The .proto files that reflection serves; beside the sources, and beside dist/ in the package. */
+/** The .proto files that reflection serves. */
 function publicSchema(): SchemaFiles {
-  const here = fileURLToPath(new URL('../../proto/schema', import.meta.url));
-  const directory = existsSync(here)
-    ? here
-    : fileURLToPath(new URL('../../../proto/schema', import.meta.url));
+  const directory = packagePath('proto/schema');
   const files = readdirSync(join(directory, 'highwater/v1')).map((name) => `highwater/v1/${name}`);
   return { files, readText: (file) => readFileSync(join(directory, file), 'utf8') };
 }

@@ -5,11 +5,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
-
-/** The root of the package, seen from `dist/broker/main`. */
-const root = fileURLToPath(new URL('../../../', import.meta.url));
+import { packagePath } from './package-files.ts';
 
 export const benchFailoverVerb: Verb = repositoryBench('failover');
 export const benchCompareVerb: Verb = repositoryBench('compare');
@@ -26,11 +23,11 @@ function repositoryBench(name: 'failover' | 'compare'): Verb {
 }
 
 async function runBench(name: string, input: VerbInput): Promise<number> {
-  if (!existsSync(`${root}bench/main.ts`))
+  if (!existsSync(packagePath('bench/main.ts')))
     throw new UsageError(
       `bench ${name} is part of the repository and not of the package: clone it, then npm ci && npm run bench -- ${name}`,
     );
-  if (!existsSync(`${root}node_modules/tsx/package.json`))
+  if (!existsSync(packagePath('node_modules/tsx/package.json')))
     throw new UsageError(`bench ${name} needs what the repository is developed with: npm ci`);
   const data = input.option('data');
   const argv = [
@@ -39,7 +36,7 @@ async function runBench(name: string, input: VerbInput): Promise<number> {
     ...(input.output.isJson ? ['--json'] : []),
     ...(data === undefined ? [] : ['--data', data]),
   ];
-  const child = spawn(process.execPath, argv, { cwd: root, stdio: 'inherit' });
+  const child = spawn(process.execPath, argv, { cwd: packagePath('.'), stdio: 'inherit' });
   const [code] = (await once(child, 'exit')) as [number | null];
   return code ?? exitCodes.interrupted;
 }

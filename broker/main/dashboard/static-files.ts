@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, extname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { packagePath } from '../package-files.ts';
 
 export interface StaticFile {
   readonly contentType: string;
@@ -30,10 +30,9 @@ export function dashboardFiles(): ReadonlyMap<string, StaticFile> {
 }
 
 function readFiles(): ReadonlyMap<string, StaticFile> {
-  const root = projectRoot();
-  const pages = join(root, 'client/dashboard');
-  const modules = join(root, 'dist/client/dashboard');
-  const shared = join(root, 'dist/proto/dashboard');
+  const pages = packagePath('client/dashboard');
+  const modules = packagePath('dist/client/dashboard');
+  const shared = packagePath('dist/proto/dashboard');
   const charts = dirname(createRequire(import.meta.url).resolve('uplot'));
   const files = new Map<string, StaticFile>();
   for (const name of namesIn(pages, ['.html', '.css', '.svg']))
@@ -46,12 +45,6 @@ function readFiles(): ReadonlyMap<string, StaticFile> {
   for (const name of ['uPlot.iife.min.js', 'uPlot.min.css'])
     files.set(`/dashboard/vendor/${name}`, staticFile(join(charts, name)));
   return files;
-}
-
-/** Beside the sources, or beside dist/ in the package. */
-function projectRoot(): string {
-  const here = fileURLToPath(new URL('../../../', import.meta.url));
-  return existsSync(join(here, 'package.json')) ? here : join(here, '..');
 }
 
 function namesIn(directory: string, extensions: readonly string[]): string[] {

@@ -5,8 +5,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
 import { get } from 'node:http';
-import { fileURLToPath } from 'node:url';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { packagePath } from '../package-files.ts';
 
 export interface ProcessNodeOptions {
   readonly id: number;
@@ -23,7 +23,7 @@ export interface ProcessNodeOptions {
 
 const logChunksMax = 500;
 const askEveryMs = 20;
-const ownProgram = fileURLToPath(new URL('../highwater.cjs', import.meta.url));
+const ownProgram = packagePath('dist/broker/main/highwater.cjs');
 
 export class ProcessNode {
   readonly id: number;
