@@ -184,7 +184,10 @@ module.exports = {
       comment:
         'The product imports what package.json declares for its users: dependencies, optional and peer ones.',
       severity: 'error',
-      from: { path: '^(proto|broker|controller|client)/', pathNot: '^proto/codegen/' },
+      from: {
+        path: '^(proto|broker|controller|client)/',
+        pathNot: ['^proto/codegen/', '^broker/main/bundle-command'],
+      },
       to: {
         dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'],
         dependencyTypesNot: ['npm-peer'],
