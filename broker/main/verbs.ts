@@ -1,5 +1,6 @@
 /** Every verb of the command line, in the order of the help. */
 import type { LazyVerb } from '../../client/cli/command-line.ts';
+import { compiledAhead } from './compiled-ahead.ts';
 
 export const verbs: readonly LazyVerb[] = [
   {
@@ -15,7 +16,7 @@ export const verbs: readonly LazyVerb[] = [
   {
     name: 'server',
     summary: 'Run one node of a cluster.',
-    load: async () => (await import('./server-verb.ts')).serverVerb,
+    load: async () => (await compiledAhead(() => import('./server-verb.ts'))).serverVerb,
   },
   {
     name: 'topic create',
