@@ -9,13 +9,23 @@ const alone = [
 
 /** `npm run test:searches`: the longest of those that only compute. They are left out of a newcomer's `npm test`. */
 const searches = [
+  'test/broker/group/shard-bounds.test.ts',
   'test/broker/log/compaction/exchange-crash.test.ts',
+  'test/broker/log/core/many-producers.test.ts',
+  'test/broker/log/flush-behind.test.ts',
   'test/broker/log/log-walk.test.ts',
+  'test/broker/log/long-lived-logs.test.ts',
+  'test/broker/log/staying-awake.test.ts',
+  'test/client/admin/core/spread-plan.test.ts',
   'test/controller/cluster/properties.test.ts',
   'test/exhaustive/partition.test.ts',
   'test/fuzz/fuzz.test.ts',
+  'test/proto/codegen/bad-input.test.ts',
+  'test/scenario/raft/walk.test.ts',
   'test/scenario/replication/walk.test.ts',
   'test/sim/cluster/*.test.ts',
+  'test/sim/replay.test.ts',
+  'test/sim/seeds-low.test.ts',
 ];
 
 /** Everything that takes seconds. The rest is in vitest.wide.config.ts. */
