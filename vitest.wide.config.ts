@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config';
 /** They compute in processes of the lowest priority, so `.ci/run` has them beside the others: there they take long. */
 const seeds = ['test/wide/sim-clusters.test.ts', 'test/wide/sim-seeds.test.ts'];
 
-/** Tests with real processes and many rounds: minutes, not seconds. One file at a time: each owns the machine. */
+/** Tests with real processes and many rounds: minutes, not seconds. One file at a time: a cluster keeps two cores busy. */
 export default defineConfig({
   test: {
     pool: 'forks',
