@@ -18,13 +18,14 @@ import { heartbeatMsMax } from './core/lease.ts';
 import {
   dueAt,
   initialMembership,
+  type Lacking,
   type MembershipEffect,
   type MembershipInput,
   type MembershipState,
   stepMembership,
 } from './core/membership.ts';
 import type { MembershipListener } from './membership-listener.ts';
-import { tellStoodStill, tellStopOverdue } from './membership-log.ts';
+import { tellStoodStill, tellStopLacking } from './membership-log.ts';
 
 export interface MembershipOptions {
   readonly links: ControllerLinks;
@@ -54,7 +55,7 @@ export class MembershipDriver {
   readonly #timer: DueTimer;
   #tickedMs = Number.NEGATIVE_INFINITY;
   #steppedMs: number | undefined;
-  #onMayStop: (() => void) | undefined;
+  #onMayStop: ((lacking?: Lacking) => void) | undefined;
   /** Said again until a controller takes it. */
   #registration: RegisterBrokerRequest | undefined;
   /** What a controller had against this broker when it asked to be registered last. */
@@ -151,15 +152,13 @@ export class MembershipDriver {
 
   /** Asks for the leaderships to be moved and resolves when they are, or after `graceMs`. */
   async stop(graceMs: number): Promise<void> {
-    const done = new Promise<void>((resolve) => {
+    const { clock, logger } = this.#options;
+    const done = new Promise<Lacking | undefined>((resolve) => {
       this.#onMayStop = resolve;
     });
-    const timer = this.#options.clock.after(graceMs, () => {
-      tellStopOverdue(this.#options.logger, graceMs);
-      this.#step({ kind: 'stop-deadline' });
-    });
-    this.#step({ kind: 'stop', nowMs: this.#options.clock.now() });
-    await done;
+    const timer = clock.after(graceMs, () => this.#step({ kind: 'stop-deadline' }));
+    this.#step({ kind: 'stop', nowMs: clock.now() });
+    tellStopLacking(logger, await done, graceMs);
     timer.cancel();
   }
 
@@ -217,7 +216,7 @@ export class MembershipDriver {
       case 'active-controller':
         return listener.onActiveController();
       case 'may-stop':
-        return this.#onMayStop?.();
+        return this.#onMayStop?.(effect.lacking);
       case 'superseded':
         return listener.onSuperseded();
     }

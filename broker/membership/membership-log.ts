@@ -2,6 +2,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import type { Lacking } from './core/membership.ts';
 
 export function tellStoodStill(logger: Logger, silentMs: number, sessionMs: number): void {
   const text =
@@ -10,10 +11,19 @@ export function tellStoodStill(logger: Logger, silentMs: number, sessionMs: numb
 }
 
 /** Its files are closed in order all the same, and the last line says only that. */
-export function tellStopOverdue(logger: Logger, shutdownMs: number): void {
-  const text =
-    'shutdown-ms has run out before the controllers let this broker stop: what it still leads is served by nobody until another leader is elected.';
-  logger.warn('stop-overdue', text, { shutdownMs });
+export function tellStopLacking(
+  logger: Logger,
+  lacking: Lacking | undefined,
+  shutdownMs: number,
+): void {
+  const left = 'what it still leads is served by nobody until another leader is elected.';
+  if (lacking === 'time') {
+    const text = `shutdown-ms has run out before the controllers let this broker stop: ${left}`;
+    logger.warn('stop-overdue', text, { shutdownMs });
+  }
+  // No warning: so do the last nodes of any cluster that is stopped as a whole.
+  if (lacking === 'controller')
+    logger.info('stop-unattended', `This broker stops out of touch with the controllers: ${left}`);
 }
 
 /** Whoever reads this has two processes of one id, and may not know of the other. */

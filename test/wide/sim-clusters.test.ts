@@ -46,7 +46,8 @@ it('messages are late while leaders move and stop, and not even a write at leade
   expect(reached.get('hand-over-cancelled')).toBeGreaterThan(0);
   const fences = [...reached.keys()].filter((what) => what.startsWith('broker-fenced '));
   expect(fences).toEqual(['broker-fenced orderly stop']);
-  expect(reached.get('stop-overdue'), 'it would excuse a loss').toBeUndefined();
+  for (const cutShort of ['stop-overdue', 'stop-unattended'])
+    expect(reached.get(cutShort), 'it would excuse a loss').toBeUndefined();
 });
 
 it('nodes learn of several elections by one snapshot, and one of them has to decide the last', async () => {

@@ -78,6 +78,9 @@ export interface HeartbeatAnswer {
   readonly mayShutDown: boolean;
 }
 
+/** Why a stop ends although no controller has said that the leaderships are moved. */
+export type Lacking = 'time' | 'controller';
+
 export type MembershipEffect =
   | { readonly kind: 'register'; readonly at: NodeId }
   | { readonly kind: 'heartbeat'; readonly wantsShutdown: boolean }
@@ -85,7 +88,7 @@ export type MembershipEffect =
   | { readonly kind: 'fenced'; readonly isFenced: boolean }
   | { readonly kind: 'registered'; readonly brokerEpoch: BrokerEpoch; readonly revision: Revision }
   | { readonly kind: 'active-controller'; readonly nodeId: NodeId | undefined }
-  | { readonly kind: 'may-stop' }
+  | { readonly kind: 'may-stop'; readonly lacking?: Lacking }
   | { readonly kind: 'superseded' };
 
 /** A broker that has just started. */
@@ -141,8 +144,7 @@ export function stepMembership(state: MembershipState, input: MembershipInput): 
     case 'stop':
       return stop(state, input.nowMs);
     case 'stop-deadline':
-      state.phase = 'stopped';
-      return [{ kind: 'may-stop' }];
+      return [stopped(state, 'time')];
   }
 }
 
@@ -183,8 +185,7 @@ function judgeLease(state: MembershipState, nowMs: number): MembershipEffect[] {
   state.isLeaseHeld = isHeld;
   if (state.phase !== 'stopping' || !hasRunOut(state, nowMs)) return told;
   // Nobody is left who could move its leaderships: a whole cluster that stops does not wait for itself.
-  state.phase = 'stopped';
-  return [...told, { kind: 'may-stop' }];
+  return [...told, stopped(state, 'controller')];
 }
 
 /** One registration at a time, at the active controller if one is known, else at each in turn. */
@@ -244,9 +245,7 @@ function heartbeatAnswered(
   }
   if (state.phase !== 'stopping') return effects;
   state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + stopStepMs);
-  if (!answer.mayShutDown) return effects;
-  state.phase = 'stopped';
-  return [...effects, { kind: 'may-stop' }];
+  return answer.mayShutDown ? [...effects, stopped(state)] : effects;
 }
 
 /** Tells where to go, and grants nothing: the lease waits for the answer to a heartbeat. */
@@ -285,10 +284,13 @@ function supersede(state: MembershipState): MembershipEffect[] {
  * whose lease has ended has nobody to ask.
  */
 function stop(state: MembershipState, nowMs: number): MembershipEffect[] {
-  if (state.phase === 'unregistered' || hasRunOut(state, nowMs)) {
-    state.phase = 'stopped';
-    return [{ kind: 'may-stop' }];
-  }
+  if (state.phase === 'unregistered') return [stopped(state)];
+  if (hasRunOut(state, nowMs)) return [stopped(state, 'controller')];
   state.phase = 'stopping';
   return [{ kind: 'heartbeat', wantsShutdown: true }];
+}
+
+function stopped(state: MembershipState, lacking?: Lacking): MembershipEffect {
+  state.phase = 'stopped';
+  return lacking === undefined ? { kind: 'may-stop' } : { kind: 'may-stop', lacking };
 }

@@ -211,7 +211,9 @@ describe('membership of a broker', () => {
     });
     const other = registered();
     stepMembership(other, { kind: 'stop', nowMs: 2 });
-    expect(stepMembership(other, { kind: 'stop-deadline' })).toEqual([{ kind: 'may-stop' }]);
+    expect(stepMembership(other, { kind: 'stop-deadline' })).toEqual([
+      { kind: 'may-stop', lacking: 'time' },
+    ]);
   });
 
   it('that stops asks again soon after each answer, however rare its heartbeats are', () => {
@@ -230,7 +232,7 @@ describe('membership of a broker', () => {
     stepMembership(state, { kind: 'stop', nowMs: 2 });
     expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
       { kind: 'lease', isHeld: false },
-      { kind: 'may-stop' },
+      { kind: 'may-stop', lacking: 'controller' },
     ]);
   });
 
@@ -238,7 +240,9 @@ describe('membership of a broker', () => {
     const state = registered();
     answered(state, 0, 1);
     stepMembership(state, { kind: 'tick', nowMs: 60_000 });
-    expect(stepMembership(state, { kind: 'stop', nowMs: 60_000 })).toEqual([{ kind: 'may-stop' }]);
+    expect(stepMembership(state, { kind: 'stop', nowMs: 60_000 })).toEqual([
+      { kind: 'may-stop', lacking: 'controller' },
+    ]);
   });
 
   it('that stops while its lease awaits the metadata asks for its leaderships to be moved, as long as it is heard', () => {
@@ -247,7 +251,9 @@ describe('membership of a broker', () => {
     expect(stepMembership(state, { kind: 'stop', nowMs: 2 })).toEqual([
       { kind: 'heartbeat', wantsShutdown: true },
     ]);
-    expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([{ kind: 'may-stop' }]);
+    expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
+      { kind: 'may-stop', lacking: 'controller' },
+    ]);
   });
 
   it('waits for nobody when a later incarnation is registered, before the stop or meanwhile', () => {

@@ -13,4 +13,16 @@ it.each([
   await world.time.advance(20_000);
   expect(world.reached.get('node-stopped')).toBe(1);
   expect(world.reached.get('stop-overdue')).toBe(warnings);
+  expect(world.reached.get('stop-unattended')).toBeUndefined();
+});
+
+it('a broker that stops while no controller runs says that nobody has moved its leaderships', async () => {
+  const { world, cluster } = calmCluster(['controller', 'broker']);
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(2_000);
+  cluster.node(1)?.kill();
+  cluster.node(2)?.restart();
+  await world.time.advance(20_000);
+  expect(world.reached.get('stop-unattended')).toBe(1);
+  expect(world.reached.get('stop-overdue')).toBeUndefined();
 });

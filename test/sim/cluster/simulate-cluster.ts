@@ -65,8 +65,8 @@ export async function simulateCluster(
       world.reached.has('log-tail-cut') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, () => unclean === undefined && mayHalt());
-    if (swarm.isOnlyDelayed && !world.reached.has('stop-overdue'))
-      clients.ledger.promiseEveryLevel();
+    const isCutShort = world.reached.has('stop-overdue') || world.reached.has('stop-unattended');
+    if (swarm.isOnlyDelayed && !isCutShort) clients.ledger.promiseEveryLevel();
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);
   } catch (caught) {
