@@ -65,7 +65,7 @@ export function bearerTokenIn(header = ''): string | undefined {
 function entryOf(line: string, number: number): TokenEntry[] {
   if (line === '' || line.startsWith('#')) return [];
   // A subject may have spaces in it: `cert:CN=anna,O=Example Works`. In `anna read, produce` no name is `read,`.
-  const [, token, name, list] = /^(cert:.+|\S+)\s+(\S*[^\s,])\s+(\S+)$/.exec(line) ?? [];
+  const [, token, name, list] = /^(cert:.*\S|\S+)\s+(\S*[^\s,])\s+(\S+)$/.exec(line) ?? [];
   const roles = list?.split(',').map(roleOf);
   if (token === undefined || name === undefined || !roles?.every((role) => role !== undefined)) {
     throw new HighwaterError(

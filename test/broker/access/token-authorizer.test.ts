@@ -29,6 +29,11 @@ describe('a tokens file with a certificate', () => {
     expect(named.principalOf(call({ certificateSubject })).name).toBe('carl');
   });
 
+  test.each(['   ', '\t\t'])('knows one whose columns are aligned by %j', (gap) => {
+    const aligned = tokenAuthorizer(['cert:CN=carl', 'carl', 'read'].join(gap));
+    expect(aligned.principalOf(call({ certificateSubject: 'CN=carl' })).name).toBe('carl');
+  });
+
   test('takes the name of the certificate for no token', () => {
     const authorization = 'Bearer cert:CN=anna,O=example';
     const impostor = (): unknown => authorizer.principalOf(call({ authorization }));
