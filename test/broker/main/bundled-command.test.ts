@@ -15,3 +15,11 @@ it('the store is loaded for a server, and not for a verb that only asks one', as
   expect(await nativeLibrariesOf('server')).toContain('lmdb');
   expect(await nativeLibrariesOf('topic', 'list')).not.toContain('lmdb');
 });
+
+it('tells a Node that is too old so, before it asks for what that one lacks', async () => {
+  const asOld = `data:text/javascript,delete process.getBuiltinModule; Object.defineProperty(process.versions, 'node', { value: '18.19.0' })`;
+  const run = promisify(execFile)(process.execPath, ['--import', asOld, builtCommand, 'version']);
+  await expect(run).rejects.toMatchObject({
+    stderr: 'highwater: Node 20.19 or later is needed, this is 18.19.0\n',
+  });
+});
