@@ -28,9 +28,14 @@ export function loggerTo(stream: DestinationStream, level: LogLevel): Logger {
     base: null,
     timestamp: () => `,"time":"${new Date().toISOString()}"`,
     formatters: { level: (label: string) => ({ level: label }) },
-    serializers: { error: pino.stdSerializers.err },
+    serializers: { error: describeError },
   };
   return wrap(pino(options, stream));
+}
+
+/** Its type is its own name: pino would take that of its class, which a bundler changes. */
+function describeError(error: unknown): unknown {
+  return error instanceof Error ? { ...pino.stdSerializers.err(error), type: error.name } : error;
 }
 
 function wrap(inner: PinoLogger): Logger {

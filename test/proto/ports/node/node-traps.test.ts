@@ -97,4 +97,13 @@ describe('the pino logger', () => {
     expect(JSON.parse(lines[0] ?? '')).toMatchObject(expected);
     expect(JSON.parse(lines[1] ?? '')).toMatchObject({ level: 'error', error: { message: 'EIO' } });
   });
+
+  test('tells an error by its name, whatever its class is called', () => {
+    class Renamed extends RangeError {}
+    const lines: string[] = [];
+    const logger = loggerTo({ write: (line: string) => lines.push(line) }, 'info');
+    logger.error('node-failed', 'It failed.', { error: new Renamed('far') });
+    const { error } = JSON.parse(lines[0] ?? '') as { readonly error: unknown };
+    expect(error).toEqual({ type: 'RangeError', message: 'far', stack: expect.any(String) });
+  });
 });
