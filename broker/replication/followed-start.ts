@@ -3,18 +3,31 @@
  * each takes several flushes, and one for each of the leader's would leave a slower disk ever further behind.
  */
 import type { Offset } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/ports/clock.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import type { Replica } from './replica.ts';
 
+const retryMs = 1_000;
+
+interface ToldStart {
+  readonly start: Offset;
+  readonly stream: number;
+}
+
+interface Machine {
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
 export class FollowedStart {
   readonly #replica: Replica;
-  readonly #logger: Logger;
-  #next: { readonly start: Offset; readonly stream: number } | undefined;
+  readonly #machine: Machine;
+  #next: ToldStart | undefined;
   #isDeleting = false;
 
-  constructor(replica: Replica, logger: Logger) {
+  constructor(replica: Replica, machine: Machine) {
     this.#replica = replica;
-    this.#logger = logger;
+    this.#machine = machine;
   }
 
   /** A start beyond the own one counts as far as it is below the watermark. */
@@ -24,20 +37,30 @@ export class FollowedStart {
     if (!this.#isDeleting) void this.#delete();
   }
 
+  /** A leader tells each start once, and keeps a follower out of the in-sync set until it is there. */
   async #delete(): Promise<void> {
+    const { clock, logger } = this.#machine;
     this.#isDeleting = true;
-    for (let start = this.#take(); start !== undefined; start = this.#take())
-      await this.#replica.deleteRecords(start).catch((error: unknown) => {
-        this.#logger.warn('delete-failed', 'Deleted records could not be removed here.', { error });
-      });
+    let isWarned = false;
+    for (let next = this.#take(); next !== undefined; next = this.#take()) {
+      try {
+        await this.#replica.deleteRecords(next.start);
+      } catch (error) {
+        const text = 'Deleted records could not be removed here: it is tried again.';
+        if (!isWarned) logger.warn('delete-failed', text, { error });
+        isWarned = true;
+        this.#next ??= next;
+        await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+      }
+    }
     this.#isDeleting = false;
   }
 
   /** Behind a stream the log may be cut, and get other records at those offsets. The next one tells its own start. */
-  #take(): Offset | undefined {
+  #take(): ToldStart | undefined {
     const next = this.#next;
     this.#next = undefined;
     const { role } = this.#replica.state;
-    return role.kind === 'follower' && role.stream === next?.stream ? next.start : undefined;
+    return role.kind === 'follower' && role.stream === next?.stream ? next : undefined;
   }
 }

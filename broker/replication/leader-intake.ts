@@ -185,8 +185,9 @@ export class LeaderIntake {
         bytes: nothing,
         watermark: highWatermark,
       });
-      if (mark.logStart <= slot.replica.log.startOffset) continue;
-      slot.start ??= new FollowedStart(slot.replica, this.#options.logger);
+      // The core's start is the one that is reported, and it may be behind the log's.
+      if (mark.logStart <= slot.replica.state.log.start) continue;
+      slot.start ??= new FollowedStart(slot.replica, this.#options);
       // Judged by the watermark that came with it.
       slot.start.told(mark.logStart, stream);
     }
