@@ -17,6 +17,7 @@ export async function deleteInTurn(life: LogLifecycle, to: Offset): Promise<Offs
   const { state } = life;
   // It may be refused, and nobody else with it.
   if (to > state.highWatermark) return life.operation(() => deleteBelow(life, to));
+  const onlyWaits = to <= state.logStartOffset;
   life.waitingDeletion ??= enqueue(life, to);
   const deletion = life.waitingDeletion;
   if (to > deletion.to) deletion.to = to;
@@ -25,7 +26,7 @@ export async function deleteInTurn(life: LogLifecycle, to: Offset): Promise<Offs
   } catch (caught) {
     // A full disk lets go of what is in the files, which is all that some have asked for.
     const isFull = caught instanceof HighwaterError && caught.code === 'DISK_FULL';
-    if (isFull && to <= state.logStartOffset) return offset(state.logStartOffset);
+    if (onlyWaits || (isFull && to <= state.logStartOffset)) return offset(state.logStartOffset);
     throw caught;
   }
 }

@@ -70,6 +70,16 @@ test('of deletions that are made as one, only those are refused that reach beyon
   ]);
 });
 
+test('one that asks for nothing new waits for the others, and does not fail with them', async () => {
+  const world = await full();
+  world.disk.faults.add(onOperation('remove'), failWith('EIO'));
+  const asked = [6, 0].map((to) => world.log().deleteRecords(offset(to)));
+  expect(await world.run(Promise.allSettled(asked))).toMatchObject([
+    { status: 'rejected' },
+    { value: 6 },
+  ]);
+});
+
 test('a log whose records are deleted just as room comes is not taken for damaged after a crash', async () => {
   const world = await full();
   world.disk.faults.add(allOf(onOperation('sync'), onPath(/-0\/.*\.log$/)), slowBy(600));
