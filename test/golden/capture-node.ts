@@ -5,7 +5,6 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { ProcessNode } from '../../broker/main/fleet/process-node.ts';
 import { freePorts } from '../../broker/main/free-ports.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { builtCommand } from '../support/built-command.ts';
 
 /** What the directory must hold, as it was told when it was written. */
 export interface NodeExpectation {
@@ -29,7 +28,6 @@ export async function nodeOn(directory: string): Promise<ProcessNode> {
   const [listen, peer, http] = await freePorts(3);
   return new ProcessNode({
     id: 1,
-    program: builtCommand,
     settings: new Map([
       ['node-id', '1'],
       ['data', directory],

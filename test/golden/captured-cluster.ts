@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ProcessNode } from '../../broker/main/fleet/process-node.ts';
 import { freePorts } from '../../broker/main/free-ports.ts';
-import { builtCommand } from '../support/built-command.ts';
 
 /** What a capture decides: which addresses are those of a proxy, and what the cluster does meanwhile. */
 export interface Capture {
@@ -37,7 +36,6 @@ export async function capture({ addresses, voterAddress, proxy, work }: Capture)
     (id) =>
       new ProcessNode({
         id,
-        program: builtCommand,
         settings: new Map([
           ['node-id', String(id)],
           ['data', join(directory, `node-${id}`)],

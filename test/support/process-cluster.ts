@@ -2,7 +2,6 @@ import {
   ProcessCluster as Fleet,
   type ProcessClusterOptions as FleetOptions,
 } from '../../broker/main/fleet/process-cluster.ts';
-import { builtCommand } from './built-command.ts';
 
 export type { ProcessNode } from '../../broker/main/fleet/process-node.ts';
 
@@ -19,7 +18,6 @@ export const ProcessCluster = {
     const { disk, ...rest } = options;
     return Fleet.start({
       ...rest,
-      program: builtCommand,
       ...(disk === undefined ? {} : { environment: { ...process.env, HIGHWATER_TEST_DISK: disk } }),
     });
   },

@@ -4,12 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { ProcessCluster } from '../../../../broker/main/fleet/process-cluster.ts';
-import { builtCommand } from '../../../support/built-command.ts';
 
 it('a cluster that nobody waits for any more ends while it starts, and leaves nothing', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   const stop = new AbortController();
-  const choice = { nodes: 2, directory, program: builtCommand, signal: stop.signal };
+  const choice = { nodes: 2, directory, signal: stop.signal };
   const starting = ProcessCluster.start(choice);
   stop.abort();
   await expect(starting).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
@@ -17,7 +16,7 @@ it('a cluster that nobody waits for any more ends while it starts, and leaves no
 });
 
 it('a node that is being restarted while its cluster stops does not come back', async () => {
-  const cluster = await ProcessCluster.start({ nodes: 1, program: builtCommand });
+  const cluster = await ProcessCluster.start({ nodes: 1 });
   const node = cluster.node(1);
   onTestFinished(async () => void (await node.kill('SIGKILL')));
   const restarted = node.kill('SIGTERM').then(() => node.start());

@@ -5,13 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ProcessNode } from '../../../../broker/main/fleet/process-node.ts';
-import { builtCommand } from '../../../support/built-command.ts';
 
 it('a node that cannot start says why to who waits for it', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   const settings = new Map([['session-ms', 'soon']]);
   const logPath = join(directory, 'node.log');
-  const node = new ProcessNode({ id: 1, settings, logPath, program: builtCommand });
+  const node = new ProcessNode({ id: 1, settings, logPath });
   try {
     node.start();
     await expect(node.ready()).rejects.toThrow(/exit code 2[^]*session-ms/);
@@ -30,7 +29,7 @@ it('a node is not taken for ready because another one answers at its address', a
     ['http-listen', `127.0.0.1:${(other.address() as AddressInfo).port}`],
   ]);
   const logPath = join(directory, 'node.log');
-  const node = new ProcessNode({ id: 1, settings, logPath, program: builtCommand });
+  const node = new ProcessNode({ id: 1, settings, logPath });
   try {
     node.start();
     await expect(node.ready()).rejects.toThrow('address already in use');
