@@ -40,6 +40,7 @@ export class WrittenTopic {
   /** The metadata has changed: the topic may have grown, or have other settings. */
   refresh(view: TopicView): void {
     this.#view = view;
+    this.#sticky.keepIf((number) => this.#isLed(number));
     // Those that a lost quorum has forgotten: one that is added in their place is another.
     this.#partitions.splice(view.partitions.length);
     for (const partition of this.#partitions) if (partition !== undefined) partition.topic = view;
@@ -55,7 +56,7 @@ export class WrittenTopic {
       chosen = chosenBy(partitioner, record, count);
     if (chosen === undefined) {
       return key === undefined || key === null
-        ? this.#sticky.pick(count, this.#draw)
+        ? this.#sticky.pick(count, this.#drawLed)
         : partitionOfKey(key, count);
     }
     if (Number.isInteger(chosen) && chosen >= 0 && chosen < count) return chosen;
@@ -89,9 +90,21 @@ export class WrittenTopic {
     this.#sticky.moveOn(number, {
       count: this.#view.partitions.length,
       drawn: this.#draw,
-      owed: (other) => this.#partitions[other]?.bytesOwed ?? 0,
+      owed: (other) =>
+        this.#isLed(other) ? (this.#partitions[other]?.bytesOwed ?? 0) : Number.POSITIVE_INFINITY,
     });
   }
+
+  #isLed(number: number): boolean {
+    return this.#view.partitions[number]?.leader !== undefined;
+  }
+
+  /** Any, where none has a leader. */
+  readonly #drawLed = (): number => {
+    const led = [...this.#view.partitions.keys()].filter((number) => this.#isLed(number));
+    const drawn = this.#draw();
+    return led[drawn % led.length] ?? drawn;
+  };
 
   #add(number: number): PartitionProducer {
     const { host, onAdded } = this.#options;

@@ -3,7 +3,7 @@
  * Kafka's clients do, so that producers of both agree. Records without a key stay with one partition
  * until its batch is full or has left ("sticky"), which makes few large batches instead of many small.
  * They go on to where the leader owes least, so that one that stands still for a moment holds up what
- * it has, and no more.
+ * it has, and no more; and to no partition without a leader while another has one.
  */
 import { shortBytes, writeShortAscii } from '../../../proto/wire/short-ascii.ts';
 
@@ -61,7 +61,7 @@ export interface StickyChoice {
   readonly count: number;
   /** Any whole number from 0. */
   readonly drawn: () => number;
-  /** Bytes that a partition and its leader have not acknowledged. */
+  /** Bytes that a partition and its leader have not acknowledged; infinite for one that is not to be chosen. */
   readonly owed: (partition: number) => number;
 }
 
@@ -76,6 +76,11 @@ export class StickyPartition {
   pick(count: number, drawn: () => number): number {
     if (this.#current < 0 || this.#current >= count) this.#current = drawn() % count;
     return this.#current;
+  }
+
+  /** Another one is drawn for the next record, unless the partition in use is still of use. */
+  keepIf(isOfUse: (partition: number) => boolean): void {
+    if (!isOfUse(this.#current)) this.#current = -1;
   }
 
   /** True if records without a key go to that partition at present. */

@@ -69,3 +69,38 @@ describe('when no leader ever answers', () => {
     expect(late).toMatchObject({ code: 'CLOSED', outcome: 'not-written' });
   });
 });
+
+describe('records without a key', () => {
+  async function writing() {
+    cluster = new FakeCluster();
+    const topic = cluster.createTopic('orders', 6);
+    const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 3_000 });
+    const leadOnly = async (...led: number[]): Promise<void> => {
+      for (let at = 0; at < 6; at++) cluster.elect(topic, at, led.includes(at) ? 1 : undefined);
+      await cluster.time.advance(100);
+    };
+    const partitionsWritten = async (): Promise<Set<number>> => {
+      const met = new Set<number>();
+      for (let count = 0; count < 50; count++)
+        met.add((await cluster.run(producer.send({ topic: 'orders' }))).partition);
+      return met;
+    };
+    return { producer, leadOnly, partitionsWritten };
+  }
+
+  it('go to the partitions that have a leader, as those change', async () => {
+    const { leadOnly, partitionsWritten } = await writing();
+    for (const led of [[5], [0, 2], [1], [0, 1, 2, 3, 4, 5]]) {
+      await leadOnly(...led);
+      expect(await partitionsWritten()).toEqual(new Set(led));
+    }
+  });
+
+  it('wait where none has one', async () => {
+    const { producer, leadOnly } = await writing();
+    await leadOnly();
+    const sent = producer.send({ topic: 'orders' });
+    await leadOnly(0, 1, 2, 3, 4, 5);
+    expect(await cluster.run(sent)).toMatchObject({ offset: 0n });
+  });
+});
