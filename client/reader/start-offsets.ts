@@ -86,7 +86,7 @@ export async function resolveStart(target: OffsetTarget, from: ReadStart): Promi
     // The end comes first: what is written between the two answers is of that time too.
     const end = await ask(target, latest);
     const found = await askOnce(target, { kind: 'timestamp', value: at });
-    return found === undefined ? end : { ...found, sinceMs: at };
+    return { ...(found ?? end), sinceMs: at };
   }
   const count = checkedCount0(from.last, 'last');
   const [first, end] = await Promise.all([ask(target, earliest), ask(target, latest)]);

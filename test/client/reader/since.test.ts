@@ -46,3 +46,12 @@ it('pass over older records also where compaction took the one that was found', 
   await cluster.time.advance(1_000);
   expect(texts).toEqual(['200', '60']);
 });
+
+it('wait for a time that no record has yet', async () => {
+  const { write, readSince } = await withTimes(100);
+  const texts = readSince(200);
+  await cluster.time.advance(1_000);
+  for (const time of [150, 200, 160]) await write(time);
+  await cluster.time.advance(1_000);
+  expect(texts).toEqual(['200', '160']);
+});
