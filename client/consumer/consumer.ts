@@ -139,14 +139,16 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#parts.rearrange();
   }
 
-  /** Goes on where `pause` stopped. */
+  /** Goes on where `pause` stopped. Those that have gone to another member meanwhile are passed over. */
   resume(partitions?: readonly TopicPartition[]): void {
-    if (partitions === undefined) this.#parts.holder.isPaused = false;
-    for (const owned of this.#chosen(partitions)) {
+    const { holder } = this.#parts;
+    if (partitions === undefined) holder.isPaused = false;
+    const held = partitions?.filter((place) => holder.named(place) !== undefined);
+    for (const owned of this.#chosen(held)) {
       if (!owned.isPaused || owned.isClosed) continue;
       owned.isPaused = false;
       owned.resumedMs = this.#clientParts.machine.clock.now();
-      this.#parts.holder.read(owned);
+      holder.read(owned);
     }
     this.#parts.rearrange();
   }
@@ -159,7 +161,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const offset = checkedOffset(place.offset);
     for (const owned of this.#chosen([place])) {
       if (owned.isClosed) throw notHeld(place);
-      this.#parts.holder.readAnew(owned, () => owned.moveTo({ offset, epoch: undefined }));
+      this.#parts.holder.readAnew(owned, () => owned.seek(offset));
     }
   }
 

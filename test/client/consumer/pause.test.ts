@@ -158,3 +158,21 @@ it('a partition that is paused while a new beginning is looked for stays paused,
   await cluster.time.advance(100);
   expect(texts).toEqual(['0']);
 });
+
+it('of paused partitions the others go on where one has gone to another member meanwhile', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders', 2);
+  const hw = await cluster.connect();
+  const consumer = hw.consumer({ group: 'billing', topics: ['orders'] });
+  const handled: string[] = [];
+  void consumer.run((record) => void handled.push(record.text()));
+  await cluster.time.advance(1_000);
+  const paused = consumer.assignment;
+  consumer.pause(paused);
+  cluster.leave(1);
+  await cluster.run(hw.producer().send({ topic: 'orders', partition: 0, value: 'v' }));
+  await cluster.time.advance(1_000);
+  consumer.resume(paused);
+  await cluster.time.advance(1_000);
+  expect(handled).toEqual(['v']);
+});
