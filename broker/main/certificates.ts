@@ -7,9 +7,11 @@
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { createSecureContext } from 'node:tls';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import { checkAuthority } from '../../proto/ports/node/authority-check.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { hostAndPort } from './addresses.ts';
 import { certificateFault, clientNameFault, settingText } from './certificate-check.ts';
@@ -96,8 +98,9 @@ function read(settings: NodeSettings): Certificates {
       key: file('tls-key'),
       authority: settingText(settings, 'tls-ca') === '' ? undefined : file('tls-ca'),
     };
-    // TLS itself takes a file without any certificate for an authority that has signed nobody.
-    if (found.authority !== undefined) void new X509Certificate(found.authority);
+    if (found.authority !== undefined) checkAuthority(found.authority);
+    // It refuses more than the checks here, as DER or a chain that is cut off; and grpc-js would not tell.
+    createSecureContext({ cert: found.certificate });
     fits = new X509Certificate(found.certificate).checkPrivateKey(createPrivateKey(found.key));
     path = pathInUse(found.certificate, found.authority, nowMs);
   } catch (cause) {

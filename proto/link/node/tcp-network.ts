@@ -62,8 +62,9 @@ export function createTcpNetwork(given: TcpNetworkOptions): TcpNetwork {
     dial: (to, handlers) => dial(options, to, handlers, lookup),
     renew(credentials) {
       if (options.credentials === undefined) return;
-      options = { ...options, credentials };
       for (const server of servers) server.setSecureContext(secureOptions(credentials));
+      // Last: with what a server has refused the next dial would throw.
+      options = { ...options, credentials };
     },
   };
 }

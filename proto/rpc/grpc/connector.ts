@@ -1,10 +1,10 @@
-import { X509Certificate } from 'node:crypto';
 import { Channel, ChannelCredentials, type ChannelOptions, connectivityState } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { type Logger, silentLogger } from '../../ports/logger.ts';
+import { checkAuthority } from '../../ports/node/authority-check.ts';
 import { NameLookups } from '../../ports/node/name-lookups.ts';
 import type { RpcChannel, RpcConnector } from '../../ports/rpc.ts';
 import { CallChannel } from '../call/call-channel.ts';
@@ -138,8 +138,7 @@ export function credentialsOf({ authority, key, certificate }: ClientTls): Chann
   const bytesOf = (pem: string | Buffer | undefined): Buffer | null =>
     typeof pem === 'string' ? Buffer.from(pem) : (pem ?? null);
   try {
-    // TLS itself takes a text without any certificate, as the path of one, for an authority that signed nobody.
-    if (authority !== undefined) void new X509Certificate(authority);
+    if (authority !== undefined) checkAuthority(authority);
     return ChannelCredentials.createSsl(bytesOf(authority), bytesOf(key), bytesOf(certificate));
   } catch (cause) {
     throw new HighwaterError('INVALID_CONFIG', `tls cannot be used: ${String(cause)}`, { cause });

@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -72,12 +73,20 @@ it('a key of another certificate, or what is no certificate, is refused at the s
   expect(() => open()).toThrow(/cannot read the certificates/);
 });
 
-it('an authority that is none is refused at the start, and later changes nothing', () => {
+const inDer = (bytes: Buffer): Buffer => new X509Certificate(bytes).raw;
+const cutInSecond = (bytes: Buffer): Buffer => Buffer.concat([bytes, bytes.subarray(0, 200)]);
+
+it.each([
+  ['an empty authority', 'ca.pem', () => Buffer.alloc(0)],
+  ['an authority in DER', 'ca.pem', inDer],
+  ['a certificate in DER', 'node.pem', inDer],
+  ['a chain that is cut off', 'node.pem', cutInSecond],
+])('%s is refused at the start, and later changes nothing', (_, file, spoil) => {
   copyFileSync(pem('authority'), at('ca.pem'));
   const certificates = open({ 'tls-ca': at('ca.pem') });
   const used: Certificates[] = [];
   certificates?.use((renewed) => used.push(renewed));
-  writeFileSync(at('ca.pem'), '');
+  writeFileSync(at(file), spoil(readFileSync(at(file))));
   certificates?.renew();
   expect(used).toEqual([]);
   expect(lines.map(({ event }) => event)).toEqual(['certificates-refused']);
