@@ -26,7 +26,8 @@ export const consumeVerb: Verb = {
     {
       name: 'from',
       value: 'WHERE',
-      meaning: 'earliest, latest, an offset, -N for the last N of each partition, or a time.',
+      meaning:
+        'earliest, latest, an offset, -N for the last N of each partition, or a time (a day alone is of UTC, an hour without a zone is local).',
       default: 'earliest',
     },
     { name: 'to', value: 'OFFSET', meaning: 'End before this offset.' },

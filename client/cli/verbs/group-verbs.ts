@@ -54,7 +54,8 @@ export const groupResetVerb: Verb = {
     {
       name: 'to',
       value: 'PLACE',
-      meaning: 'earliest, latest, an offset, last:COUNT, or time:MS or time:ISO.',
+      meaning:
+        'earliest, latest, an offset, last:COUNT, or time:MS or time:ISO (a day alone is of UTC, an hour without a zone is local).',
     },
     { name: 'partition', value: 'NUMBER', meaning: 'One partition; all of them if absent.' },
     { name: 'dry-run', meaning: 'Say what would be done, and do nothing.' },
