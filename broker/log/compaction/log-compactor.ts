@@ -12,17 +12,16 @@
 import { FileSystemError } from '../../../proto/ports/file-system.ts';
 import type { IoPace } from '../io-pace.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
-import { youngestOf } from '../log-timestamps.ts';
 import { type SealedSegment, segmentFileName } from '../segment.ts';
 import { unreadableReason } from '../segment-scan.ts';
-import type { SegmentSet } from '../segment-set.ts';
 import type { CompactionPass } from './batch-filter.ts';
 import type { CompactionProgress } from './compaction-mark.ts';
 import { type CompactedLog, progressOf, recordProgress } from './compaction-progress.ts';
-import { type CompactionPlan, groupSegments, planCompaction } from './core/compaction-plan.ts';
+import { groupSegments } from './core/compaction-plan.ts';
 import { OffsetMap } from './core/offset-map.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
 import { buildMap } from './map-builder.ts';
+import { type PassPlan, planPass, sealedOf } from './pass-plan.ts';
 import { rememberedBatches } from './remembered-batches.ts';
 import { swapIn } from './segment-swap.ts';
 import { swapFileName } from './swap-names.ts';
@@ -43,7 +42,7 @@ interface BoundedRequest extends CompactionRequest {
 
 /** How it ended. */
 export interface CompactionReport {
-  /** `changed`: the segments were cut or deleted meanwhile. */
+  /** `changed`: the segments were cut or deleted meanwhile, or the topic is compacted no longer. */
   readonly kind: 'nothing-due' | 'done' | 'stopped' | 'no-room' | 'changed' | 'damaged';
   readonly passes: number;
   readonly bytesBefore: number;
@@ -133,7 +132,7 @@ function endingOf(life: LogLifecycle, sheet: Sheet, caught: unknown): Ending {
 async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet): Promise<Ending> {
   const { context, cuts } = life;
   const segments = await life.segments();
-  const planned = await plan(life, segments, request);
+  const planned = request.pace.isStopped ? undefined : await planPass(life, segments, request);
   if (planned === undefined) return 'nothing-due';
   // The watermark is durable before a record goes: only by it is a cut known to take away what replaced one.
   await life.saveRecord();
@@ -150,16 +149,18 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
     sheet.damage = { path: built.path, reason: built.reason };
     return 'damaged';
   }
+  const { compaction } = life.config;
+  if (compaction === undefined) return 'changed';
   const pass: CompactionPass = {
     map,
     mapEnd: Math.max(built.mapEnd, from),
     nowMs: context.expiryTime(),
     marksGoBelow: request.mayDropMarks ? (mark?.cleanedTo ?? 0) : 0,
-    deleteRetentionMs: life.config.compaction?.deleteRetentionMs ?? 0,
+    deleteRetentionMs: compaction.deleteRetentionMs,
     remembered: await rememberedBatches(life, segments, planned.end),
     stuckAt: -1,
   };
-  return rewriteAll(life, request, { sealed, before, pass, sheet, cuts });
+  return rewriteAll(life, request, { sealed, planned, before, pass, sheet, cuts });
 }
 
 async function rewriteAll(
@@ -167,6 +168,7 @@ async function rewriteAll(
   request: CompactionRequest,
   work: {
     readonly sealed: readonly SealedSegment[];
+    readonly planned: PassPlan;
     readonly before: CompactionProgress;
     readonly pass: CompactionPass;
     readonly sheet: Sheet;
@@ -174,10 +176,14 @@ async function rewriteAll(
     readonly cuts: number;
   },
 ): Promise<Ending> {
-  const { sealed, before, pass, sheet, cuts } = work;
+  const { sealed, planned, before, pass, sheet, cuts } = work;
   const touched = sealed.filter((segment) => segment.baseOffset < pass.mapEnd);
+  const sized = touched.map(({ baseOffset, bytes }) => ({
+    bytes,
+    period: planned.periods.get(baseOffset),
+  }));
   let nextHorizonMs = -1;
-  for (const [from, to] of groupSegments(touched, life.config.segmentBytes)) {
+  for (const [from, to] of groupSegments(sized, life.config.segmentBytes)) {
     const group = touched.slice(from, to);
     const bytes = group.reduce((sum, segment) => sum + segment.bytes, 0);
     const { folder } = life;
@@ -235,6 +241,8 @@ async function finishGroup(
   const isDone = await life.operation(async () => {
     // What has come after a cut may look the same from outside, and need not be flushed either.
     if (life.isAbandoned || life.isClosed || life.cuts !== cuts) return false;
+    // Whoever turns compaction off wants to keep what is left.
+    if (life.config.compaction === undefined) return false;
     const segments = await life.segments();
     const done = await segments.exchange(group, by, () =>
       swapIn({ fs, handles, folder: life.folder }, file, group.length),
@@ -245,44 +253,4 @@ async function finishGroup(
   if (isDone) return 'done';
   await fs.remove(`${life.folder}/${swapFileName(file)}`).catch(() => undefined);
   return 'changed';
-}
-
-async function plan(
-  life: LogLifecycle,
-  segments: SegmentSet,
-  request: BoundedRequest,
-): Promise<CompactionPlan | undefined> {
-  const { config, state, context } = life;
-  const { compaction } = config;
-  if (compaction === undefined || life.isClosed || request.pace.isStopped) return undefined;
-  const sealed = sealedOf(segments);
-  if (sealed.length === 0) return undefined;
-  if (state.recoveryPoint.segmentBase < segments.active.baseOffset) {
-    await life.checkpoint({ unflushedBytesMax: 0 });
-  }
-  const { cleanedTo, nextHorizonMs } = progressOf(life);
-  const nowMs = context.expiryTime();
-  const described = [];
-  for (const segment of sealed) {
-    const look = () => youngestOf(context.fs, segments, { segment, nowMs });
-    described.push({ ...segment, largestTimestamp: await segments.consistently(look) });
-  }
-  return planCompaction(
-    { ...compaction, segmentBytes: config.segmentBytes },
-    {
-      segments: described,
-      highWatermark: context.rules.compactsBelowWatermark
-        ? Math.min(state.highWatermark, request.highWatermark)
-        : state.logEndOffset,
-      flushedTo: state.recoveryPoint.segmentBase,
-      cleanedTo,
-      nextHorizonMs,
-      mayDropMarks: request.mayDropMarks,
-      nowMs,
-    },
-  );
-}
-
-function sealedOf(segments: SegmentSet): readonly SealedSegment[] {
-  return segments.all().filter((segment) => segment.kind === 'sealed');
 }

@@ -72,16 +72,27 @@ export function planCompaction(
   return isDirtyEnough || (marksAreDue && reachesDirty) ? { end: last.endOffset } : undefined;
 }
 
+/**
+ * A segment expires by its youngest record: one that took in the newest at each pass never would. So only those of
+ * one period become one, and a record outlives `retentionMs` by no more than a quarter for that.
+ */
+export function periodOf({ largestTimestamp }: CompactedSegment, retentionMs: number): number {
+  return retentionMs < 0 ? 0 : Math.floor(largestTimestamp / Math.max(1, retentionMs / 4));
+}
+
 /** Neighbours that become one file, by index: from the first to the one before the second number. */
 export function groupSegments(
-  segments: readonly { readonly bytes: number }[],
+  segments: readonly { readonly bytes: number; readonly period?: number | undefined }[],
   bytesMax: number,
 ): readonly (readonly [from: number, to: number])[] {
   const groups: (readonly [number, number])[] = [];
   let from = 0;
   let bytes = 0;
   for (const [at, segment] of segments.entries()) {
-    if (at > from && bytes + segment.bytes > bytesMax) {
+    if (
+      at > from &&
+      (bytes + segment.bytes > bytesMax || segment.period !== segments[from]?.period)
+    ) {
       groups.push([from, at]);
       from = at;
       bytes = 0;

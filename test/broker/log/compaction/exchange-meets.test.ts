@@ -215,3 +215,34 @@ test('after a crash in a pass the watermark is not below what has replaced other
   // Only a cut below the watermark has the log copied anew.
   expect(world.log().highWatermark).toBe(20);
 });
+
+test.each(['read', 'write'] as const)(
+  'no record goes once compaction is turned off during a %s',
+  async (operation) => {
+    const world = await ofOneKey(20);
+    const held = world.disk.faults.add(onOperation(operation), hang);
+    const report = compact(world);
+    await world.settle(100);
+    expect(held.hitCount).toBe(1);
+    world.log().configure({ ...world.config, compaction: undefined });
+    held.remove();
+    expect(await world.run(report)).toMatchObject({ kind: 'changed', recordsDropped: 0 });
+  },
+);
+
+test('old records expire also where all that is left would fit one segment', async () => {
+  const world = await ofOneKey(0);
+  const log = world.log();
+  log.configure({ ...world.config, segmentBytes: 1e6, segmentMs: 900, retentionMs: 20_000 });
+  for (let second = 0; second < 40; second++) {
+    const record = { key: `k${second}`, value: 'v', timestamp: Math.floor(world.clock.wall()) };
+    log.append([keyedBatch({ baseOffset: second }, [record])]);
+    await world.settle(1_000);
+    log.setHighWatermark(log.logEndOffset);
+    await world.run(compact(world));
+    await world.run(log.retain());
+  }
+  expect(log.logStartOffset).toBeGreaterThanOrEqual(15);
+  expect(log.logStartOffset).toBeLessThanOrEqual(21);
+  expect((await world.run(world.files())).length).toBeLessThanOrEqual(7);
+});
