@@ -181,18 +181,24 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
   // The new start is durable before a byte goes; what a crash in between leaves is removed when the
   // log is opened again.
   await life.saveRecord(changes);
-  const gone = segments.dropBelow(removeTo);
-  for (const segment of gone) await life.context.handles.remove(segment.path);
-  const last = gone.at(-1);
-  if (last !== undefined) {
-    void life.context.indexes.remove(life.key, 0, last.endOffset);
-    await life.context.fs.syncDirectory(life.folder);
-    state.bytes = segments.bytes;
-    // Not read for it: where nobody has looked yet, retention will.
-    state.oldestTimestamp = segments.oldestTimestamp ?? -1;
-  }
-  life.changed();
+  segments.dropBelow(removeTo);
+  if (bytes > 0) state.bytes = segments.bytes;
+  await removeDropped(life, segments).finally(() => life.changed());
   return offset(state.logStartOffset);
+}
+
+async function removeDropped(life: LogLifecycle, segments: SegmentSet): Promise<void> {
+  const { context, state } = life;
+  const last = await segments.removeDropped();
+  if (last === undefined) return;
+  void context.indexes.remove(life.key, 0, last.endOffset);
+  await context.fs.syncDirectory(life.folder).catch((caught: unknown) => {
+    // The next flush might succeed without the name of a segment that was begun meanwhile (rule B5.2).
+    if (caught instanceof FileSystemError && caught.errno === 'EIO') context.onFatal(caught);
+    throw caught;
+  });
+  // Not read for it: where nobody has looked yet, retention will.
+  state.oldestTimestamp = segments.oldestTimestamp ?? -1;
 }
 
 /** Recovery never begins in a segment that is gone: its point is brought up to `to`, as far as that is written. */

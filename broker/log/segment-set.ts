@@ -25,6 +25,7 @@ export class SegmentSet {
   readonly #place: SegmentPlace;
   readonly #sealed: SealedSegment[];
   #active: ActiveSegment;
+  #dropped: SealedSegment[] = [];
   /** Rises when an exchange of files begins and when it ends: what was looked up before is void. */
   version = 0;
   /** Resolves when the exchange that is under way is over. */
@@ -100,11 +101,17 @@ export class SegmentSet {
     return full;
   }
 
-  /** Takes segments that end at or below `start` off the old end; the caller removes their files. */
-  dropBelow(start: number): SealedSegment[] {
+  /** Forgets the segments that lie wholly below; their files are for `removeDropped`. */
+  dropBelow(start: number): void {
     let count = 0;
     while ((this.#sealed[count]?.endOffset ?? Number.POSITIVE_INFINITY) <= start) count++;
-    return this.#sealed.splice(0, count);
+    this.#dropped = this.#dropped.concat(this.#sealed.splice(0, count));
+  }
+
+  /** Oldest first, also what an earlier try has left: a gap would be taken for damage. Resolves to the last one. */
+  async removeDropped(): Promise<SealedSegment | undefined> {
+    for (const { path } of this.#dropped) await this.#place.handles.remove(path);
+    return this.#dropped.splice(0).at(-1);
   }
 
   /**
@@ -170,6 +177,7 @@ export class SegmentSet {
   restart(end: LogPlace): void {
     this.#active.release();
     this.#sealed.length = 0;
+    this.#dropped = []; // Their names may be used again.
     this.#active = emptySegment(this.#place, end.offset);
   }
 

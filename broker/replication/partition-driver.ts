@@ -144,8 +144,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
 
   /** What the topic no longer keeps goes, on every replica and never above the watermark. */
   async retain(): Promise<void> {
-    const before = this.log.startOffset;
-    if ((await this.log.retain()) !== before) this.#startMoved();
+    if ((await this.log.retain()) > this.state.log.start) this.#startMoved();
   }
 
   #startMoved(): void {

@@ -178,3 +178,41 @@ test('a deletion of records after storage has failed leaves a log that is whole'
   expect(world.log().logEndOffset).toBe(3);
   expect(world.log().damage).toBeUndefined();
 });
+
+async function withEightSegments(): Promise<LogWorld> {
+  const world = await smallSegments();
+  await world.appendSingly(world.log(), 8, 200);
+  world.log().setHighWatermark(offset(8));
+  await world.settle(2_000);
+  return world;
+}
+
+test('files that could not be removed go with the next ones: a gap would be taken for damage', async () => {
+  const world = await withEightSegments();
+  const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
+  await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('ENOSPC');
+  fault.remove();
+  await world.run(world.log().deleteRecords(offset(6)));
+  expect(await world.run(world.files())).toHaveLength(2);
+  expect(world.fatal).toBeUndefined();
+});
+
+test('a folder that the disk fails to flush behind a deletion is fatal, as any flush (rule B5.2)', async () => {
+  const world = await withEightSegments();
+  world.disk.faults.add(onOperation('sync-directory'), failWith('EIO'));
+  await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('EIO');
+  expect(world.fatal).toBeDefined();
+});
+
+test('a file that could not be removed does not take a later one of its name along', async () => {
+  const world = await withEightSegments();
+  const log = world.log();
+  const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
+  await expect(world.run(log.deleteRecords(offset(6)))).rejects.toThrow('ENOSPC');
+  fault.remove();
+  await world.run(log.resetTo(offset(0)));
+  await world.appendSingly(log, 8, 200);
+  log.setHighWatermark(offset(8));
+  await world.run(log.deleteRecords(offset(1)));
+  expect(await world.run(world.files())).toHaveLength(7);
+});
