@@ -6,8 +6,12 @@
  * move from the most to the least loaded while that brings them closer. Each move lowers the sum of
  * squares of the loads, so it ends.
  */
+import { invariant } from '../../../proto/model/invariant.ts';
 import type { AssignableTopic, Candidate, Targets } from './assignor.ts';
 import { type PartitionKey, partitionKey, placeOf } from './group-state.ts';
+
+/** Topics that are compared for one move: a group may have thousands. */
+const comparedMax = 8;
 
 /** A member with what it has been given so far. */
 interface Bearer {
@@ -101,12 +105,32 @@ function takeOne(taker: Bearer, bearers: readonly Bearer[]): boolean {
     .filter((giver) => giver.load >= taker.load + 2)
     .sort((a, b) => b.load - a.load);
   for (const giver of givers) {
-    for (const [topicId, [key]] of giver.given) {
-      if (key === undefined || !taker.topicIds.has(topicId)) continue;
-      take(giver, topicId, key);
-      give(taker, topicId, key);
-      return true;
-    }
+    const topicId = mostUneven(giver, taker);
+    if (topicId === undefined) continue;
+    const [key] = giver.given.get(topicId) ?? [];
+    invariant(key !== undefined, 'no topic is given without partitions');
+    take(giver, topicId, key);
+    give(taker, topicId, key);
+    return true;
   }
   return false;
+}
+
+/** The topic of which the giver has most more than the taker: were they moved whole, the busy one would not be shared. */
+function mostUneven(giver: Bearer, taker: Bearer): string | undefined {
+  const compared: [string, Set<PartitionKey>][] = [];
+  for (const entry of giver.given) {
+    if (taker.topicIds.has(entry[0])) compared.push(entry);
+    if (compared.length === comparedMax) break;
+  }
+  let best: { readonly topicId: string; readonly lead: number } | undefined;
+  for (const [topicId, keys] of compared) {
+    const lead = keys.size - (taker.given.get(topicId)?.size ?? 0);
+    if (best === undefined || lead > best.lead) best = { topicId, lead };
+    if (lead > 0) continue;
+    // It is shared, and goes to the end: the next move compares others.
+    giver.given.delete(topicId);
+    giver.given.set(topicId, keys);
+  }
+  return best?.topicId;
 }

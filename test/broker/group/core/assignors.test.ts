@@ -1,7 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AssignableTopic, assign } from '../../../../broker/group/core/assignor.ts';
-import { type PartitionKey, partitionKey } from '../../../../broker/group/core/group-state.ts';
+import {
+  type PartitionKey,
+  partitionKey,
+  placeOf,
+} from '../../../../broker/group/core/group-state.ts';
 import { compilePattern } from '../../../../broker/group/core/topic-pattern.ts';
 import { callsOf } from '../../../support/calls-of.ts';
 import { topicNumber } from '../group-builders.ts';
@@ -45,6 +49,24 @@ describe('the uniform assignor', () => {
         expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1);
       }),
     );
+  });
+
+  it('shares each topic among members that come one after the other: one may have all the work', () => {
+    const topics = [topic('a', 12), topic('b', 36), topic('c', 12)];
+    let targets = assign('uniform', []);
+    for (const count of [1, 2, 3, 4]) {
+      const candidates = members(count, topics).map((one) => ({
+        ...one,
+        target: targets.get(one.member) ?? one.target,
+      }));
+      targets = assign('uniform', candidates);
+      for (const target of targets.values()) {
+        for (const { topicId, partitions } of topics) {
+          const share = [...target].filter((key) => placeOf(key).topicId === topicId).length;
+          expect(Math.abs(share - partitions / count)).toBeLessThanOrEqual(1);
+        }
+      }
+    }
   });
 
   it('moves no more than it must when a member comes or goes', () => {
