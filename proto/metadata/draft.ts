@@ -84,14 +84,14 @@ function index(
   const hasSameDeputy =
     before?.replicas[0] === after?.replicas[0] && before?.replicas[1] === after?.replicas[1];
   // A broker is in the index only while it holds something: hence before the replicas go, and after they came.
-  if (!hasSameDeputy) countDeputy(draft, before, -1);
+  if (!hasSameDeputy) countPreference(draft, before, -1);
   for (const node of before?.replicas ?? []) {
     if (after?.replicas.includes(node) !== true) host(draft, node, { topicId, replicas: -1 });
   }
   for (const node of after?.replicas ?? []) {
     if (before?.replicas.includes(node) !== true) host(draft, node, { topicId, replicas: 1 });
   }
-  if (!hasSameDeputy) countDeputy(draft, after, 1);
+  if (!hasSameDeputy) countPreference(draft, after, 1);
   if (before?.leader === after?.leader) return;
   if (before?.leader !== undefined) host(draft, before.leader, { topicId, leaders: -1 });
   if (after?.leader !== undefined) host(draft, after.leader, { topicId, leaders: 1 });
@@ -107,25 +107,27 @@ function host(draft: ImageDraft, node: NodeId, shift: Shift): void {
   const hosting = draft.hosting.get(node) ?? hostsNothing;
   const replicas = hosting.replicas + (shift.replicas ?? 0);
   const leaders = hosting.leaders + (shift.leaders ?? 0);
-  const { deputies } = hosting;
+  const { preferred, deputies } = hosting;
   let { topics } = hosting;
   if (shift.replicas !== undefined) topics = counted(draft, topics, shift.topicId, shift.replicas);
   draft.hosting =
     replicas === 0 && leaders === 0
       ? draft.hosting.delete(node, draft.owner)
-      : draft.hosting.set(node, { replicas, leaders, topics, deputies }, draft.owner);
+      : draft.hosting.set(node, { replicas, leaders, preferred, topics, deputies }, draft.owner);
 }
 
-function countDeputy(draft: ImageDraft, state: PartitionState | undefined, by: 1 | -1): void {
-  const preferred = state?.replicas[0];
+function countPreference(draft: ImageDraft, state: PartitionState | undefined, by: 1 | -1): void {
+  const first = state?.replicas[0];
   const deputy = state?.replicas[1];
-  if (preferred === undefined || deputy === undefined) return;
-  const hosting = draft.hosting.get(preferred) ?? hostsNothing;
+  if (first === undefined) return;
+  const hosting = draft.hosting.get(first) ?? hostsNothing;
   const { replicas, leaders, topics } = hosting;
-  const deputies = counted(draft, hosting.deputies, deputy, by);
+  const preferred = hosting.preferred + by;
+  const deputies =
+    deputy === undefined ? hosting.deputies : counted(draft, hosting.deputies, deputy, by);
   draft.hosting = draft.hosting.set(
-    preferred,
-    { replicas, leaders, topics, deputies },
+    first,
+    { replicas, leaders, preferred, topics, deputies },
     draft.owner,
   );
 }
@@ -143,6 +145,7 @@ function counted<Key extends TopicId | NodeId>(
 const hostsNothing: Hosting = {
   replicas: 0,
   leaders: 0,
+  preferred: 0,
   topics: PersistentMap.empty<TopicId, number>(),
   deputies: PersistentMap.empty<NodeId, number>(),
 };

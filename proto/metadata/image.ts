@@ -75,6 +75,8 @@ export interface TopicImage {
 export interface Hosting {
   readonly replicas: number;
   readonly leaders: number;
+  /** Partitions that prefer it as leader, whoever leads them now. */
+  readonly preferred: number;
   /** Partitions with a replica here, for each topic. */
   readonly topics: PersistentMap<TopicId, number>;
   /** Of the partitions that prefer this broker as leader: how many have each other broker as second replica. */

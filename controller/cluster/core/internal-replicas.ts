@@ -23,12 +23,18 @@ export function decideInternalReplicas(image: MetadataImage): Decided<undefined>
       if (isMoving || partition.leader === undefined) continue;
       const target = grown(image, hosted, extra);
       if (target.length === partition.replicas.length) continue;
-      const [changes, told] = beginReassignment(image, hosted, target);
+      const [changes, told] = beginReassignment(image, hosted, turned(target, partition.partition));
       records.push(...changes);
       events.push(...told.map((event) => ({ ...event, reason: 'there are brokers for it now' })));
     }
   }
   return decided(undefined, records, events);
+}
+
+/** Else the brokers that were there first would be preferred for all, and coordinate every group. */
+function turned(replicas: readonly NodeId[], by: number): readonly NodeId[] {
+  const first = by % replicas.length;
+  return [...replicas.slice(first), ...replicas.slice(0, first)];
 }
 
 function grown(

@@ -42,6 +42,7 @@ interface Candidate {
   readonly rank: number;
   leaders: number;
   replicas: number;
+  /** By preference: a broker that has just come back leads nothing yet. */
   clusterLeaders: number;
   clusterReplicas: number;
   /** In the whole cluster. */
@@ -139,7 +140,7 @@ function candidatesOf(
       rank: (i + turn) % brokers.length,
       leaders: 0,
       replicas: 0,
-      clusterLeaders: hosting?.leaders ?? 0,
+      clusterLeaders: hosting?.preferred ?? 0,
       clusterReplicas: hosting?.replicas ?? 0,
       deputies: hosting?.deputies ?? PersistentMap.empty(),
     };

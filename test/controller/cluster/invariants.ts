@@ -81,6 +81,7 @@ export class InvariantChecker {
   #checkIndex(image: MetadataImage): void {
     const replicas = new Map<number, number>();
     const leaders = new Map<number, number>();
+    const preferred = new Map<number | undefined, number>();
     const deputies = new Map<string, number>();
     let count = 0;
     let leaderless = 0;
@@ -90,6 +91,7 @@ export class InvariantChecker {
         if (state.leader === undefined) leaderless++;
         else leaders.set(state.leader, (leaders.get(state.leader) ?? 0) + 1);
         for (const node of state.replicas) replicas.set(node, (replicas.get(node) ?? 0) + 1);
+        preferred.set(state.replicas[0], (preferred.get(state.replicas[0]) ?? 0) + 1);
         const pair = state.replicas.slice(0, 2).join();
         if (state.replicas.length > 1) deputies.set(pair, (deputies.get(pair) ?? 0) + 1);
       }
@@ -100,6 +102,7 @@ export class InvariantChecker {
     for (const [node, hosting] of image.hosting.entries()) {
       must(hosting.replicas === replicas.get(node), `replicas of ${node} are counted`);
       must(hosting.leaders === (leaders.get(node) ?? 0), `leaderships of ${node} are counted`);
+      must(hosting.preferred === (preferred.get(node) ?? 0), `preferences for ${node} are counted`);
       for (const [deputy, times] of hosting.deputies.entries()) {
         must(times === deputies.get(`${node},${deputy}`), `deputies of ${node} are counted`);
         deputies.delete(`${node},${deputy}`);
