@@ -170,8 +170,7 @@ export class BrokerRole {
   readiness(): string[] {
     if (this.#membership.brokerEpoch === undefined) return [this.#membership.waitingFor];
     if (!this.#isReady) return ['the metadata up to the registration is not applied yet'];
-    const { fault } = this.#registration;
-    if (fault !== undefined) return [fault];
+    if (this.#registration.fault !== undefined) return [this.#registration.fault];
     if (this.#membership.isStopping) return ['stopping: what it leads moves away first'];
     if (this.#membership.isFenced) return ['fenced: the controllers have not let it serve yet'];
     // Not its lease: it goes on with reads and with writes at `all`, and a balancer that drops every broker at
@@ -232,6 +231,7 @@ export class BrokerRole {
         onActiveController: () => {
           this.source.changed();
           this.#conversation.activeChanged();
+          this.#voters.activeChanged();
         },
         onCommitted: (committed) => this.#metadata.committed(committed),
         onTime: (told) => time.heard(told),

@@ -45,6 +45,16 @@ export class FollowedVoters {
     links.follow([...voters, ...others]);
     membership.controllersChanged();
   }
+
+  /**
+   * Without a controller of its own a broker follows the active one. A standby tells of a change only after its own
+   * flush: every failover would wait for one slow disk that the quorum does without.
+   */
+  activeChanged(): void {
+    const { self, metadata, membership } = this.#options;
+    const active = membership.activeController;
+    if (active !== undefined && !self.isController) metadata.turnTo(active);
+  }
 }
 
 /** The controller in the own process is asked first: it dies with this one. */

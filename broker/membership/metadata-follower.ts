@@ -16,6 +16,7 @@ import {
   whyUnreadable,
 } from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { lengthOf } from '../../proto/model/length-of.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
@@ -106,6 +107,16 @@ export class MetadataFollower {
    */
   activeMissed(): void {
     this.#leaveSilent();
+  }
+
+  /** This one is asked at once, if it is known. */
+  turnTo(controller: NodeId): void {
+    const at = this.#controllers.findIndex(({ nodeId }) => nodeId === controller);
+    if (at < 0 || (this.#stream !== undefined && this.#asked?.nodeId === controller)) return;
+    this.#next = at;
+    this.#isProven = true;
+    this.#behindSinceMs = undefined;
+    this.#stream?.close();
   }
 
   close(): void {
