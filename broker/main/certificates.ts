@@ -7,7 +7,7 @@
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { createSecureContext } from 'node:tls';
+import { checkChain } from '../../proto/link/node/chain-check.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
@@ -99,8 +99,8 @@ function read(settings: NodeSettings): Certificates {
       authority: settingText(settings, 'tls-ca') === '' ? undefined : file('tls-ca'),
     };
     if (found.authority !== undefined) checkAuthority(found.authority);
-    // It refuses more than the checks here, as DER or a chain that is cut off; and grpc-js would not tell.
-    createSecureContext({ cert: found.certificate });
+    // Given a bad one, grpc-js would drop each new connection without a word.
+    checkChain(found.certificate);
     fits = new X509Certificate(found.certificate).checkPrivateKey(createPrivateKey(found.key));
     path = pathInUse(found.certificate, found.authority, nowMs);
   } catch (cause) {

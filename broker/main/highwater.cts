@@ -3,7 +3,9 @@
  * Where the `highwater` command begins, with what must be said before the first ES module is loaded: only
  * CommonJS comes before that. It has to run on a Node that is too old as well, which is told so next.
  */
-const v8: typeof import('node:v8') = require('node:v8');
+import type * as V8 from 'node:v8';
+
+const v8 = require('node:v8') as typeof V8;
 
 // Node makes its threads for files with the first module. Some are held by flushes as long as the disk is
 // busy; reads and writes need others.

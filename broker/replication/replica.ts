@@ -10,7 +10,7 @@ export interface Replica {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
-  readonly state: Pick<PartitionState, 'role' | 'self'>;
+  readonly state: Pick<PartitionState, 'log' | 'role' | 'self'>;
   readonly watermark: Offset;
   /** By the clock of its node. */
   readonly nowMs: number;

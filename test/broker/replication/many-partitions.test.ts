@@ -18,7 +18,11 @@ const identity = { stream: 1, leaderEpoch: leaderEpoch(12), brokerEpoch: brokerE
 /** So many replicas with full logs, which do nothing by themselves. */
 function replicas(behaviour: Partial<Replica>): Replica[] {
   const log = { startOffset: offset(0), endOffset: end, history: [] };
-  const alike = { watermark: end, log, state: { role: { kind: 'leader' } } };
+  const alike = {
+    watermark: end,
+    log,
+    state: { log: { start: offset(0) }, role: { kind: 'leader' } },
+  };
   return Array.from({ length: count }, (_, partition) => {
     const place = { topicId: topicId(uuid(1)), partition: partitionNumber(partition) };
     return { ...place, ...alike, feedSlots: [], ...behaviour } as unknown as Replica;

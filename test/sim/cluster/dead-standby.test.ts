@@ -8,7 +8,7 @@ it.each([1, 4])('a controller that stops does not hand over to the dead voter %i
   await world.time.complete(client.admin.transferController(5), 10_000);
   await world.time.advance(3_000);
   cluster.node(dead)?.kill();
-  await world.time.advance(3_000);
+  await world.time.advance(200);
   const transfers = (): number => world.reached.get('quorum-campaign transfer') ?? 0;
   const before = transfers();
   cluster.node(5)?.restart();

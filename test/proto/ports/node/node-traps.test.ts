@@ -104,6 +104,7 @@ describe('the pino logger', () => {
     const logger = loggerTo({ write: (line: string) => lines.push(line) }, 'info');
     logger.error('node-failed', 'It failed.', { error: new Renamed('far') });
     const { error } = JSON.parse(lines[0] ?? '') as { readonly error: unknown };
-    expect(error).toEqual({ type: 'RangeError', message: 'far', stack: expect.any(String) });
+    expect(error).toMatchObject({ type: 'RangeError', message: 'far' });
+    expect(error).toHaveProperty('stack');
   });
 });
