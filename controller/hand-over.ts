@@ -6,17 +6,13 @@ import type { Quorum } from './raft/driver.ts';
 /** Between two looks at a hand-over that an operator has asked for. */
 const lookMs = 20;
 
-/** To the voter that has most of the log, and of those was heard last; the quorum bounds how long this takes. */
+/** To the voter that has most of the log; the quorum bounds how long this takes. */
 export async function handOver(quorum: Quorum, clock: Clock): Promise<void> {
   for (;;) {
-    const { role, leader, voters, progress, heardAt } = quorum.status;
+    const { role, leader, voters, progress } = quorum.status;
     if (role !== 'leader') return;
     const others = voters.filter(({ nodeId }) => nodeId !== leader);
-    const [best] = others.sort(
-      (a, b) =>
-        (progress.get(b.id) ?? 0) - (progress.get(a.id) ?? 0) ||
-        (heardAt.get(b.id) ?? 0) - (heardAt.get(a.id) ?? 0),
-    );
+    const [best] = others.sort((a, b) => (progress.get(b.id) ?? 0) - (progress.get(a.id) ?? 0));
     if (best === undefined) return;
     try {
       return await quorum.transferTo(best.nodeId);
