@@ -108,7 +108,7 @@ export class ConsumerParts {
   async commitFinished(some: Iterable<OwnedPartition> = this.holder.owned()): Promise<void> {
     await Promise.all(
       Array.from(some, async (owned) => {
-        const { handled } = owned;
+        const { handled } = owned.tracker;
         if (handled !== undefined) await this.committer.commit(owned, handled);
       }),
     );

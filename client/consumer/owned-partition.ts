@@ -1,6 +1,6 @@
 /** One partition that this member holds: where it is read, what was handled, what is committed. */
 import { partitionNumber } from '../../proto/model/ids.ts';
-import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
+import type { Offset } from '../../proto/model/offset.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { partitionKeyOf } from '../metadata/partition-names.ts';
 import { cursorAt, type PartitionCursor } from '../reader/partition-cursor.ts';
@@ -37,8 +37,6 @@ export class OwnedPartition {
   /** Another one after each seek: a commit of an earlier course says nothing of what this one has committed. */
   course = Symbol('course');
   #hasMoved = false;
-  /** Where the user has said to go on. */
-  #sought: HandledUpTo | undefined;
   isPaused = false;
   /** When it went on after a pause: what had waited until then is not slow. */
   resumedMs = Number.NEGATIVE_INFINITY;
@@ -66,11 +64,6 @@ export class OwnedPartition {
     return { topic: this.topic.name, partition: this.partition };
   }
 
-  /** What may be committed. Behind a seek that is its place, once all that was under way before it is over. */
-  get handled(): HandledUpTo | undefined {
-    return this.tracker.handled ?? (this.#before.size === 0 ? this.#sought : undefined);
-  }
-
   /** True of an end within what was handed out in this course, also if that is to be handed out again. */
   hasReached(end: Offset): boolean {
     return end >= this.from && end <= Math.max(this.next.offset, this.#reachedBefore);
@@ -96,9 +89,15 @@ export class OwnedPartition {
     return cursor;
   }
 
+  /**
+   * What was handled below the place and not committed yet still is. The place itself is not: a broker may refuse it,
+   * and records below it may have waited for a handler.
+   */
   seek(offset: Offset): void {
+    const { handled } = this.tracker;
+    const isOwed = handled !== undefined && handled.offset > (this.committed ?? -1);
     this.moveTo({ offset, epoch: undefined });
-    this.#sought = { offset, leaderEpoch: leaderEpoch(0) };
+    if (isOwed && handled.offset <= offset) this.tracker = OffsetTracker.behind(handled);
   }
 
   /** Goes on elsewhere: what is under way is forgotten, and commits begin anew. */
@@ -107,7 +106,6 @@ export class OwnedPartition {
     this.epochs = new ReadEpochs();
     this.course = Symbol('course');
     this.#hasMoved = true;
-    this.#sought = undefined;
     this.from = start.offset;
     this.#reachedBefore = start.offset;
     this.#skippedTo = start.offset;

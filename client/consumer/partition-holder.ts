@@ -228,7 +228,7 @@ export class PartitionHolder {
 
   /** A refusal says that the partition is somebody else's already: then it is theirs to commit. */
   async #commitLast(owned: OwnedPartition): Promise<void> {
-    const { handled } = owned;
+    const { handled } = owned.tracker;
     const { committer, commitsFinished, onCommitFailed } = this.#options;
     if (handled !== undefined && commitsFinished())
       await committer.commit(owned, handled).catch((caught: unknown) => {

@@ -128,7 +128,7 @@ it('a handler of before a seek back commits nothing of what is to be handled aga
   }
   await cluster.time.advance(1_000);
   expect(handled).toEqual(['0', '1', '2', '3', '4', '1']);
-  expect(cluster.commits).toEqual([1, 2, 3, 4, 1, 2]);
+  expect(cluster.commits).toEqual([1, 2, 3, 4, 2]);
 });
 
 it.each(['record', 'batch', 'record of a batch'])(

@@ -18,39 +18,18 @@ async function memberOfTen() {
   return consumer;
 }
 
-it('commit() commits the place, ahead or back', async () => {
-  const consumer = await memberOfTen();
-  for (const offset of [7, 0]) {
-    consumer.seek({ ...place, offset: BigInt(offset) });
-    await cluster.run(consumer.commit());
-    expect(lastCommitted()).toBe(offset);
-  }
-});
-
-it('a run that has paused before a record does not leave those before it to the next member', async () => {
+it.each([
+  ['to the record at hand leaves the finished ones to nobody else', 3n, 3],
+  ['to a place that is not there commits the finished ones, and not the place', 1_000n, 3],
+  ['back commits nothing that is to be handled again', 1n, undefined],
+])('a seek %s', async (_, to, committed) => {
   const consumer = await memberOfTen();
   void consumer.run(({ offset }) => {
     if (offset < 3n) return;
     consumer.pause();
-    consumer.seek({ ...place, offset });
+    consumer.seek({ ...place, offset: to });
   });
   await cluster.time.advance(10);
   await cluster.run(consumer.close());
-  expect(lastCommitted()).toBe(3);
-});
-
-it('a place behind a handler that is at work is committed once that has ended', async () => {
-  const consumer = await memberOfTen();
-  let end = (): void => undefined;
-  const held = new Promise<void>((resolve) => {
-    end = resolve;
-  });
-  void consumer.run(() => held);
-  await cluster.time.advance(1_000);
-  consumer.seek({ ...place, offset: 10n });
-  await cluster.time.advance(10_000);
-  expect(lastCommitted()).toBeUndefined();
-  end();
-  await cluster.time.advance(10_000);
-  expect(lastCommitted()).toBe(10);
+  expect(lastCommitted()).toBe(committed);
 });
