@@ -18,7 +18,7 @@ interface Bearer {
   readonly candidate: Candidate;
   readonly topicIds: ReadonlySet<string>;
   /** By topic; none without partitions. */
-  readonly given: Map<string, Set<PartitionKey>>;
+  given: Map<string, Set<PartitionKey>>;
   load: number;
 }
 
@@ -89,6 +89,9 @@ function leastLoaded(bearers: readonly Bearer[], topicId: string): Bearer | unde
 }
 
 function balance(bearers: readonly Bearer[]): void {
+  // Large topics first: small ones, which nobody can share, would use up the moves.
+  for (const one of bearers)
+    one.given = new Map([...one.given].sort(([, a], [, b]) => b.size - a.size));
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false;
     // Who finds nothing waits until nobody does: else each move would cost the square of the members.

@@ -69,6 +69,18 @@ describe('the uniform assignor', () => {
     }
   });
 
+  it('shares a large topic also where it comes behind many of one partition', () => {
+    const small = Array.from('abcdefghijklmnopqrst', (name) => topic(name, 1));
+    const topics = [...small, topic('z', 12)];
+    const all = assign('uniform', members(1, topics));
+    const both = members(2, topics).map((one) => ({
+      ...one,
+      target: all.get(one.member) ?? one.target,
+    }));
+    const taken = [...(assign('uniform', both).get('m1') ?? [])];
+    expect(taken.filter((key) => placeOf(key).topicId === topicNumber('z'))).toHaveLength(6);
+  });
+
   it('moves no more than it must when a member comes or goes', () => {
     fc.assert(
       fc.property(fc.integer({ min: 2, max: 8 }), fc.integer({ min: 1, max: 40 }), (count, n) => {
