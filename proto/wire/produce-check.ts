@@ -1,6 +1,6 @@
 /**
  * What a broker asks of a batch before it appends it (rows F14, F15, F16). Records stay unread:
- * their structure is the reader's to check, with an error of its own that harms nobody else.
+ * their structure is the reader's to check, and the error is then the reader's.
  *
  * A producer may not mark a batch as transactional or control, may not claim the broker's timestamp,
  * and sets no bit whose meaning is unknown here. Base offset and leader epoch are overwritten, so

@@ -17,6 +17,8 @@ import { tooLarge } from './too-large.ts';
 
 const xerialMagic = Buffer.from('82534e4150505900', 'hex');
 const xerialHeaderBytes = 16;
+/** Each costs a call, however little it holds. In the Java library's blocks of 32 KiB the largest batch has 2,048. */
+const xerialBlocksMax = 8_192;
 
 type Uncompress = (block: Buffer) => Buffer;
 
@@ -52,6 +54,8 @@ function decompressFramed(
   let total = 0;
   let at = xerialHeaderBytes;
   while (at < bytes.length) {
+    if (blocks.length === xerialBlocksMax)
+      return batchFault('CORRUPT_BATCH', `snappy: more than ${xerialBlocksMax} blocks`);
     if (bytes.length - at < 4) return batchFault('CORRUPT_BATCH', 'snappy: a cut frame');
     const end = at + 4 + bytes.readUInt32BE(at);
     if (end > bytes.length) return batchFault('CORRUPT_BATCH', 'snappy: a cut block');
