@@ -139,7 +139,11 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
       facts: { to, highWatermark: state.highWatermark },
     });
   }
-  if (to <= state.logStartOffset) return state.logStartOffset;
+  if (to <= state.logStartOffset) {
+    if (life.loadedSegments !== undefined && !life.isAbandoned)
+      await removeDropped(life, life.loadedSegments);
+    return state.logStartOffset;
+  }
   await checkpointBelow(life, to);
   const { written } = writer;
   if (to > written) {

@@ -5,7 +5,7 @@ import { judgeTail, type TailVerdict } from './core/tail-verdict.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogPlace, LogRecord } from './log-record.ts';
 import type { SegmentFile } from './segment-files.ts';
-import { unreadableReason } from './segment-scan.ts';
+import { unreadable, unreadableReason } from './segment-scan.ts';
 
 /** The end as the scan found it. */
 export interface FoundEnd {
@@ -54,7 +54,7 @@ export async function judgeEnd(
     else fileBytes += file.bytes;
     const from = isLast ? found.end.position : 0;
     if (goodBatchBehind || !context.rules.tellsDamage) continue;
-    goodBatchBehind = await hasGoodBatch(context, file, { from, above: found.end.offset });
+    goodBatchBehind = await mayHaveGoodBatch(context, file, { from, above: found.end.offset });
   }
   const isWhole = fileBytes === found.end.position;
   return judgeTail({ isWhole, goodBatchBehind });
@@ -66,8 +66,9 @@ function isShortOf(end: LogPlace, stored: RecoveryInput['storedTo']): boolean {
   return end.segmentBase < stored.segmentBase || end.position < stored.position;
 }
 
-async function hasGoodBatch(
-  context: LogContext,
+/** True also where a place cannot be read. */
+export async function mayHaveGoodBatch(
+  context: Pick<LogContext, 'handles'>,
   file: SegmentFile,
   search: { readonly from: number; readonly above: number },
 ): Promise<boolean> {
@@ -76,6 +77,9 @@ async function hasGoodBatch(
   try {
     const range = { from: search.from, to: file.bytes, offsetAbove: search.above };
     return (await findGoodBatch(lease.handle, range)) !== undefined;
+  } catch (caught) {
+    unreadable(caught);
+    return true;
   } finally {
     lease.release();
   }

@@ -94,6 +94,7 @@ export const logDumpVerb: Verb = {
         from: offsetOf('from', input.option('from') ?? '0'),
         to: to === undefined ? Number.MAX_SAFE_INTEGER : offsetOf('to', to),
         what: input.has('records') ? ('records' as const) : ('batches' as const),
+        whenRead: () => input.output.write(''),
       };
       if (request.from > request.to)
         throw new UsageError(`--from ${request.from} is behind --to ${request.to}`);

@@ -5,7 +5,7 @@ import { openBatch } from '../../../proto/wire/open-batch.ts';
 import type { RecordCursor } from '../../../proto/wire/record-cursor.ts';
 import { type LogKey, logName } from '../log-key.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
-import { type ScannedBatch, scanFile } from '../segment-scan.ts';
+import { type ScanEnd, type ScannedBatch, scanFile } from '../segment-scan.ts';
 import type { StoppedDirectory } from './stopped-directory.ts';
 
 /** Which part of which log. Offsets are half-open. */
@@ -14,7 +14,11 @@ export interface DumpRequest {
   readonly from: number;
   readonly to: number;
   readonly what: 'batches' | 'records';
+  /** Awaited after each portion: without that the lines would pile up before a slow reader. */
+  readonly whenRead?: () => Promise<void>;
 }
+
+const portionBytes = 1024 * 1024;
 
 /** One line of a dump: plain data, for a table or for JSON. Bytes that are no text are base64. */
 export type DumpLine = Readonly<Record<string, string | number | boolean | null>>;
@@ -49,20 +53,20 @@ async function dumpSegment(
   },
 ): Promise<void> {
   const { request, file, onLine } = dump;
-  const context = { nextOffset: undefined, epoch: -1, checkCrc: true, endsUnreadable: true };
-  const end = await scanFile(
-    directory.handles,
-    file.path,
-    { from: 0, to: file.bytes, ...context },
-    (batch) => {
-      const { header } = batch;
+  let end: ScanEnd | undefined;
+  do {
+    const { position: from = 0, nextOffset, epoch = -1 } = end ?? {};
+    const range = { from, to: file.bytes, nextOffset, epoch, checkCrc: true, endsUnreadable: true };
+    end = await scanFile(directory.handles, file.path, range, (batch) => {
+      const { header, position } = batch;
       if (header.baseOffset >= request.to) return 'stop';
       if (header.lastOffset < request.from) return 'go-on';
       if (request.what === 'batches') onLine(batchLine(file, batch));
       else for (const line of recordLines(batch, request)) onLine(line);
-      return 'go-on';
-    },
-  );
+      return position + header.byteLength - from < portionBytes ? 'go-on' : 'stop';
+    });
+    await request.whenRead?.();
+  } while (end.kind === 'stopped' && (end.nextOffset ?? 0) < request.to);
   if (end.kind !== 'bad') return;
   onLine({ file: file.path, position: end.position, bad: end.reason ?? 'bad bytes' });
 }

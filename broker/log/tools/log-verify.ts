@@ -7,6 +7,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../core/epoch-history.ts';
 import { type LogKey, logName } from '../log-key.ts';
 import type { LogRecord } from '../log-record.ts';
+import { mayHaveGoodBatch } from '../recovery-verdict.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
 import { type ScanEnd, scanFile } from '../segment-scan.ts';
 import { type StoppedDirectory, strayLogs } from './stopped-directory.ts';
@@ -76,6 +77,8 @@ async function verifyLog(
   if (record === undefined) return fault('no record knows it: the next start leaves it aside');
   if (record === 'damaged') return fault('its record is unreadable');
   if (record.damage !== undefined) fault(`damaged at offset ${record.damage.at}, not yet refilled`);
+  if (log.isActive && directory.redo?.isDamaged === true)
+    fault('the journal is damaged: what it had stored of this log may be missing');
 
   const files = await listSegmentFiles(directory.fs, `${directory.path}/logs/${name}`);
   const [first] = files;
@@ -96,7 +99,9 @@ async function verifyLog(
     if (end.kind !== 'bad') continue;
     const isAbove = file.baseOffset === stored.segmentBase && end.position >= stored.position;
     const isTail = at === files.length - 1 && (isAbove || file.baseOffset > stored.segmentBase);
-    if (isTail) sheet.torn.push(name);
+    const behind = { from: end.position, above: next };
+    if (isTail && !(log.isActive && (await mayHaveGoodBatch(directory, file, behind))))
+      sheet.torn.push(name);
     else fault(end.reason ?? 'bad bytes', file.path, end.position);
   }
   const point = record.recoveryPoint.offset;
@@ -145,6 +150,7 @@ async function verifySegment(directory: StoppedDirectory, check: SegmentCheck): 
     return 'go-on';
   });
   for (const position of indexed.keys()) {
+    if (end.kind === 'bad' && position >= end.position) continue;
     check.fault('the index points where no batch begins', file.path, position);
   }
   return end;

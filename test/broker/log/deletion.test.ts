@@ -187,15 +187,18 @@ async function withEightSegments(): Promise<LogWorld> {
   return world;
 }
 
-test('files that could not be removed go with the next ones: a gap would be taken for damage', async () => {
-  const world = await withEightSegments();
-  const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
-  await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('ENOSPC');
-  fault.remove();
-  await world.run(world.log().deleteRecords(offset(6)));
-  expect(await world.run(world.files())).toHaveLength(2);
-  expect(world.fatal).toBeUndefined();
-});
+test.each([3, 6])(
+  'files that could not be removed go with a later deletion up to %i',
+  async (to) => {
+    const world = await withEightSegments();
+    const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
+    await expect(world.run(world.log().deleteRecords(offset(3)))).rejects.toThrow('ENOSPC');
+    fault.remove();
+    await world.run(world.log().deleteRecords(offset(to)));
+    expect(await world.run(world.files())).toHaveLength(8 - to);
+    expect(world.fatal).toBeUndefined();
+  },
+);
 
 test('a folder that the disk fails to flush behind a deletion is fatal, as any flush (rule B5.2)', async () => {
   const world = await withEightSegments();

@@ -178,3 +178,17 @@ describe('the tools for a stopped directory', () => {
     expect(await world.run(filesOf(world))).toEqual(before);
   });
 });
+
+test('a dump waits for its reader after each MiB, and goes on where it was', async () => {
+  const world = new LogWorld();
+  await world.start();
+  await world.appendSingly(await world.create(), 5, 600_000);
+  await world.stop();
+  const told: unknown[] = [];
+  const whenRead = () => Promise.resolve().then(() => void told.push('read'));
+  const request = { key: keyOf(0), from: 0, to: 5, what: 'batches', whenRead } as const;
+  await look(world, (directory) =>
+    dumpLog(directory, request, (line) => told.push(line['baseOffset'])),
+  );
+  expect(told).toEqual([0, 1, 'read', 2, 3, 'read', 4, 'read']);
+});

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { IoPace } from '../../../broker/log/io-pace.ts';
 import { logName } from '../../../broker/log/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
 import { failWith, onOperation, slowBy } from '../../../proto/ports/memory/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -156,4 +157,16 @@ test('a segment that cannot be read expires like others, by the time of its last
   log.configure({ ...world.config, retentionMs: 1_000 });
   await world.settle(100_000);
   expect(await world.run(log.retain())).toBe(10);
+});
+
+test('one within a batch that is cut short does not keep the node from starting', async () => {
+  const world = new LogWorld();
+  await world.start();
+  await world.appendSingly(await world.create(), 4, 6_000);
+  world.kill();
+  const file = `/data/logs/${logName(keyOf(0))}/${'0'.repeat(20)}.log`;
+  cutFile(world.disk, file, 23_000);
+  loseByte(world, file, 22_900);
+  await world.start();
+  expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 3 }]);
 });

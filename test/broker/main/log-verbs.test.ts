@@ -28,7 +28,10 @@ async function stoppedWithRecords() {
 async function run(verb: Verb, ...words: readonly string[]) {
   let said = '';
   const sink = {
-    write: (text: Uint8Array | string) => (said += text.toString()) !== '',
+    write(text: Uint8Array | string) {
+      said += text.toString();
+      return true;
+    },
     once() {},
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment: {} };
