@@ -4,6 +4,7 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/ports/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { partitionOfKey, StickyPartition } from './core/partitioner.ts';
+import { fittestPartitions } from './fittest-partitions.ts';
 import type { OpenBatch } from './open-batch.ts';
 import { type PartitionHost, PartitionProducer } from './partition-producer.ts';
 import type { ProducerRecord } from './record.ts';
@@ -26,6 +27,8 @@ export class WrittenTopic {
   readonly #sticky = new StickyPartition();
   readonly #draw: () => number;
   #view: TopicView;
+  /** Of this view, once a record without a key has asked. */
+  #knownFittest: ReadonlySet<number> | undefined;
 
   constructor(options: WrittenTopicOptions, view: TopicView) {
     this.#options = options;
@@ -39,8 +42,9 @@ export class WrittenTopic {
 
   /** The metadata has changed: the topic may have grown, or have other settings. */
   refresh(view: TopicView): void {
+    if (view !== this.#view) this.#knownFittest = undefined;
     this.#view = view;
-    this.#sticky.keepIf((number) => this.#isLed(number));
+    this.#sticky.keepIf((number) => this.#fittest.has(number));
     // Those that a lost quorum has forgotten: one that is added in their place is another.
     this.#partitions.splice(view.partitions.length);
     for (const partition of this.#partitions) if (partition !== undefined) partition.topic = view;
@@ -56,7 +60,7 @@ export class WrittenTopic {
       chosen = chosenBy(partitioner, record, count);
     if (chosen === undefined) {
       return key === undefined || key === null
-        ? this.#sticky.pick(count, this.#drawLed)
+        ? this.#sticky.pick(count, this.#drawFit)
         : partitionOfKey(key, count);
     }
     if (Number.isInteger(chosen) && chosen >= 0 && chosen < count) return chosen;
@@ -91,20 +95,18 @@ export class WrittenTopic {
       count: this.#view.partitions.length,
       drawn: this.#draw,
       owed: (other) =>
-        this.#isLed(other) ? (this.#partitions[other]?.bytesOwed ?? 0) : Number.POSITIVE_INFINITY,
+        this.#fittest.has(other)
+          ? (this.#partitions[other]?.bytesOwed ?? 0)
+          : Number.POSITIVE_INFINITY,
     });
   }
 
-  #isLed(number: number): boolean {
-    return this.#view.partitions[number]?.leader !== undefined;
+  get #fittest(): ReadonlySet<number> {
+    this.#knownFittest ??= fittestPartitions(this.#view);
+    return this.#knownFittest;
   }
 
-  /** Any, where none has a leader. */
-  readonly #drawLed = (): number => {
-    const led = [...this.#view.partitions.keys()].filter((number) => this.#isLed(number));
-    const drawn = this.#draw();
-    return led[drawn % led.length] ?? drawn;
-  };
+  readonly #drawFit = (): number => [...this.#fittest][this.#draw() % this.#fittest.size] ?? 0;
 
   #add(number: number): PartitionProducer {
     const { host, onAdded } = this.#options;

@@ -80,7 +80,7 @@ export class StickyPartition {
 
   /** Another one is drawn for the next record, unless the partition in use is still of use. */
   keepIf(isOfUse: (partition: number) => boolean): void {
-    if (!isOfUse(this.#current)) this.#current = -1;
+    if (this.#current >= 0 && !isOfUse(this.#current)) this.#current = -1;
   }
 
   /** True if records without a key go to that partition at present. */
