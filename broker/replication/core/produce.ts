@@ -100,9 +100,11 @@ function levelUnreachable(
 ): ErrorCode | undefined {
   if (lacksLease(state, acks)) return 'LEASE_LOST';
   if (mayBeReplaced(leader) && isWeak(state, acks)) return 'LEADER_NOT_AVAILABLE';
-  if (acks === 'semi-sync' && state.metadata?.settings.semiSyncReplicas === 0) {
-    return 'SEMI_SYNC_OFF';
-  }
+  const k = state.metadata?.settings.semiSyncReplicas;
+  if (acks === 'semi-sync' && k === 0) return 'SEMI_SYNC_OFF';
+  // It has had its time. Waiting again, it would hold up the other partitions of its producer again.
+  if (acks === 'semi-sync' && !isWeak(state, acks) && leader.committed.isr.length < (k ?? 0))
+    return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
   if (acks === 'all' && isBelowMinimum(state, leader)) return 'NOT_ENOUGH_REPLICAS_AFTER_APPEND';
   return undefined;
 }
