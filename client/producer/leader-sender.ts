@@ -21,13 +21,14 @@ import type { RpcChannel } from '../../proto/ports/rpc.ts';
 import type { CompressionCodec } from '../../proto/wire/compression/codec.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
-import { errorOfFailure } from '../connection/failure.ts';
 import { isWindowFull, mayLeave } from './core/leaving.ts';
 import { Gathering } from './gathering.ts';
+import { LeaderReach } from './leader-reach.ts';
 import { isRefusal, lostWith } from './lost-stream.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
 import { writeOf } from './partition-write.ts';
 import { ProduceStream } from './produce-stream.ts';
+import { type SentBatch, type SentRequest, tellAnswer } from './sent-request.ts';
 
 export interface LeaderSenderOptions {
   readonly address: string;
@@ -53,19 +54,9 @@ export interface LeaderSenderOptions {
 /** The id of requests at level `none`: nobody looks for them when an answer comes. */
 const unanswered = 0;
 
-interface SentBatch {
-  readonly partition: PartitionProducer;
-  readonly batch: WaitedBatch;
-  readonly attempt: number;
-}
-
-interface SentRequest {
-  readonly batches: readonly SentBatch[];
-  readonly bytes: number;
-}
-
 export class LeaderSender {
   readonly address: string;
+  readonly reach: LeaderReach;
   readonly #options: LeaderSenderOptions;
   readonly #ready = new Set<PartitionProducer>();
   readonly #requests = new Numbered<SentRequest>();
@@ -79,6 +70,7 @@ export class LeaderSender {
 
   constructor(options: LeaderSenderOptions) {
     this.address = options.address;
+    this.reach = new LeaderReach(options);
     this.#options = options;
     const { clock, channels, silenceMs } = options;
     this.#silence = new BrokerSilence(clock, channels.headers, silenceMs);
@@ -134,6 +126,7 @@ export class LeaderSender {
   }
 
   close(): void {
+    this.reach.close();
     this.#gathering.end();
     this.#open?.cancel();
     this.#open = undefined;
@@ -252,23 +245,12 @@ export class LeaderSender {
 
   #onResponse(response: ProduceResponse): void {
     this.#silence.heard();
+    this.reach.heard();
     const request = this.#requests.take(response.requestId);
     if (request === undefined) return this.#options.unawaited(response);
     this.#bytesInFlight -= request.bytes;
     this.#batchesInFlight -= request.batches.length;
-    request.batches.forEach(({ partition, batch, attempt }, index) => {
-      const outcome = response.partitions[index]?.outcome;
-      if (outcome?.kind === 'receipt') {
-        partition.written(batch, attempt, outcome.value);
-        return;
-      }
-      const error =
-        outcome === undefined
-          ? new HighwaterError('INTERNAL', 'the answer does not name this partition')
-          : errorOfFailure(outcome.value);
-      partition.refused(batch, attempt, error);
-      if (error.retriable) this.#options.suspect();
-    });
+    tellAnswer(request, response, this.#options.suspect);
     this.pump();
     if (this.#requests.size === 0) this.#options.idle();
   }
@@ -284,7 +266,10 @@ export class LeaderSender {
     this.#open = undefined;
     this.#hasRoom = true;
     // After an orderly end or a refusal other producers may still be owed answers on the same channel.
-    if (reason !== undefined && !isRefusal(reason)) this.#options.channels.drop(channel);
+    if (reason !== undefined && !isRefusal(reason)) {
+      this.#options.channels.drop(channel);
+      this.reach.lost();
+    }
     this.#options.suspect();
     const error = lostWith(reason, this.address);
     const requests = this.#requests.values();

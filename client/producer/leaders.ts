@@ -62,6 +62,12 @@ export class Leaders {
     for (const partition of this.#partitions) this.#assign(partition);
   }
 
+  /** False if the last connection to the broker was lost, and it has not answered since. */
+  reaches(leader: NodeId): boolean {
+    const broker = this.#options.metadata.view.brokers.get(leader);
+    return broker === undefined || (this.#senders.get(addressOf(broker))?.reach.check() ?? true);
+  }
+
   /** A refusal may name who is about to lead: the connection to it is made while the lead moves. */
   expectSuccessor({ facts }: HighwaterError): void {
     const broker = this.#options.metadata.view.brokers.get(Number(facts['successor']) as NodeId);

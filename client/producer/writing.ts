@@ -89,6 +89,7 @@ export function createWriting(
     host,
     random: machine.random,
     partitioner: options.partitioner,
+    reaches: (leader) => leaders.reaches(leader),
     onAdded: (partition) => leaders.add(partition),
   });
   const buffer: RecordBuffer = new RecordBuffer(

@@ -1,6 +1,6 @@
 /** One topic as a producer writes it: which of its partitions a record goes to, and the batch that is open there. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { partitionNumber } from '../../proto/model/ids.ts';
+import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/ports/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { partitionOfKey, StickyPartition } from './core/partitioner.ts';
@@ -16,6 +16,7 @@ export interface WrittenTopicOptions {
   readonly host: PartitionHost;
   readonly random: Random;
   readonly partitioner: Partitioner | undefined;
+  readonly reaches: (leader: NodeId) => boolean;
   readonly onAdded: (partition: PartitionProducer) => void;
 }
 
@@ -91,19 +92,27 @@ export class WrittenTopic {
 
   /** A batch of the partition was closed: records without a key may go elsewhere. */
   batchClosed(number: number): void {
+    if (!this.#sticky.is(number)) return;
+    // Where nobody is reached, the records are spread as ever: any of the leaders may be the last to come back.
+    const unreached = this.#isReached(number) ? Number.POSITIVE_INFINITY : Number.MAX_VALUE;
     this.#sticky.moveOn(number, {
       count: this.#view.partitions.length,
       drawn: this.#draw,
-      owed: (other) =>
-        this.#fittest.has(other)
-          ? (this.#partitions[other]?.bytesOwed ?? 0)
-          : Number.POSITIVE_INFINITY,
+      owed: (other) => {
+        if (!this.#fittest.has(other)) return Number.POSITIVE_INFINITY;
+        return this.#isReached(other) ? (this.#partitions[other]?.bytesOwed ?? 0) : unreached;
+      },
     });
   }
 
   get #fittest(): ReadonlySet<number> {
     this.#knownFittest ??= fittestPartitions(this.#view);
     return this.#knownFittest;
+  }
+
+  #isReached(number: number): boolean {
+    const leader = this.#view.partitions[number]?.leader;
+    return leader === undefined || this.#options.reaches(leader);
   }
 
   readonly #drawFit = (): number => [...this.#fittest][this.#draw() % this.#fittest.size] ?? 0;

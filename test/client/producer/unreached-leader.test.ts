@@ -1,0 +1,62 @@
+/** Records without a key, and leaders that the metadata names and this client does not reach. */
+import { afterEach, expect, it } from 'vitest';
+import { FakeCluster } from '../support/fake-cluster.ts';
+
+let cluster: FakeCluster;
+afterEach(() => cluster.close());
+
+/** Brokers 1, 2 and 3 lead the partitions in turns. */
+async function writing(partitions: number) {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders', partitions);
+  const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 10_000 });
+  /** One after the other, for a quarter of a minute. */
+  const sendMany = async () => {
+    const leaders = new Set<number>();
+    let failed = 0;
+    for (let count = 0; count < 60; count++) {
+      await cluster.run(producer.send({ topic: 'orders' }), 11_000).then(
+        ({ partition }) => leaders.add((partition % 3) + 1),
+        () => failed++,
+      );
+      await cluster.time.advance(250);
+    }
+    return { leaders, failed };
+  };
+  await sendMany();
+  return { producer, sendMany };
+}
+
+const faults = {
+  'is silent': { begin: () => cluster.hang(2), end: () => cluster.goOn(2) },
+  refuses: { begin: () => cluster.network.crash('b2', true), end: () => cluster.start(2) },
+};
+
+it.each([
+  ['is silent', 2, [1]],
+  ['is silent', 30, [1, 3]],
+  ['refuses', 2, [1]],
+  ['refuses', 30, [1, 3]],
+] as const)(
+  'one that %s is passed over until it is back, of %i partitions',
+  async (fault, count, others) => {
+    const { sendMany } = await writing(count);
+    faults[fault].begin();
+    expect((await sendMany()).failed).toBeLessThanOrEqual(1);
+    expect(await sendMany()).toEqual({ leaders: new Set(others), failed: 0 });
+    faults[fault].end();
+    expect(await sendMany()).toEqual({ leaders: new Set([...others, 2]), failed: 0 });
+  },
+);
+
+it('where none is reached, the records wait for all of them', async () => {
+  const { producer } = await writing(3);
+  for (const id of [1, 2, 3]) cluster.network.crash(`b${id}`, true);
+  await cluster.time.advance(100);
+  const value = Buffer.alloc(600_000);
+  const sends = Array.from({ length: 20 }, () => producer.send({ topic: 'orders', value }));
+  await cluster.time.advance(100);
+  for (const id of [1, 2, 3]) cluster.start(id);
+  const receipts = await cluster.run(Promise.all(sends), 9_000);
+  expect(new Set(receipts.map(({ partition }) => partition))).toEqual(new Set([0, 1, 2]));
+});
