@@ -17,6 +17,7 @@ export async function deleteInTurn(life: LogLifecycle, to: Offset): Promise<Offs
   const { state } = life;
   // It may be refused, and nobody else with it.
   if (to > state.highWatermark) return life.operation(() => deleteBelow(life, to));
+  // Its records were deleted before, whatever becomes of those that others ask for, or of files that are left.
   const onlyWaits = to <= state.logStartOffset;
   life.waitingDeletion ??= enqueue(life, to);
   const deletion = life.waitingDeletion;

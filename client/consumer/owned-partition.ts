@@ -90,8 +90,8 @@ export class OwnedPartition {
   }
 
   /**
-   * What was handled below the place and not committed yet still is. The place itself is not: a broker may refuse it,
-   * and records below it may have waited for a handler.
+   * The next commit still covers what was handled below the place. It does not name the place itself: a broker may
+   * refuse that, and records below it may have waited for a handler.
    */
   seek(offset: Offset): void {
     const { handled } = this.tracker;

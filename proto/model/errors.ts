@@ -65,7 +65,7 @@ export const errorTable = {
   ),
   NOT_ENOUGH_REPLICAS_AFTER_APPEND: unsure(
     'ABORTED',
-    'The in-sync set fell below the minimum after the append.',
+    'The batch is appended, and too few replicas are in sync for its acks.',
   ),
   ACK_TIMEOUT: unsure('DEADLINE_EXCEEDED', 'The acknowledgement did not come in time.'),
   SEMI_SYNC_TIMEOUT: unsure(
