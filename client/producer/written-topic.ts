@@ -92,11 +92,12 @@ export class WrittenTopic {
 
   /** A batch of the partition was closed: records without a key may go elsewhere. */
   batchClosed(number: number): void {
-    if (!this.#sticky.is(number)) return;
+    const count = this.#view.partitions.length;
+    if (count === 1 || !this.#sticky.is(number)) return;
     // Where nobody is reached, the records are spread as ever: any of the leaders may be the last to come back.
     const unreached = this.#isReached(number) ? Number.POSITIVE_INFINITY : Number.MAX_VALUE;
     this.#sticky.moveOn(number, {
-      count: this.#view.partitions.length,
+      count,
       drawn: this.#draw,
       owed: (other) => {
         if (!this.#fittest.has(other)) return Number.POSITIVE_INFINITY;
