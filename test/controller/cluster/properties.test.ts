@@ -80,7 +80,8 @@ describe('any history of requests, possible or not', () => {
           }
         }
       }),
-      { numRuns: 250 },
+      // One history in fifty has an unclean election: with 250 of them, one run in 150 would have none.
+      { numRuns: 1_000 },
     );
     // A run that never gets anywhere shows nothing.
     const expected = [
