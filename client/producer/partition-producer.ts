@@ -28,6 +28,8 @@ export interface PartitionHost {
   readonly random: Random;
   readonly session: Session;
   readonly isIdempotent: boolean;
+  /** So long beyond its deadline a batch waits for the answer to a retry. */
+  readonly graceMs: number;
   readonly storedLevel: BatchReceipt['storedLevel'];
   /** Memory was taken (positive) or given back. */
   bytesChanged(difference: number): void;
@@ -184,7 +186,9 @@ export class PartitionProducer {
     if (this.queue.batches().includes(batch)) this.#host.retried(this, error);
     if (this.queue.isEmpty) return;
     this.#timer?.cancel();
-    this.#timer = clock.after(Math.max(0, this.queue.notBeforeMs - clock.now()), () => this.wake());
+    const leftMs = Math.max(0, this.queue.notBeforeMs - clock.now());
+    // What has become late in the pause is not sent again: nobody would wait for the answer.
+    this.#timer = clock.after(leftMs, () => this.expire(clock.now()));
   }
 
   /** Nothing can be sent, and so nobody refuses: what waits is told all the same why it does. */
@@ -195,9 +199,9 @@ export class PartitionProducer {
     if (this.sender === undefined || this.#host.isIdentityLate()) this.#host.retried(this, error);
   }
 
-  /** Fails what is past its deadline. */
+  /** Fails what is past its deadline, and lets the rest go on. */
   expire(nowMs: number): void {
-    this.tell(this.queue.expire(nowMs));
+    this.tell(this.queue.expire(nowMs, this.#host.graceMs));
   }
 
   /** None of the batches that are here is sent any more. */

@@ -67,6 +67,7 @@ export function createWriting(
     random: machine.random,
     session: options.session ?? parts.session,
     isIdempotent: settings.idempotent,
+    graceMs: sweepMsOf(settings),
     storedLevel: (place, wanted, limits) => awaitStoredLevel(parts, place, wanted, limits),
     batchLeft: (partition) => topics.batchLeft(partition),
     memoryFree: (freed) => memory.takeBack(freed),
@@ -78,9 +79,7 @@ export function createWriting(
     },
     retried: ({ topic, partition }, error) => {
       leaders.expectSuccessor(error);
-      if (options.onRetry === undefined) return;
-      // In a turn of its own: it may use the producer.
-      machine.clock.soon(() => void tellRetry({ topic: topic.name, partition, error }));
+      tellRetry?.({ topic: topic.name, partition, error });
     },
     identityWanted: (partition) => identities.provide(partition),
     isIdentityLate: () => identities.waitedMs >= identityMsOf(settings),
@@ -120,13 +119,14 @@ export function createWriting(
  * warning is enough: it is called for each partition.
  */
 function retryTeller(
-  { warn }: ClientMachine,
+  { clock, warn }: ClientMachine,
   { onRetry }: ProducerOptions,
-): (retry: ProducerRetry) => Promise<void> {
+): ((retry: ProducerRetry) => void) | undefined {
+  if (onRetry === undefined) return undefined;
   let isWarned = false;
-  return async (retry) => {
+  const tell = async (retry: ProducerRetry): Promise<void> => {
     try {
-      await onRetry?.(retry);
+      await onRetry(retry);
     } catch (caught) {
       if (isWarned) return;
       isWarned = true;
@@ -135,6 +135,8 @@ function retryTeller(
       warn?.(`onRetry of a producer failed: ${String(caught)}`, { code, detail });
     }
   };
+  // In a turn of its own: it may use the producer.
+  return (retry) => clock.soon(() => void tell(retry));
 }
 
 /** A send at level `none` has resolved before it is refused, and without a role or a token all that follow are lost as well. */

@@ -177,14 +177,17 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     this.#hasNewLeader = this.#inFlight > 0;
   }
 
-  /** Fails what is past its deadline. What is in flight keeps its place until it is answered. */
-  expire(nowMs: number): readonly BatchFailed<Waiters>[] {
+  /**
+   * Fails what is past its deadline. What is in flight keeps its place until it is answered. A retry has `graceMs` more
+   * for its answer: else a batch that is refused each time would be told as maybe written by chance.
+   */
+  expire(nowMs: number, graceMs: number): readonly BatchFailed<Waiters>[] {
     const failed: BatchFailed<Waiters>[] = [];
     let isFirst = true;
     for (const batch of [...this.#batches]) {
       if (batch.state === 'over') continue;
       // What has waited for room may have less time left than what it waited behind.
-      if (batch.plan.deadlineMs > nowMs) {
+      if (batch.plan.deadlineMs + (batch.awaitsDecidingAnswer ? graceMs : 0) > nowMs) {
         isFirst = false;
         continue;
       }

@@ -84,6 +84,11 @@ export class QueuedBatch<Waiters> {
     return !this.mayBeWritten && !this.plan.isExclusive && this.recordCount > 1;
   }
 
+  /** It was refused or held up, and whether it is written depends on nothing but the answer that is under way. */
+  get awaitsDecidingAnswer(): boolean {
+    return this.state === 'in-flight' && this.failure !== undefined && !this.mayBeWritten;
+  }
+
   get recordCount(): number {
     return this.#builder?.recordCount ?? this.#recordCount;
   }

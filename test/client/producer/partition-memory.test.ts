@@ -31,6 +31,7 @@ function writeWith(
       random: new SeededRandom(1),
       session: new Session(),
       isIdempotent: false,
+      graceMs: 0,
       storedLevel: () => Promise.reject(new Error('nobody asks')),
       bytesChanged() {},
       memoryFree: (one) => freed.push(one),

@@ -47,7 +47,7 @@ function act(world: QueueWorld, random: SeededRandom, loses: boolean): void {
     world.handle(new HighwaterError(code, code));
   } else if (drawn < 30) world.disconnect(random.below(2) === 0);
   else if (drawn < 31) world.straggle();
-  else if (drawn < 32) world.expire(15);
+  else if (drawn < 32) world.expire(15, 15);
   else if (drawn < 33 && loses) world.log.lose(1 + random.below(4));
 }
 

@@ -178,9 +178,9 @@ export class QueueWorld {
     if (late !== undefined) this.#take(late);
   }
 
-  expire(ms: number): void {
+  expire(ms: number, graceMs = 0): void {
     this.nowMs += ms;
-    this.#fail(this.queue.expire(this.nowMs));
+    this.#fail(this.queue.expire(this.nowMs, graceMs));
   }
 
   /** Nothing fails any more: everything left gets its outcome. */
