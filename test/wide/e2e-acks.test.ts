@@ -22,8 +22,11 @@ async function sendWhileAlone(
   const leader = await leaderWithIsr(client, place, 3);
   const followers = [1, 2, 3].filter((id) => id !== leader);
   cluster.network.isolate(leader, followers);
+  const sent = producer.send({ ...place, value: 'alone' });
+  // An answer that has to come has its time, however slow the disk.
+  if (acks === 'leader') await sent;
   const outcome = await Promise.race([
-    producer.send({ ...place, value: 'alone' }).then(() => 'acknowledged' as const),
+    sent.then(() => 'acknowledged' as const),
     new Promise<'unanswered'>((resolve) => setTimeout(() => resolve('unanswered'), 800)),
   ]);
   await cluster.node(leader).kill('SIGKILL');

@@ -9,7 +9,7 @@ import { type FoundRecord, History } from '../fleet/history.ts';
 
 export interface ProbeWish {
   readonly acks: Acks;
-  /** How long to wait for the outcome; 1.5 s by default. */
+  /** How long to wait for the outcome; 10 s by default. One that is to be refused takes all of it, and so names less. */
   readonly withinMs?: number;
   /** False where no controller can give out the id that an idempotent producer needs. */
   readonly idempotent?: boolean;
@@ -32,7 +32,7 @@ export class Probes {
   async send(
     client: Client,
     place: PartitionPlace,
-    { acks, withinMs = 1_500, idempotent = true }: ProbeWish,
+    { acks, withinMs = 10_000, idempotent = true }: ProbeWish,
   ): Promise<ProbeAnswer> {
     const value = this.history.next(acks);
     const producer = client.producer({

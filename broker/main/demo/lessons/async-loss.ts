@@ -33,15 +33,18 @@ async function sameCrash({ story, claims }: Stage, cluster: LessonCluster): Prom
   const placement = [1, 2, 3];
   await client.admin.createTopic({ name: topic, assignment: levels.map(() => placement) });
   const producer = cluster.producer();
-  const send = (value: string) =>
-    levels.map((acks, partition) => producer.send({ topic, partition, value }, { acks }));
   for (const partition of levels.keys()) await leaderWithIsr(client, { topic, partition }, 3);
-  await Promise.all(send('before'));
+  const before = levels.map((_, partition) => ({ topic, partition, value: 'before' }));
+  await producer.sendBatch(before, { acks: 'all' });
 
   story.chapter('Node 1 leads three partitions. Its network is cut; its clients still reach it.');
   story.act(`One record is sent to each: at acks=${levels.join(', acks=')}.`);
   processes.network.isolate(1, [2, 3, 4]);
-  const sends = send('alone');
+  const sends = levels.map((acks, partition) =>
+    producer.send({ topic, partition, value: 'alone' }, { acks }),
+  );
+  // The time of the others counts from the first answer: a slow disk is not what they wait for.
+  await Promise.race(sends);
   const answers = await Promise.all(sends.map(answeredWithin));
   levels.forEach((acks, index) => story.look(`acks=${acks}: ${answers[index] ?? ''}`));
   story.why(

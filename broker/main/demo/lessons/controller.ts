@@ -34,7 +34,7 @@ export const controllerLesson: Lesson = {
       'Brokers 1 to 3, controllers 4 to 6, a producer that sends 0.8 MB/s at acks=all.',
     );
     await writer.acknowledges(100);
-    await probes.send(client, place, { acks: 'all', withinMs: 5_000 });
+    await probes.send(client, place, { acks: 'all' });
 
     const first = await killActive(stage, cluster, writer);
     await client.admin.createTopic({ name: 'second', replicationFactor: 3 });

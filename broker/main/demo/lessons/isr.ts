@@ -23,7 +23,7 @@ interface Scene {
   readonly writer: SteadyWriter;
   readonly watch: Watch;
   /** One write at acks=all. */
-  readonly atAll: () => Promise<ProbeAnswer>;
+  readonly atAll: (limit?: { readonly withinMs: number }) => Promise<ProbeAnswer>;
 }
 
 export const isrLesson: Lesson = {
@@ -42,7 +42,7 @@ export const isrLesson: Lesson = {
     const writer = new SteadyWriter(client, { topic: place.topic, ...load });
     stage.keep(() => writer.stop());
     const probes = new Probes();
-    const atAll = () => probes.send(client, place, { acks: 'all', withinMs: 1_000 });
+    const atAll: Scene['atAll'] = (limit) => probes.send(client, place, { acks: 'all', ...limit });
     const scene = { stage, cluster, leader, writer, watch, atAll };
 
     story.chapter(
@@ -105,7 +105,7 @@ async function slowSecond(scene: Scene, node: number): Promise<void> {
   await writer.acknowledges(20);
   const belowMs = recording.elapsedMs;
   const { elr } = await partitionInfo(client, place);
-  const refused = await atAll();
+  const refused = await atAll({ withinMs: 1_000 });
   story.act(`A write at acks=all is answered: ${refused.text}.`);
   story.why(
     'A record that fewer than min.insync.replicas have stored could be lost with them, so it is refused before it is appended, and nobody will ever read it. The watermark stands still, and the last follower to leave stays eligible to lead: it has everything below the watermark.',

@@ -10,6 +10,7 @@ import { Probes } from '../probes.ts';
 const timeoutMs = 500;
 const strict = { topic: 'strict', partition: 0 } as const;
 const degradedGauge = 'highwater_partitions_semi_sync_degraded';
+const recovery = 'semi-sync-recovered';
 const acks = 'semi-sync' satisfies Acks;
 
 export const semiSyncDegradeLesson: Lesson = {
@@ -30,12 +31,16 @@ export const semiSyncDegradeLesson: Lesson = {
     });
     await leaderWithIsr(client, strict, 3);
     const [probes, strictProbes] = [new Probes(), new Probes()];
-    const send = () => probes.send(client, place, { acks, withinMs: 5_000 });
+    const send = () => probes.send(client, place, { acks });
+    const sendUntilWhole = () =>
+      until(send, ({ receipt }) => receipt?.isDegraded === false, 'semi-sync without a mark');
     const plot = recording.lines('Time to the answer', 'ms', 'steps');
 
     story.chapter('Two topics of three replicas: orders degrades, strict fails (the default).');
+    // The first write also waits for the controller to name who may answer.
+    await sendUntilWhole();
     const normal = await send();
-    await strictProbes.send(client, strict, { acks, withinMs: 5_000 });
+    await strictProbes.send(client, strict, { acks });
     recording.point(plot, 'orders', normal.tookMs);
     story.act(`acks=semi-sync: stored by nodes ${normal.receipt?.storedBy.join(' and ') ?? ''}.`);
 
@@ -59,16 +64,14 @@ export const semiSyncDegradeLesson: Lesson = {
     story.chapter('The followers are back.');
     processes.network.heal();
     await leaderWithIsr(client, place, 3);
-    const recovered = await until(
-      send,
-      ({ receipt }) => receipt?.isDegraded === false,
-      'semi-sync without a mark',
-    );
+    const recovered = await sendUntilWhole();
     recording.point(plot, 'orders', recovered.tookMs);
     story.act(
       `acks=semi-sync again: stored by nodes ${recovered.receipt?.storedBy.join(' and ') ?? ''}.`,
     );
-    const events = leader.log.join('');
+    // A receipt can overtake the line in the log.
+    const log = () => Promise.resolve(leader.log.join(''));
+    const events = await until(log, (text) => text.includes(recovery), recovery).catch(log);
     const gaugeAfter = await leader.metric(degradedGauge);
     claims.equals('Degraded while all is well', normal.receipt?.isDegraded ?? true, false);
     claims.equals(
@@ -84,7 +87,7 @@ export const semiSyncDegradeLesson: Lesson = {
     claims.atLeast('Stored by, once they are back', recovered.receipt?.storedBy.length ?? 0, 2);
     claims.equals(
       'Events of the leader',
-      [events.includes('semi-sync-degraded'), events.includes('semi-sync-recovered')],
+      [events.includes('semi-sync-degraded'), events.includes(recovery)],
       [true, true],
     );
   },

@@ -48,11 +48,15 @@ export const splitBrainLesson: Lesson = {
       'another leader',
     );
     story.act(`The other side has elected node ${next}. Both sides are written to.`);
-    const served = await right.send(majority, place, { acks: 'all', withinMs: 10_000 });
+    const served = await right.send(majority, place, { acks: 'all' });
     story.act(`Majority side, acks=all: ${served.text}.`);
     const atAll = await waiting;
     story.act(`Cut-off side, acks=all: ${atAll.text}.`);
-    const late = await left.send(minority, place, { acks: 'leader', idempotent: false });
+    const late = await left.send(minority, place, {
+      acks: 'leader',
+      withinMs: 1_500,
+      idempotent: false,
+    });
     story.act(`Cut-off side, acks=leader, once its lease is over: ${late.text}.`);
     story.why(
       'Without a word from a majority of the controllers the lease runs out, and the level that rests on one node alone is refused. At acks=all nothing can be acknowledged there: the in-sync set still names the others, and they have promised to follow no older epoch.',
