@@ -23,6 +23,8 @@ import type { Logger } from '../proto/ports/logger.ts';
 import type { AppliedChange, MetadataMachine, MetadataWatcher } from './metadata-machine.ts';
 
 const snapshotFrameBytes = 256 * 1024;
+/** A broker that starts replays no more: the history can hold a hundred times as many, and most are overwritten. */
+const changesAtStartMax = 1_000;
 
 export class MetadataFeed implements MetadataWatcher {
   readonly #machine: MetadataMachine;
@@ -91,7 +93,7 @@ export class MetadataFeed implements MetadataWatcher {
     if (subscriber.at === undefined || !subscriber.hasCredit || subscriber.at >= image.revision)
       return;
     const missed = this.#history.since(subscriber.at);
-    if (missed === undefined) {
+    if (missed === undefined || (subscriber.at === 0 && missed.length > changesAtStartMax)) {
       subscriber.snapshot = { revision: image.revision, rest: snapshotRecords(image) };
       return sendSnapshot(subscriber, subscriber.snapshot);
     }

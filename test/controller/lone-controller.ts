@@ -8,8 +8,10 @@ import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
 import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
 
 /** Broker 1 is registered, under epoch 1. */
-export function loneController(): { machine: MetadataMachine; ground: DecisionGround } {
-  const machine = new MetadataMachine(silentLogger);
+export function loneController(machine = new MetadataMachine(silentLogger)): {
+  machine: MetadataMachine;
+  ground: DecisionGround;
+} {
   const commit = (data: Uint8Array): number => {
     const index = machine.image.revision + 1;
     machine.apply([{ index: logIndex(index), term: term(1), body: { kind: 'command', data } }]);
