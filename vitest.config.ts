@@ -7,8 +7,9 @@ const alone = [
   'test/proto/rpc/grpc/moved-name.test.ts',
 ];
 
-/** `npm run test:searches`: the longest of those that only compute. They are left out of a newcomer's `npm test`. */
+/** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */
 const searches = [
+  'test/broker/group/group-shard.test.ts',
   'test/broker/group/shard-bounds.test.ts',
   'test/broker/log/compaction/exchange-crash.test.ts',
   'test/broker/log/core/many-producers.test.ts',
@@ -16,11 +17,18 @@ const searches = [
   'test/broker/log/log-walk.test.ts',
   'test/broker/log/long-lived-logs.test.ts',
   'test/broker/log/staying-awake.test.ts',
+  'test/broker/main/dashboard/group-pages.test.ts',
+  'test/broker/replication/many-partitions.test.ts',
+  'test/broker/services/large-group.test.ts',
+  'test/broker/services/metadata-parts.test.ts',
+  'test/broker/services/waiting-writes.test.ts',
   'test/client/admin/core/spread-plan.test.ts',
   'test/controller/cluster/properties.test.ts',
   'test/exhaustive/partition.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/proto/codegen/bad-input.test.ts',
+  'test/proto/wire/compression.test.ts',
+  'test/proto/wire/open-batch.test.ts',
   'test/scenario/raft/walk.test.ts',
   'test/scenario/replication/walk.test.ts',
   'test/sim/cluster/*.test.ts',
