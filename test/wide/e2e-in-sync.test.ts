@@ -42,7 +42,7 @@ test('below the minimum a write at all is refused before it is appended', () =>
   withCluster(
     { settings, topic: { 'replica.lag.time.max.ms': '300', 'min.insync.replicas': '3' } },
     async ({ cluster, client, place }) => {
-      const producer = client.producer();
+      const producer = client.producer({ deliveryTimeoutMs: 1_500 });
       await producer.send({ ...place, value: 'one' });
       const leader = await leaderWithIsr(client, place, 3);
       const { controller } = await client.admin.describeCluster();
@@ -56,14 +56,13 @@ test('below the minimum a write at all is refused before it is appended', () =>
         (log) => /"isr-changed".*"isr":\[\d,\d\]/.test(log),
         'the leader knows that two are in sync',
       );
-      const hasty = client.producer({ deliveryTimeoutMs: 1_500 });
-      await expect(hasty.send({ ...place, value: 'three' })).rejects.toMatchObject({
+      await expect(producer.send({ ...place, value: 'three' })).rejects.toMatchObject({
         outcome: 'not-written',
         facts: { lastCode: 'NOT_ENOUGH_REPLICAS' },
       });
       follower?.resume();
       await leaderWithIsr(client, place, 3);
-      await producer.send({ ...place, value: 'four' });
+      await client.producer().send({ ...place, value: 'four' });
       for (const { id } of cluster.nodes) {
         const texts = (await readReplica(client, place, id)).map(({ value }) => value.toString());
         expect({ id, texts }).toEqual({ id, texts: ['one', 'two', 'four'] });
