@@ -21,7 +21,6 @@ import type { LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import type { Traffic } from '../metrics/traffic.ts';
-import { bookedFor, diskBytesMax } from './disk-reads.ts';
 import { takeFitting } from './failed-parts.ts';
 import { failureFrom } from './failure.ts';
 import { checkFollowed } from './followed-bound.ts';
@@ -29,6 +28,7 @@ import type { HostedPartitions } from './hosted.ts';
 import type { Prover } from './leadership-proof.ts';
 import { openReader, PartitionReader, partBytesMax, unreadPart } from './partition-reader.ts';
 import type { UnsentReads, UnsentShare } from './unsent-reads.ts';
+import { WaitingReads } from './waiting-reads.ts';
 
 export interface FetchStreamOptions {
   readonly partitions: HostedPartitions;
@@ -50,8 +50,6 @@ interface Followed {
   stopWaiting: (() => void) | undefined;
   /** The reader was told that it has everything below the watermark. */
   isToldCaughtUp: boolean;
-  /** Memory for what was read from the disk for it and is not sent yet. */
-  diskBytes: number;
 }
 
 export class FetchStream {
@@ -61,11 +59,12 @@ export class FetchStream {
   readonly #ready = new Set<Followed>();
   /** Their bytes have come from the disk. */
   readonly #fetched = new Set<Followed>();
-  #diskBytes = 0;
+  readonly #waiting: WaitingReads<Followed>;
   /** Of partitions that are not read, or no longer; they leave in messages of their own. */
   readonly #notices: PartitionBatches[] = [];
   #credit = 0;
   #level: ReadLevel = 'session';
+  /** Leaves room for the part that tells of the last batches of a message. */
   #messageBytesMax: number = limits.clientMessageBytesMax;
   #hasRoom = true;
   readonly #unsent: UnsentShare;
@@ -82,6 +81,7 @@ export class FetchStream {
     this.#stream = stream;
     this.#options = options;
     this.#unsent = options.unsent.share();
+    this.#waiting = new WaitingReads(options.unsent.share());
     this.#schedule = oncePerTurn(options, () => this.#pump());
   }
 
@@ -103,8 +103,8 @@ export class FetchStream {
 
   #onRequest(request: FetchStreamRequest): void {
     if (request.level !== 'unspecified') this.#level = request.level;
-    if (request.maxMessageBytes > 0)
-      this.#messageBytesMax = Math.min(request.maxMessageBytes, limits.rpcMessageBytesMax);
+    const taken = Math.min(request.maxMessageBytes, limits.rpcMessageBytesMax);
+    if (taken > 0) this.#messageBytesMax = Math.max(1, taken - partBytesMax);
     this.#credit += request.creditBytes;
     for (const stop of request.stop) this.#stop(`${stop.topicId}/${stop.partition}`);
     for (const start of request.start) this.#start(start);
@@ -145,7 +145,6 @@ export class FetchStream {
       reader,
       stopWaiting: undefined,
       isToldCaughtUp: false,
-      diskBytes: 0,
     };
     this.#followed.set(key, followed);
     this.#ready.add(followed);
@@ -157,7 +156,7 @@ export class FetchStream {
     followed.stopWaiting?.();
     this.#followed.delete(key);
     // What the disk still reads for it fills memory all the same, and counts until it has come.
-    const isReading = followed.diskBytes > 0 && !this.#fetched.has(followed);
+    const isReading = this.#waiting.has(followed) && !this.#fetched.has(followed);
     if (!isReading) this.#takeTurn(followed);
   }
 
@@ -165,21 +164,15 @@ export class FetchStream {
   *#turns(): Generator<Followed> {
     yield* this.#fetched;
     for (const followed of this.#ready) {
-      if (this.#diskBytes >= diskBytesMax) return;
+      if (!this.#waiting.hasRoom) return;
       yield followed;
     }
-  }
-
-  #book(followed: Followed, bytes: number): void {
-    followed.diskBytes = bookedFor(bytes);
-    this.#diskBytes += followed.diskBytes;
   }
 
   #takeTurn(followed: Followed): void {
     this.#ready.delete(followed);
     this.#fetched.delete(followed);
-    this.#diskBytes -= followed.diskBytes;
-    followed.diskBytes = 0;
+    this.#waiting.letGo(followed);
   }
 
   #pump(): void {
@@ -250,12 +243,13 @@ export class FetchStream {
           this.#resumeAfter(followed, step.done);
           break;
         case 'reading':
-          this.#book(followed, step.bytesWanted);
+          this.#waiting.book(followed, step.bytesWanted);
+          void step.done.then((bytes) => this.#waiting.arrived(followed, bytes));
           this.#resumeAfter(followed, step.done);
           break;
         case 'too-large':
           // It begins the next message.
-          this.#book(followed, step.bytes);
+          this.#waiting.book(followed, step.bytes);
           this.#fetched.add(followed);
           return diskBytes;
         case 'failed':
@@ -274,7 +268,7 @@ export class FetchStream {
     });
   }
 
-  #resumeAfter(followed: Followed, done: Promise<void>): void {
+  #resumeAfter(followed: Followed, done: Promise<unknown>): void {
     void done.then(() => {
       if (this.#followed.get(followed.key) === followed) this.#fetched.add(followed);
       else this.#takeTurn(followed);

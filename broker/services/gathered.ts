@@ -24,7 +24,7 @@ type Opened = readonly (PartitionReader | PartitionBatches)[];
 
 interface DiskRead {
   readonly reader: PartitionReader;
-  readonly done: Promise<void>;
+  readonly done: Promise<unknown>;
   readonly booked: number;
 }
 
@@ -151,7 +151,7 @@ export class Gathered {
     return false;
   }
 
-  #book(reader: PartitionReader, done: Promise<void>, bytesWanted: number): void {
+  #book(reader: PartitionReader, done: Promise<unknown>, bytesWanted: number): void {
     const booked = bookedFor(bytesWanted);
     this.#unsent.hold(booked);
     this.#asked += bytesWanted;

@@ -10,6 +10,7 @@ import type {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import { memoryOf } from '../../proto/model/own-copy.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
 import type { LogRead } from '../log/log-reader.ts';
 import {
@@ -40,8 +41,8 @@ export type ReadStep =
   | { readonly kind: 'wait'; readonly isBehind: boolean }
   /** A proof comes from the controllers: ask again once it resolves. */
   | ({ readonly kind: 'proving' } & AskedProof)
-  /** The same for bytes from the disk, which are held until then. A longer batch passes `bytesWanted`. */
-  | { readonly kind: 'reading'; readonly done: Promise<void>; readonly bytesWanted: number }
+  /** The same for bytes from the disk, which are held until then; `done` tells their memory. A longer batch passes `bytesWanted`. */
+  | { readonly kind: 'reading'; readonly done: Promise<number>; readonly bytesWanted: number }
   /** The next batch has more bytes than there is room for; it is kept for the next step. */
   | { readonly kind: 'too-large'; readonly bytes: number }
   | { readonly kind: 'failed'; readonly part: PartitionBatches };
@@ -242,12 +243,10 @@ export class PartitionReader {
     return end !== undefined && end < upTo ? end : upTo;
   }
 
-  async #awaitDisk(reading: Promise<LogRead>): Promise<void> {
-    try {
-      this.#fetched = { read: await reading };
-    } catch (error) {
-      this.#fetched = { error: HighwaterError.from(error) };
-    }
+  async #awaitDisk(reading: Promise<LogRead>): Promise<number> {
+    const read = await reading.catch((error: unknown) => HighwaterError.from(error));
+    this.#fetched = read instanceof HighwaterError ? { error: read } : { read };
+    return read instanceof HighwaterError ? 0 : memoryOf(read.buffers);
   }
 
   #part(batchBytes: number, next: Offset, caughtUp: boolean): PartitionBatches {

@@ -248,3 +248,26 @@ it.each([
     expect((await response).partitions).toMatchObject([{ nextOffset: next }]);
   },
 );
+
+it.each([2_000, 2_025, 2_050])(
+  'small batches and their part stay within a message of %i bytes',
+  async (maxMessageBytes) => {
+    const leader = await leaderOfOne();
+    for (let at = 1; at < 100; at++) await leader.produce(1, 10);
+    await leader.commit();
+    const { channel, settle } = await nodeOf([leader]);
+    const messages: FetchResponse[] = [];
+    const onMessage = (response: FetchResponse): void => void messages.push(response);
+    const stream = channel.stream(fetchService.fetchStream, { onMessage, onClose() {} });
+    stream.send({
+      creditBytes: 1e6,
+      level: 'leader',
+      maxMessageBytes,
+      start: reads.slice(0, 1),
+      stop: [],
+    });
+    await settle();
+    expect(messages.at(-1)?.partitions).toMatchObject([{ nextOffset: 100 }]);
+    expect(Math.max(...messages.map(sizeOf))).toBeLessThanOrEqual(maxMessageBytes);
+  },
+);

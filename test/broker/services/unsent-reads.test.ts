@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { openAuthorizer } from '../../../broker/access/authorizer.ts';
 import { Traffic } from '../../../broker/metrics/traffic.ts';
+import { diskReadsMax } from '../../../broker/services/disk-reads.ts';
 import { FetchStream } from '../../../broker/services/fetch-stream.ts';
 import { UnsentReads } from '../../../broker/services/unsent-reads.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
@@ -13,7 +14,7 @@ import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { liveBufferBytes } from '../../support/live-heap.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
-import { coldLeader, filled, read as fromStart, nameOf, nodeOf } from './fetch-node.ts';
+import { coldLeader, filled, read as fromStart, nameOf, nodeOf, reads } from './fetch-node.ts';
 
 const batchCount = 12;
 const batchBytes = 400_000;
@@ -167,4 +168,32 @@ it('a fetch that waits for its minimum does not keep the message of each small b
   expect(liveBufferBytes() - before).toBeLessThan(10e6);
   await settle(5_000);
   expect((await response).partitions).toMatchObject([{ nextOffset: 101 }]);
+});
+
+it('what was read for streams whose credit is used up counts, and each goes on with more credit', async () => {
+  const leader = await coldLeader();
+  await leader.produce(1, 900_000);
+  await leader.commit();
+  const { channel, settle, traffic } = await nodeOf(reads.map(() => leader));
+  const start = reads.slice(0, diskReadsMax).map((one) => ({ ...one, offset: offset(1) }));
+  const asked = { level: 'leader', maxMessageBytes: 0, stop: [] } as const;
+  const streams = [];
+  let received = 0;
+  for (let at = 0; at < 16; at++) {
+    const stream = channel.stream(fetchService.fetchStream, {
+      onMessage: (response) => void (received += filled(response).length),
+      onClose() {},
+    });
+    stream.send({ ...asked, start, creditBytes: 1 });
+    streams.push(stream);
+    for (let round = 0; round < 2; round++) await settle();
+  }
+  expect(Math.abs(traffic.unsentBytes / limits.readUnsentBytesMax - 1)).toBeLessThan(0.1);
+  const [last] = streams.splice(-1);
+  last?.send({ ...asked, start: [], creditBytes: 100e6 });
+  for (let round = 0; round < 3 * diskReadsMax; round++) await settle();
+  expect(received).toBe(streams.length + diskReadsMax);
+  for (const stream of streams) stream.cancel();
+  await settle();
+  expect(traffic.unsentBytes).toBe(0);
 });
