@@ -39,7 +39,7 @@ export function awaitStored(
     : watchStored(replica, request, deadlineMs, { clock, signal });
 }
 
-/** While the level is degraded a write is answered at once, and so would be whoever then asks again, and again. */
+/** While too few are in sync a write is answered at once, and so would be whoever then asks again, and again. */
 async function awaitSemiSync(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
@@ -75,7 +75,7 @@ async function awaitAsWrite(
     return { reached: !isDegraded, storedBy: [...storedBy], isrSize };
   }
   const leader = leaderOf(replica, request);
-  if (result.code !== 'SEMI_SYNC_TIMEOUT')
+  if (result.code !== 'SEMI_SYNC_TIMEOUT' && result.code !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND')
     throw new HighwaterError(result.code, errorTable[result.code].meaning);
   const storedBy = holders(replica, leader, request);
   return { reached: false, storedBy, isrSize: leader.committed.isr.length };

@@ -45,3 +45,11 @@ it('only a first attempt at semi-sync waits, with all in its request; a retry su
   cluster.node(3)?.start();
   expect(await time.complete(sent, 10_000)).toMatchObject({ offset: 0n });
 });
+
+it.each(['all', 'semi-sync'] as const)('a barrier at %s says who has the records', async (acks) => {
+  const { time, client } = await withPartition0Alone();
+  const producer = client.producer({ acks: 'leader' });
+  await time.complete(producer.send({ topic: 't', partition: 0 }), 5_000);
+  const levels = await time.complete(producer.barrier({ acks, timeoutMs: 2_000 }), 5_000);
+  expect(levels).toMatchObject([{ isReached: false, storedBy: [2], isrSize: 1 }]);
+});
