@@ -41,8 +41,8 @@ export async function retainLog(life: LogLifecycle, nowMs: number): Promise<Offs
     noteFiles(state, segments);
     const isNews = state.bytes !== bytes || state.oldestTimestamp !== oldestTimestamp;
     if (isNews) life.changed();
-    return state.logStartOffset;
   }
+  // Also where the start stays: an earlier try may have left files below it.
   return deleteBelow(life, offset(start));
 }
 

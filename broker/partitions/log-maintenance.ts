@@ -75,7 +75,11 @@ export class LogMaintenance {
   readonly #timers = new Set<Timer>();
   readonly #retention: Chore = {
     isDue: (driver) => this.#mayExpire(driver),
-    run: (driver) => driver.retain(),
+    run: async (driver) => {
+      this.#unfinished.add(driver);
+      await driver.retain();
+      this.#unfinished.delete(driver);
+    },
   };
   readonly #compaction: Chore = {
     isDue: (driver) =>
@@ -94,6 +98,8 @@ export class LogMaintenance {
   };
   /** Retention looks at these before its next round. */
   readonly #due = new Set<PartitionDriver>();
+  /** Their retention failed, and may have left files of which the log's size does not tell. */
+  readonly #unfinished = new WeakSet<PartitionDriver>();
   #isRefusing = false;
   #isStopped = false;
 
@@ -216,7 +222,7 @@ export class LogMaintenance {
 
   #mayExpire(driver: PartitionDriver): boolean {
     const isBusy = isStopped(driver) ? !this.#waitsForRoom(driver) : driver.state.log.isCutting;
-    return !isBusy && this.#options.logs.mayExpire(driver);
+    return !isBusy && (this.#unfinished.has(driver) || this.#options.logs.mayExpire(driver));
   }
 
   /** A full disk has stopped the replica. Its log is whole, and nobody else could make room there. */
