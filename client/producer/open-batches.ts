@@ -39,7 +39,7 @@ export class OpenBatches {
 
   /** Puts one record into a batch. Throws if it cannot go anywhere, and RECORD_TOO_LARGE if no batch can hold it. */
   append(topic: WrittenTopic, record: ProducerRecord, asked: Asked, wallMs: number): Placed {
-    const number = topic.choose(record);
+    const number = topic.choose(record, asked.acks);
     const open = topic.open[number];
     const { batchBytesTarget, deliveryTimeoutMs } = this.#options;
     const isExclusive = isAhead(record, wallMs);
@@ -95,7 +95,7 @@ export class OpenBatches {
   /** Puts records that all go to one partition into a batch of their own, all of them or none. */
   appendTogether(topic: WrittenTopic, records: readonly ProducerRecord[], plan: FirstPlan): Placed {
     const [first, ...others] = records as [ProducerRecord, ...ProducerRecord[]];
-    const partition = topic.partition(topic.choose(first));
+    const partition = topic.partition(topic.choose(first, plan.acks));
     if (others.some((other) => other.topic !== first.topic || other.partition !== first.partition))
       throw invalidRequest('the records of an atomic batch go to one partition of one topic');
     return this.#begin(partition, records, plan);

@@ -1,4 +1,5 @@
 /** One topic as a producer writes it: which of its partitions a record goes to, and the batch that is open there. */
+import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/ports/random.ts';
@@ -52,7 +53,7 @@ export class WrittenTopic {
   }
 
   /** The number of a record's partition; asked once for each. Throws if the record cannot go anywhere. */
-  choose(record: ProducerRecord): number {
+  choose(record: ProducerRecord, acks: Acks): number {
     const count = this.#view.partitions.length;
     const { key } = record;
     const { partitioner } = this.#options;
@@ -61,7 +62,7 @@ export class WrittenTopic {
       chosen = chosenBy(partitioner, record, count);
     if (chosen === undefined) {
       return key === undefined || key === null
-        ? this.#sticky.pick(count, this.#drawFit)
+        ? this.#anywhere(count, acks)
         : partitionOfKey(key, count);
     }
     if (Number.isInteger(chosen) && chosen >= 0 && chosen < count) return chosen;
@@ -104,6 +105,19 @@ export class WrittenTopic {
         return this.#isReached(other) ? (this.#partitions[other]?.bytesOwed ?? 0) : unreached;
       },
     });
+  }
+
+  /** The choice may be older than the loss of its leader: no batch begins there while another takes the record. */
+  #anywhere(count: number, acks: Acks): number {
+    const number = this.#sticky.pick(count, this.#drawFit);
+    if (count === 1 || this.open[number] !== undefined || this.#isReached(number)) return number;
+    const reached = this.#view.partitions
+      .filter(({ leader }) => leader !== undefined && this.#options.reaches(leader))
+      .map(({ partition }) => partition);
+    const fit = reached.filter((one) => this.#fittest.has(one));
+    const needsFollowers = acks === 'all' || acks === 'semi-sync';
+    const taking = fit.length > 0 || needsFollowers ? fit : reached;
+    return this.#sticky.moveTo(taking[this.#draw() % taking.length] ?? number);
   }
 
   get #fittest(): ReadonlySet<number> {

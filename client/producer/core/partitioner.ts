@@ -78,6 +78,11 @@ export class StickyPartition {
     return this.#current;
   }
 
+  moveTo(partition: number): number {
+    this.#current = partition;
+    return partition;
+  }
+
   /** Another one is drawn for the next record, unless the partition in use is still of use. */
   keepIf(isOfUse: (partition: number) => boolean): void {
     if (this.#current >= 0 && !isOfUse(this.#current)) this.#current = -1;

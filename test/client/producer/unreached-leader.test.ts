@@ -1,5 +1,6 @@
 /** Records without a key, and leaders that the metadata names and this client does not reach. */
 import { afterEach, expect, it } from 'vitest';
+import { nodeId } from '../../../proto/model/ids.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;
@@ -60,3 +61,37 @@ it('where none is reached, the records wait for all of them', async () => {
   const receipts = await cluster.run(Promise.all(sends), 9_000);
   expect(new Set(receipts.map(({ partition }) => partition))).toEqual(new Set([0, 1, 2]));
 });
+
+it.each([
+  ['before', true],
+  ['after', false],
+])('is passed over in other topics, first written %s it was lost', async (_, isKnown) => {
+  const { producer } = await writing(3);
+  const topics = Array.from({ length: 30 }, (_, at) => cluster.createTopic(`t${at}`, 3).name);
+  const sendAll = () => cluster.run(Promise.all(topics.map((topic) => producer.send({ topic }))));
+  if (isKnown) await sendAll();
+  faults.refuses.begin();
+  await cluster.time.advance(1_000);
+  expect(new Set((await sendAll()).map(({ partition }) => partition))).toEqual(new Set([0, 2]));
+});
+
+it.each([
+  ['leader', 0],
+  ['all', 1],
+] as const)(
+  'where the other has too few in sync, a record at %s goes to %i',
+  async (acks, partition) => {
+    cluster = new FakeCluster();
+    for (const [at, one] of cluster.createTopic('orders', 2).partitions.entries())
+      one.replicas = (at === 0 ? [1, 3] : [2, 1]).map(nodeId);
+    cluster.fence(3);
+    const producer = (await cluster.connect()).producer({ acks });
+    await cluster.run(producer.send({ topic: 'orders' }));
+    faults.refuses.begin();
+    await cluster.time.advance(1_000);
+    const sent = producer.send({ topic: 'orders' });
+    await cluster.time.advance(1_000);
+    faults.refuses.end();
+    expect(await cluster.run(sent)).toMatchObject({ partition });
+  },
+);
