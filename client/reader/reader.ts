@@ -203,13 +203,15 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
   }
 
-  /** Partitions that the topic was given since are read from their beginning. */
+  /** Partitions that the topic was given since are read from their beginning, or from the time that was asked for. */
   #pickUp(topicId: TopicId): void {
     const topic = this.#parts.metadata.view.topicsById.get(topicId);
     if (topic === undefined) return;
+    const { from } = this.#options;
+    const isTime = typeof from === 'object' && 'timestamp' in from;
     while (this.#taken < topic.partitions.length) {
       const cursor = this.#take(topic, this.#taken++);
-      void this.#reads.addSettled(cursor, this.#begin(cursor, 'earliest'));
+      void this.#reads.addSettled(cursor, this.#begin(cursor, isTime ? from : 'earliest'));
     }
   }
 

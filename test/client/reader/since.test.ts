@@ -11,11 +11,14 @@ afterEach(() => cluster.close());
 /** A topic with a record of each of these times, and what a reader from a time gets. */
 async function withTimes(...times: readonly number[]) {
   cluster = new FakeCluster();
-  const [partition] = cluster.createTopic('orders').partitions;
+  const topic = cluster.createTopic('orders');
+  const [partition] = topic.partitions;
   const hw = await cluster.connect();
   const producer = hw.producer();
-  const write = (timestamp: number) =>
-    cluster.run(producer.send({ topic: 'orders', value: String(timestamp), timestamp }));
+  const write = (timestamp: number, to = 0) =>
+    cluster.run(
+      producer.send({ topic: 'orders', partition: to, value: String(timestamp), timestamp }),
+    );
   for (const time of times) await write(time);
   const readSince = (timestamp: number): string[] => {
     const texts: string[] = [];
@@ -25,7 +28,7 @@ async function withTimes(...times: readonly number[]) {
     })();
     return texts;
   };
-  return { partition, write, readSince };
+  return { topic, partition, write, readSince };
 }
 
 it('skip nothing that is written while they ask where that is', async () => {
@@ -54,4 +57,15 @@ it('wait for a time that no record has yet', async () => {
   for (const time of [150, 200, 160]) await write(time);
   await cluster.time.advance(1_000);
   expect(texts).toEqual(['200', '160']);
+});
+
+it('do so also in a partition that is added meanwhile', async () => {
+  const { topic, write, readSince } = await withTimes();
+  const texts = readSince(200);
+  await cluster.time.advance(1_000);
+  cluster.grow(topic, 2);
+  await cluster.time.advance(1_000);
+  for (const time of [150, 200]) await write(time, 1);
+  await cluster.time.advance(1_000);
+  expect(texts).toEqual(['200']);
 });
