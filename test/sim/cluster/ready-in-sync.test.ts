@@ -34,14 +34,18 @@ it('not before its replicas are in sync, and from then on whatever becomes of th
   expect([isr(), readinessOf(follower)]).toEqual([[2], []]);
 });
 
-it('also where a partition has no leader: that may be the node which is started next', async () => {
-  const { time, leader, follower } = await withDeadFollower();
+it('also while a partition has no leader: that may be the node which is started next', async () => {
+  const { time, network, leader, follower } = await withDeadFollower();
   leader.kill();
   follower.loseDisk();
   await time.advance(2_000);
   follower.start();
   await time.advance(2_000);
   expect(readinessOf(follower)).toEqual([]);
+  network.cutBoth(leader.id, follower.id);
+  leader.start();
+  await time.advance(2_000);
+  expect(readinessOf(follower)).toEqual(['catching up: 1 of its replicas are not in sync yet']);
 });
 
 it('not because a partition is between two leaders, where those in sync elect one', async () => {
