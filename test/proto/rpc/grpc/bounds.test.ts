@@ -14,6 +14,8 @@ import { GrpcBed } from './grpc-bed.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 
 const MiB = 1024 * 1024;
+/** Never: it would free what a close that went unnoticed has left. */
+const keepaliveMs = 600_000;
 
 describe('the bounds of a gRPC server', () => {
   let bed: GrpcBed;
@@ -72,7 +74,7 @@ describe('the bounds of a gRPC server', () => {
   });
 
   it('ends a call where all unfinished messages pass their bound, and frees them (F1, F6)', async () => {
-    await start({ receiveBytesMax: 2 * MiB });
+    await start({ receiveBytesMax: 2 * MiB, keepaliveMs });
     const raw = new RawClient(bed.port);
     const streams = [1, 2, 3, 4].map(() => raw.open(echo.path));
     const ends = streams.map((stream) => endOf(stream));
@@ -143,7 +145,7 @@ describe('the bounds of a gRPC server', () => {
 
 describe('a caller that does not read', () => {
   it('is ended where its answers pass what is kept for all, and holds up nobody else (F6)', async () => {
-    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB } });
+    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB, keepaliveMs } });
     bed.server.unary(echo, async () => Buffer.alloc(500_000));
     await bed.start();
     const raw = new RawClient(bed.port, { initialWindowSize: 0 });
@@ -160,7 +162,7 @@ describe('a caller that does not read', () => {
   });
 
   it('is ended as well where it has streams refused that keep messages before their status (F6)', async () => {
-    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB } });
+    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB, keepaliveMs } });
     bed.server.stream(chat, (stream) => {
       stream.send(Buffer.alloc(500_000));
       return { onMessage() {}, onEnd: () => stream.cancel(), onClose() {} };

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { limits } from '../../../../proto/model/limits.ts';
 import { type ClientTls, GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import type { ServerTls } from '../../../../proto/rpc/grpc/server-credentials.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
@@ -75,7 +76,8 @@ describe('TLS', () => {
     const silent = Array.from({ length: 8 }, () => connectTcp(bed.port, '127.0.0.1').resume());
     await expect.poll(() => silent.filter((socket) => socket.closed)).toHaveLength(4);
     for (const socket of silent) socket.destroy();
-    await expect.poll(() => ask(trusting)).toBe('who');
+    // At their limit the handshakes would lose their places anyway.
+    await expect.poll(() => ask(trusting), { timeout: limits.rpcHandshakeMsMax / 2 }).toBe('who');
   });
 
   it('tells handlers the subject of a verified client certificate', async () => {
