@@ -23,15 +23,19 @@ export function offerLead(
   // Without a lease it is not known here who of the others is alive.
   if (metadata === undefined || !state.isLeaseHeld) return undefined;
   const minimum = metadata.settings.minInsyncReplicas;
-  const cutOff = metadata.replicas.filter(
-    ({ nodeId, isEligible }) => isEligible && !kept.includes(nodeId) && isCutOff(leader, nodeId),
-  );
-  if (kept.length >= minimum || cutOff.length < minimum) return undefined;
+  const others = metadata.replicas
+    .filter(({ nodeId, isEligible }) => isEligible && nodeId !== state.self)
+    .map(({ nodeId }) => nodeId);
+  // One that still follows comes last: it may be on this side of the cut.
+  const hopedFor = [
+    ...others.filter((node) => !kept.includes(node) && isCutOff(leader, node)),
+    ...others.filter((node) => kept.includes(node)),
+  ];
+  if (kept.length >= minimum || hopedFor.length < minimum) return undefined;
   const owed = owedEnd(state, leader);
-  const successor = cutOff.find(
-    ({ nodeId }) =>
-      leader.committed.isr.includes(nodeId) && (lastStored(leader, nodeId) ?? -1) >= owed,
-  )?.nodeId;
+  const successor = hopedFor.find(
+    (node) => leader.committed.isr.includes(node) && (lastStored(leader, node) ?? -1) >= owed,
+  );
   if (successor !== undefined && leader.pending?.mayGiveWay !== true)
     effects.push({ kind: 'event', event: { event: 'lead-offered', successor } });
   return successor;

@@ -39,7 +39,7 @@ export interface PartitionProposal {
   readonly semiSyncReplicas: number;
   /** The successor of a planned move has stored everything, and the leader appends nothing more. */
   readonly handedOverTo?: NodeId | undefined;
-  /** One of those who leave, and who may lead them since they do not reach the leader (rule B3.20). */
+  /** Who may lead those who leave, since they do not reach the leader (rule B3.20). */
   readonly offeredTo?: NodeId | undefined;
   /** The leader may not lead in this epoch. */
   readonly resigns: boolean;

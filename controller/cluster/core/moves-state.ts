@@ -3,6 +3,7 @@ import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import { type GaveWay, noteGivingWay, whoGivesWay } from './gave-way.ts';
 
 /** Lives in memory; rebuilt from the image. */
 export interface MovesState {
@@ -11,12 +12,13 @@ export interface MovesState {
   readonly timeoutMs: number;
   readonly inFlight: Map<string, Move>;
   /**
-   * Who did not take over when asked last. Perhaps the others cannot reach it, and with it as their leader
+   * Who did not take over when asked last, or gave way. Perhaps the others cannot reach it, and with it as their leader
    * they would fall out of sync: others are asked and elected first. Every controller sees it in the records.
    */
   readonly missed: Set<NodeId>;
   /** The last move that was not done from one broker to another: only between these two may it be impossible. */
   readonly undone: Map<string, Undone>;
+  readonly gaveWay: GaveWay;
 }
 
 export interface Move {
@@ -44,7 +46,13 @@ export function createMoves(options: {
   readonly limit: number;
   readonly timeoutMs: number;
 }): MovesState {
-  return { ...options, inFlight: new Map(), missed: new Set(), undone: new Map() };
+  return {
+    ...options,
+    inFlight: new Map(),
+    missed: new Set(),
+    undone: new Map(),
+    gaveWay: new Map(),
+  };
 }
 
 /** Follows the committed image: a move begins and ends by records alone. */
@@ -54,8 +62,13 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
       if (move.topicId === topicId) moves.inFlight.delete(key);
   }
   for (const { topic, partitions } of delta.topics) {
-    for (const { after } of partitions) {
+    for (const { before, after } of partitions) {
       if (after.successor === undefined && moves.inFlight.size === 0) continue;
+      const cutOff = whoGivesWay(before, after);
+      if (cutOff !== undefined) {
+        noteGivingWay(moves.gaveWay, cutOff, nowMs);
+        moves.missed.add(cutOff);
+      }
       const key = `${topic.topicId}/${after.partition}`;
       const move = moves.inFlight.get(key);
       if (move !== undefined) noteOutcome(moves, move, after, nowMs);
@@ -81,6 +94,7 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
   for (const { nodeId, state } of delta.brokers) {
     if (state !== 'fenced') continue;
     moves.missed.delete(nodeId);
+    moves.gaveWay.delete(nodeId);
     for (const [pair, { leader, successor }] of moves.undone)
       if (leader === nodeId || successor === nodeId) moves.undone.delete(pair);
   }

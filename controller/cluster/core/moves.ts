@@ -15,6 +15,7 @@ import {
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from './decision.ts';
+import { isKeptFromLead } from './gave-way.ts';
 import { type Move, type MovesState, pairOf, type Undone } from './moves-state.ts';
 import { changed, stepped, subjectOf } from './partition-step.ts';
 import { reassignmentSteps } from './reassignment.ts';
@@ -126,7 +127,11 @@ function inTurn(undone: Move, waiting: readonly HostedPartition[]): HostedPartit
  * nobody went on with: the leader that was asked for may have died before it led, or an operator may have
  * elected the replica that was on its way in. Answers whether that was all: there may be no room for more.
  */
-export function decideBalance(moves: MovesState, image: MetadataImage): Decided<boolean> {
+export function decideBalance(
+  moves: MovesState,
+  image: MetadataImage,
+  nowMs: number,
+): Decided<boolean> {
   const plan = new MovePlan(moves);
   const doubtful: Doubtful = new Map();
   for (const topic of image.topics.values()) {
@@ -137,6 +142,7 @@ export function decideBalance(moves: MovesState, image: MetadataImage): Decided<
       if (preferred === undefined || preferred === partition.leader) continue;
       if (!partition.isr.includes(preferred)) continue;
       if (!mayBePlannedLeader(image, partition, preferred)) continue;
+      if (isKeptFromLead(moves.gaveWay, preferred, nowMs)) continue;
       if (isPutOff(moves, doubtful, { topic, partition }, preferred)) continue;
       if (!plan.add({ topic, partition }, preferred, backToPreferred))
         return { ...plan.decided(), response: false };

@@ -153,7 +153,7 @@ function maybeBalance(
   const growth = decideInternalReplicas(image);
   // The rest is judged on the image that this leaves.
   if (growth.records.length > 0) return growth;
-  const balance = decideBalance(upkeep.moves, image);
+  const balance = decideBalance(upkeep.moves, image, nowMs);
   upkeep.balancedMs = balance.response ? nowMs : nowMs - upkeep.options.balanceMs + goOnMs;
   return { ...balance, response: undefined };
 }

@@ -52,3 +52,43 @@ it.each([2, 3])('commits the shrink alone where broker %i stops', (id) => {
   world.commit(decided(undefined, [record('brokerStopping', broker)]));
   expect(offered(3, [1], world).partition('orders')).toMatchObject({ leader: 1, isr: [1] });
 });
+
+/** Broker 1 gives way, and is in sync at once. Tells after how many seconds the balance has given it the lead back. */
+function secondsUntilBack(world: DecisionWorld, meanwhile?: () => void): number {
+  const elect = (): void => {
+    for (const id of [1, 2, 3]) world.answer('orders', id, 1, 10);
+  };
+  offered(2, [1], world);
+  elect();
+  meanwhile?.();
+  world.propose(world.proposal('orders', [1, 2, 3]));
+  let seconds = 0;
+  for (; world.partition('orders').successor === undefined && seconds < 3_600; seconds += 30)
+    leaderAfter(world, 30_000);
+  world.propose(world.proposal('orders', [1, 2, 3], { handedOverTo: nodeId(1) }));
+  elect();
+  return seconds;
+}
+
+it('gives the lead back later each time, and soon again where that is long ago', () => {
+  const world = fourBrokers();
+  const pauses = Array.from({ length: 8 }, () => secondsUntilBack(world));
+  expect(pauses).toEqual([30, 30, 60, 120, 240, 480, 600, 600]);
+  expect(leaderAfter(world, 600_000)).toBe(1);
+  expect(secondsUntilBack(world)).toBe(30);
+});
+
+it('gives it back soon to a broker that has restarted', () => {
+  const world = fourBrokers();
+  for (let times = 0; times < 4; times++) secondsUntilBack(world);
+  expect(secondsUntilBack(world, () => world.restart(1, 2))).toBe(30);
+});
+
+it('prefers another to the one that gave way when the new leader stops', () => {
+  const world = offered(2);
+  for (const id of [1, 2, 3]) world.answer('orders', id, 1, 10);
+  world.propose(world.proposal('orders', [1, 2, 3]));
+  world.heartbeat(2, { wantsShutdown: true });
+  world.settle();
+  expect(world.partition('orders').successor).toBe(3);
+});

@@ -61,3 +61,20 @@ it('passes the lead on once where no broker reaches another', async () => {
   expect(place()).toMatchObject({ leader: 3, leaderEpoch: 2, isr: [3] });
   expect(await readHealed()).toEqual(['before']);
 });
+
+it('gives way to the only one of four followers that reaches it, also after the lead came back', async () => {
+  const brokers = Array<'broker'>(5).fill('broker');
+  const { world, cluster, client } = await runningCluster([...brokers, 'controller'], 2_000);
+  const { time, network } = world;
+  const topic = { name: 't', assignment: [[1, 2, 3, 4, 5]], config: { 'min.insync.replicas': 3 } };
+  await time.complete(client.admin.createTopic(topic), 30_000);
+  await time.advance(500);
+  for (const follower of [3, 4, 5]) network.cutBoth(nodeId(1), nodeId(follower));
+  const producer = client.producer({ acks: 'all' });
+  for (let offset = 0n; offset < 35n; offset++) {
+    const sent = producer.send({ topic: 't', value: 'v' });
+    expect(await time.complete(sent, 8_000)).toMatchObject({ offset });
+    await time.advance(1_000);
+  }
+  expect(cluster.partitions()[0]?.state).toMatchObject({ leader: 2, leaderEpoch: 4 });
+});
