@@ -24,6 +24,7 @@ import { HighwaterError } from '../proto/model/errors.ts';
 import type { ClusterId, NodeId, StorageId } from '../proto/model/ids.ts';
 import { brokerEpoch } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/ports/clock.ts';
+import type { Callers } from './callers.ts';
 import { decideAlterPartitions } from './cluster/core/alter-partitions.ts';
 import { decideProducerIds } from './cluster/core/cluster-facts.ts';
 import { decideHeartbeat } from './cluster/core/heartbeat.ts';
@@ -53,6 +54,7 @@ export interface ControlServiceOptions {
   readonly admin: AdminDecisions;
   readonly voters: VoterChanges;
   readonly journal: EventJournal;
+  readonly callers: Callers;
 }
 
 /** The calls of the control conversation. */
@@ -72,6 +74,9 @@ export function controlService(options: ControlServiceOptions): LinkService {
         events(options, request, (count) => turns.take(count, deadlineMs)),
       ),
       answerControl(controlMethods.readCommitted, () => readCommitted(options)),
+      answerControl(controlMethods.readCallers, () =>
+        Promise.resolve({ nodeIds: options.callers.nodeIds }),
+      ),
       answerControl(controlMethods.forward, (request) =>
         forward(options, unapplied, held, request),
       ),

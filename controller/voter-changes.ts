@@ -14,8 +14,7 @@ import {
   type ChangeVoterRequest,
   type TransferControllerRequest,
 } from '../proto/generated/highwater/v1/admin.ts';
-import { callControl, controlMethods } from '../proto/link/control-methods.ts';
-import { openRequests } from '../proto/link/requests.ts';
+import { controlMethods } from '../proto/link/control-methods.ts';
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import type { Voter as NotedVoter } from '../proto/metadata/records.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
@@ -25,6 +24,7 @@ import type { Revision } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/ports/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../proto/ports/link.ts';
 import type { Logger } from '../proto/ports/logger.ts';
+import { askController } from './ask-controller.ts';
 import { decideVoters } from './cluster/core/cluster-facts.ts';
 import type { Outcome } from './cluster/core/decision.ts';
 import { rememberedAnswer, remembering, requestIdRefusal } from './cluster/core/requests.ts';
@@ -195,14 +195,13 @@ export class VoterChanges {
   }
 
   async #meet(to: PeerAddress): Promise<StorageId> {
-    const { endpoint, self, clock, logger } = this.#options;
-    const requests = openRequests(endpoint, { to, kind: 'control' }, {}, { clock, logger });
+    const question = { ...this.#options.self, formation: undefined };
     try {
-      const answer = await callControl(
-        requests,
+      const answer = await askController(
+        this.#options,
+        { to, deadlineMs: meetMs },
         controlMethods.meet,
-        { ...self, formation: undefined },
-        meetMs,
+        question,
       );
       return answer.storageId;
     } catch (cause) {
@@ -211,8 +210,6 @@ export class VoterChanges {
         `node ${to.nodeId} at ${hostPort(to)} does not answer as a controller of this cluster`,
         { cause, facts: { ...to } },
       );
-    } finally {
-      requests.close();
     }
   }
 

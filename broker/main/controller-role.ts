@@ -1,8 +1,8 @@
 /** The controller role of a node: a member of the quorum, with everything that the active one decides. */
 
-import { withActiveNotice } from '../../controller/active-notice.ts';
 import { adminDecisions } from '../../controller/admin-decisions.ts';
 import { probeBroker } from '../../controller/broker-probe.ts';
+import { Callers } from '../../controller/callers.ts';
 import { ClusterWatch } from '../../controller/cluster-watch.ts';
 import { controlService } from '../../controller/control-service.ts';
 import { type DecisionGround, DecisionQueue } from '../../controller/decision-queue.ts';
@@ -18,6 +18,7 @@ import { Quorum } from '../../controller/raft/driver.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
+import { ReachWatch } from '../../controller/reach-watch.ts';
 import { VoterChanges } from '../../controller/voter-changes.ts';
 import { voterFeatures } from '../../controller/voter-features.ts';
 import { whenActive } from '../../controller/when-active.ts';
@@ -56,6 +57,7 @@ export class ControllerRole {
   readonly #state: MetadataMachine;
   readonly #journal: EventJournal;
   readonly #follower: JournalFollower;
+  readonly #reach: ReachWatch;
   readonly #clock: Clock;
   #hasJoined = false;
   #isStopping = false;
@@ -67,6 +69,7 @@ export class ControllerRole {
       readonly state: MetadataMachine;
       readonly journal: EventJournal;
       readonly follower: JournalFollower;
+      readonly reach: ReachWatch;
       readonly clock: Clock;
     },
   ) {
@@ -75,6 +78,7 @@ export class ControllerRole {
     this.#state = parts.state;
     this.#journal = parts.journal;
     this.#follower = parts.follower;
+    this.#reach = parts.reach;
     this.#clock = parts.clock;
     quorum.watch(({ leader, term, commitIndex }) => {
       const { log, toldCommit } = quorum.state;
@@ -93,7 +97,17 @@ export class ControllerRole {
   /** Why this controller is not ready. As a broker does, it stays ready where the majority is lost later. */
   readiness(): string[] {
     if (this.#isStopping) return ['stopping: the lead of the quorum moves away first'];
-    return this.#hasJoined ? [] : ['not caught up with an active controller yet'];
+    if (!this.#hasJoined) return ['not caught up with an active controller yet'];
+    return this.#isVoter ? [] : ['not among the voters: add this controller, or stop it'];
+  }
+
+  /** One that was removed hears nothing more, and never finds out that its last leader is gone. */
+  get isInTouch(): boolean {
+    return this.#isVoter && this.quorum.status.leader !== undefined;
+  }
+
+  get #isVoter(): boolean {
+    return this.quorum.status.voters.some(({ id }) => id === this.quorum.state.self);
   }
 
   static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
@@ -123,6 +137,7 @@ export class ControllerRole {
     quorum.start();
     role.#watch.start();
     role.#follower.start();
+    role.#reach.start();
     return role;
   }
 
@@ -137,6 +152,7 @@ export class ControllerRole {
   close(): void {
     this.#watch.close();
     this.#follower.close();
+    this.#reach.close();
     this.#journal.endWaits();
     this.quorum.stop();
   }
@@ -176,6 +192,7 @@ export class ControllerRole {
       clock,
       logger,
     });
+    const callers = new Callers(nodeId, quorum);
     const service = controlService({
       identity: { clusterId, storageId },
       quorum,
@@ -188,9 +205,10 @@ export class ControllerRole {
       admin,
       journal,
       voters,
+      callers,
     });
     tellOwnElection({ nodeId, quorum, journal, clock });
-    acceptRequests(endpoint, 'control', withActiveNotice(quorum, service), { clock, logger });
+    acceptRequests(endpoint, 'control', callers.servedBy(service), { clock, logger });
     endpoint.watch({
       onUp: () => undefined,
       onDown: (peer, reason) => watch.linkDown(peer, reason === 'silent'),
@@ -198,8 +216,10 @@ export class ControllerRole {
     const feed = new MetadataFeed(state, logger, machine.metadataHistoryBytes);
     feed.serve(endpoint);
     whenRemoved(quorum, voterId(nodeId, storageId), () => feed.dismiss());
-    const follower = new JournalFollower({ nodeId, quorum, journal, endpoint, clock, logger });
-    return new ControllerRole(quorum, watch, { state, journal, follower, clock });
+    const shared = { nodeId, quorum, journal, endpoint, clock, logger };
+    const follower = new JournalFollower(shared);
+    const reach = new ReachWatch({ ...shared, callers, machine: state });
+    return new ControllerRole(quorum, watch, { state, journal, follower, reach, clock });
   }
 }
 

@@ -67,7 +67,7 @@ export function metricsSource(
     isController: () => controller?.quorum.status.isActive ?? false,
     silentVoters: (forMs) =>
       controller === undefined ? 0 : silentVoters(controller.quorum.status, forMs),
-    isInTouch: () => broker?.isInTouch ?? controller?.quorum.status.leader !== undefined,
+    isInTouch: () => (broker ?? controller)?.isInTouch ?? false,
     certificateExpiresMs: () => certificates?.current.expiresMs,
     traffic: () => traffic,
   };

@@ -15,6 +15,8 @@ import {
   MeetResponse,
   PromiseAnswersRequest,
   PromiseAnswersResponse,
+  ReadCallersRequest,
+  ReadCallersResponse,
   ReadCommittedRequest,
   ReadCommittedResponse,
   ReadEventsRequest,
@@ -48,6 +50,7 @@ export const controlMethods = {
   readEvents: method(8, ReadEventsRequest, ReadEventsResponse),
   meet: method(7, MeetRequest, MeetResponse),
   readCommitted: method(9, ReadCommittedRequest, ReadCommittedResponse),
+  readCallers: method(11, ReadCallersRequest, ReadCallersResponse),
   allocateProducerIds: method(6, AllocateProducerIdsRequest, AllocateProducerIdsResponse),
 };
 

@@ -2,6 +2,7 @@
 export const eventKinds = [
   'cluster-formed',
   'controller-elected',
+  'controller-cut-off',
   'broker-registered',
   'broker-fenced',
   'broker-unfenced',

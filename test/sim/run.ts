@@ -41,6 +41,7 @@ const { values } = toolOptions(usage, {
     forgetting: { type: 'boolean', default: false },
     unclean: { type: 'boolean', default: false },
     delayed: { type: 'boolean', default: false },
+    bridged: { type: 'boolean', default: false },
     skipping: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },

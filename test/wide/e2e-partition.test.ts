@@ -78,6 +78,24 @@ test('a leader that only its followers cannot reach gives way to them, and no se
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
   }));
 
+test('a controller that no broker reaches hands over to a standby, and no send fails', () =>
+  withCluster({ hasProxies: true, controllers: 3 }, async (stage) => {
+    const { cluster, client, place } = stage;
+    const writer = new SteadyWriter(client, { topic: place.topic });
+    await steadyLeader(stage, writer);
+    const { controller: former = 0 } = await client.admin.describeCluster();
+    cluster.network.isolate(former, [1, 2, 3]);
+    await until(
+      () => client.admin.describeCluster({ timeoutMs: 1_000 }),
+      ({ controller = former }) => controller !== former,
+      'another controller',
+    );
+    await steadyLeader(stage, writer);
+    await writer.stop();
+    expect(writer.failed).toBe(0);
+    await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
+  }));
+
 test.each(['to', 'from'] as const)(
   'nothing acknowledged is lost when only what goes %s the leader is cut',
   (direction) =>

@@ -55,3 +55,9 @@ it('nodes learn of several elections by one snapshot, and one of them has to dec
   expect(reached.get('epochs passed: by a broker')).toBeGreaterThan(0);
   expect(reached.get('epochs passed: and has to decide that round')).toBeGreaterThan(0);
 });
+
+it('leaders and controllers that one broker of five reaches give way, and nothing acknowledged is missed', async () => {
+  const reached = await runSeeds(1, 8, { variants: ['bridged'] });
+  expect(reached.get('lead-offered')).toBeGreaterThan(0);
+  expect(reached.get('controller-cut-off')).toBeGreaterThan(0);
+});

@@ -51,7 +51,7 @@ function areTogether(one: EventRow, other: EventRow): boolean {
 /** By the name of its kind; an in-sync set that changed grew or shrank, as its evidence says. */
 export function toneOf({ kind, evidence }: EventRow): EventTone {
   if (kind === 'isr-changed') return isrGrew(evidence) ? 'recovery' : 'loss';
-  if (/^(round-waiting|address-shared|unclean)/.test(kind)) return 'warning';
+  if (/^(round-waiting|address-shared|controller-cut-off|unclean)/.test(kind)) return 'warning';
   if (kind.endsWith('-elected')) return 'election';
   if (/(shrunk|fenced|removed|opened|lost|halted)$/.test(kind) && !kind.endsWith('unfenced'))
     return 'loss';

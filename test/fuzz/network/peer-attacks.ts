@@ -46,6 +46,7 @@ const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
   readEvents: 'ReadEventsRequest',
   meet: 'MeetRequest',
   readCommitted: 'ReadCommittedRequest',
+  readCallers: 'ReadCallersRequest',
   allocateProducerIds: 'AllocateProducerIdsRequest',
 };
 

@@ -4,6 +4,7 @@
  * flushed, and another disk is lost only once everything that the last one held is there again.
  */
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { cutBridged } from './bridged.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
 import { copyStorage, type MachineStorage } from './machine-storage.ts';
 import type { Reduction } from './reduction.ts';
@@ -100,6 +101,8 @@ export class ClusterFaults {
         return this.#isolate(node);
       case 'cut-off-leader':
         return this.#cutOff(this.#leader() ?? node);
+      case 'bridged-cut':
+        return cutBridged(this.#cluster, this.#leader() ?? node, this.#random);
       case 'lose-connection':
         this.#cluster.world.network.lose(node.id, other.id);
         return this.#cluster.rpc.disconnect(node.host, this.#one(this.#hosts()));

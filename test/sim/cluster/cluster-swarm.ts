@@ -25,7 +25,7 @@ export const clusterFaultKinds = [
 ] as const;
 /**
  * With `lose-disks`, which no promise covers, `full-disk` and `cut-off-leader`, which only some seeds have, those of
- * storage that goes back, and those of `delayed.ts` and `skipping.ts`.
+ * storage that goes back, and those of `delayed.ts`, `bridged.ts` and `skipping.ts`.
  */
 export type ClusterFaultKind =
   | (typeof clusterFaultKinds)[number]
@@ -37,6 +37,7 @@ export type ClusterFaultKind =
   | 'delay'
   | 'delay-controller'
   | 'restart-amid-delays'
+  | 'bridged-cut'
   | 'leave-broker'
   | 'leave-standby';
 

@@ -82,6 +82,12 @@ export class SimCluster {
     return this.brokers.map((node) => `${node.host}:9092`);
   }
 
+  get activeController(): SimNode | undefined {
+    return this.nodes.find(
+      ({ state, running }) => state === 'up' && running?.controller?.quorum.isActive === true,
+    );
+  }
+
   node(id: number): SimNode | undefined {
     return this.nodes[id - 1];
   }

@@ -32,6 +32,7 @@ const safetyMs = 6_000;
 const delayedMs = 40_000;
 /** A node is left behind for some elections, several times. */
 const skippingMs = 15_000;
+const bridgedMs = 16_000;
 const uncleanMs = 300_000;
 /** Every fourth seed goes on until nothing moves any more. */
 const calmEvery = 4;
@@ -88,8 +89,9 @@ export async function simulateCluster(
   };
 }
 
-function faultsMs({ isOnlyDelayed, skipsChanges }: ClusterSwarm): number {
+function faultsMs({ isOnlyDelayed, skipsChanges, faults }: ClusterSwarm): number {
   if (isOnlyDelayed === true) return delayedMs;
+  if (faults.includes('bridged-cut')) return bridgedMs;
   return skipsChanges === true ? skippingMs : safetyMs;
 }
 

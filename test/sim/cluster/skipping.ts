@@ -68,11 +68,11 @@ export class LeftBehind {
 
   /** It takes over as soon as it has caught up. */
   async standby(random: SeededRandom): Promise<void> {
-    const standbys = this.#voters.filter((voter) => voter !== this.#active);
+    const standbys = this.#voters.filter((voter) => voter !== this.#cluster.activeController);
     const node = this.#choose(standbys, random);
     if (node === undefined) return;
     await this.#cutOff(node, random);
-    const active = this.#active;
+    const active = this.#cluster.activeController;
     if (active !== undefined && !this.#isOver) await this.#takeOver(node, active, random);
   }
 
@@ -88,12 +88,6 @@ export class LeftBehind {
 
   get #voters(): readonly SimNode[] {
     return this.#cluster.nodes.filter(({ isVoter }) => isVoter);
-  }
-
-  get #active(): SimNode | undefined {
-    return this.#voters.find(
-      ({ state, running }) => state === 'up' && running?.controller?.quorum.isActive === true,
-    );
   }
 
   #choose(nodes: readonly SimNode[], random: SeededRandom): SimNode | undefined {
@@ -129,10 +123,10 @@ export class LeftBehind {
     for (const { id } of this.#brokers) world.network.cut(id, active.id);
     const hasCaughtUp = () => (standby.running?.controller?.image.revision ?? 0) >= image.revision;
     await this.#until(hasCaughtUp, takeOverMsMax);
-    if (active === this.#active && !this.#isOver) {
+    if (active === this.#cluster.activeController && !this.#isOver) {
       // It may be refused, as that of an operator.
       active.running?.controller?.quorum.transferTo(standby.id).catch(() => undefined);
-      await this.#until(() => active !== this.#active, takeOverMsMax);
+      await this.#until(() => active !== this.#cluster.activeController, takeOverMsMax);
     }
     for (const { id } of this.#brokers) world.network.heal(id, active.id);
     await world.sleep(swarm.sessionMs / 5);

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { runningCluster } from './calm-cluster.ts';
 import { scraperOf } from './scraper.ts';
+import type { SimNode } from './sim-node.ts';
 
 const gauges = ['led', 'hosted', 'offline', 'under_replicated', 'under_min_isr'];
 
@@ -25,4 +26,22 @@ it.each([
   expect(await scrape()).toEqual(gauges.map(() => undefined));
   cluster.node(2)?.start();
   expect(await scrape()).toEqual(known);
+});
+
+it('nor has a controller that was removed from the voters, until it is added again', async () => {
+  const roles = ['controller', 'controller', 'controller', 'broker'] as const;
+  const { world, cluster, client } = await runningCluster(roles, 3_000);
+  const [node] = cluster.nodes.filter((one) => one !== cluster.activeController) as [SimNode];
+  const metric = scraperOf(world);
+  const toldAfter = async (change: Promise<unknown>) => {
+    await world.time.complete(change, 30_000);
+    await world.time.advance(5_000);
+    const values = [];
+    for (const name of ['ready', 'in_touch_with_controllers', 'partitions_offline'])
+      values.push(await metric(node, name));
+    return values;
+  };
+  const address = node.running?.addresses.peer ?? '';
+  expect(await toldAfter(client.admin.removeVoter(node.id))).toEqual([0, 0, undefined]);
+  expect(await toldAfter(client.admin.addVoter(node.id, { address }))).toEqual([1, 1, 0]);
 });

@@ -1,6 +1,7 @@
 /** Kinds of runs that no seed draws: they are asked for by name, and each reshapes the swarm that was drawn. */
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { beyondBudget } from './beyond-budget.ts';
+import { bridgedCuts } from './bridged.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
 import { delayedMessages } from './delayed.ts';
 import { deletingRecords } from './deleting.ts';
@@ -39,6 +40,10 @@ export const variants = {
   skipping: {
     does: 'nodes are cut off from the controllers while leaders move, and learn of it by a snapshot',
     reshape: (swarm, random) => skippingChanges(swarm, random.fork('skipping')),
+  },
+  bridged: {
+    does: 'a leader or the active controller is reached by one broker of five',
+    reshape: bridgedCuts,
   },
 } as const satisfies Record<string, Reshaping>;
 

@@ -1141,6 +1141,62 @@ export const ReadCommittedResponse = {
   },
 };
 
+/** The active controller asks a standby which nodes reach it. */
+export interface ReadCallersRequest {
+}
+
+export const ReadCallersRequest = {
+  write(message: ReadCallersRequest, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: ReadCallersRequest): readonly Uint8Array[] {
+    return [ReadCallersRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReadCallersRequest {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    arrived(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): ReadCallersRequest {
+    return guarded('ReadCallersRequest', bytes, (reader) => ReadCallersRequest.read(reader, reader.len));
+  },
+};
+
+export interface ReadCallersResponse {
+  readonly nodeIds: readonly NodeId[];
+}
+
+export const ReadCallersResponse = {
+  write(message: ReadCallersResponse, writer: Writer): Writer {
+    if (message.nodeIds.length > 0) { writer.uint32(10).fork(); for (const item of message.nodeIds) writer.uint32(item); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: ReadCallersResponse): readonly Uint8Array[] {
+    return [ReadCallersResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReadCallersResponse {
+    const nodeIds_: NodeId[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: { const stop = packed(reader); while (reader.pos < stop) { bounded(nodeIds_.length, 'node_ids'); nodeIds_.push(counted(branded(makeNodeId, reader.uint32(), 'node_ids'))); } arrived(reader, stop); break; }
+        case 8: bounded(nodeIds_.length, 'node_ids'); nodeIds_.push(counted(branded(makeNodeId, reader.uint32(), 'node_ids'))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    arrived(reader, end);
+    return { nodeIds: nodeIds_ };
+  },
+  decode(bytes: Uint8Array): ReadCallersResponse {
+    return guarded('ReadCallersResponse', bytes, (reader) => ReadCallersResponse.read(reader, reader.len));
+  },
+};
+
 /** A controller tells those who speak to it that it has become the active one. */
 export interface ActiveNotice {
   readonly term: Term;

@@ -1,0 +1,43 @@
+/**
+ * Runs in which a cut is bridged: a leader, or the active controller, is reached by one broker of five, while
+ * everybody else reaches everybody. Nobody looks dead from all sides, and the lead has to move all the same.
+ */
+import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { ClusterSwarm } from './cluster-swarm.ts';
+import type { SimCluster } from './sim-cluster.ts';
+import type { SimNode } from './sim-node.ts';
+
+/** A controller hands over after a session and two looks. */
+const controllerCutMs = 8_000;
+const leaderCutMsMax = 4_000;
+
+export function bridgedCuts(swarm: ClusterSwarm): ClusterSwarm {
+  const config = { 'min.insync.replicas': '3', 'replica.lag.time.max.ms': '300' };
+  return {
+    ...swarm,
+    roles: [...Array<'controller'>(3).fill('controller'), ...Array<'broker'>(5).fill('broker')],
+    faults: ['bridged-cut', ...swarm.faults.flatMap((kind) => [kind, 'bridged-cut'] as const)],
+    faultEveryMs: Math.max(1_000, swarm.faultEveryMs),
+    topics: swarm.topics.map((topic) => ({
+      ...topic,
+      partitions: Math.min(3, topic.partitions),
+      replicationFactor: 5,
+      config: { ...topic.config, ...config },
+    })),
+    readers: swarm.readers.map((from) => (typeof from === 'number' ? 'nearest' : from)),
+  };
+}
+
+/** Of that leader, or one time in six of the active controller. */
+export function cutBridged(cluster: SimCluster, leader: SimNode, random: SeededRandom): void {
+  const { network, time } = cluster.world;
+  const node = (random.below(6) === 0 ? cluster.activeController : undefined) ?? leader;
+  const others = cluster.brokers.filter((other) => other !== node);
+  others.splice(random.below(Math.max(1, others.length)), 1);
+  const cutMs = node === leader ? random.below(leaderCutMsMax) : controllerCutMs;
+  for (const { id } of others) {
+    network.lose(id, node.id);
+    network.cut(id, node.id);
+    time.clock.after(cutMs, () => network.heal(id, node.id));
+  }
+}
