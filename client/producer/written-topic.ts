@@ -110,12 +110,15 @@ export class WrittenTopic {
   /** The choice may be older than the loss of its leader: no batch begins there while another takes the record. */
   #anywhere(count: number, acks: Acks): number {
     const number = this.#sticky.pick(count, this.#drawFit);
-    if (count === 1 || this.open[number] !== undefined || this.#isReached(number)) return number;
+    if (count === 1) return number;
+    const needsFollowers = acks === 'all' || acks === 'semi-sync';
+    // It may have been chosen for a record at a weaker level.
+    if (needsFollowers && !this.#fittest.has(number)) return this.#sticky.moveTo(this.#drawFit());
+    if (this.open[number] !== undefined || this.#isReached(number)) return number;
     const reached = this.#view.partitions
       .filter(({ leader }) => leader !== undefined && this.#options.reaches(leader))
       .map(({ partition }) => partition);
     const fit = reached.filter((one) => this.#fittest.has(one));
-    const needsFollowers = acks === 'all' || acks === 'semi-sync';
     const taking = fit.length > 0 || needsFollowers ? fit : reached;
     return this.#sticky.moveTo(taking[this.#draw() % taking.length] ?? number);
   }

@@ -93,5 +93,7 @@ it.each([
     await cluster.time.advance(1_000);
     faults.refuses.end();
     expect(await cluster.run(sent)).toMatchObject({ partition });
+    const next = producer.send({ topic: 'orders' }, { acks: 'all' });
+    expect(await cluster.run(next)).toMatchObject({ partition: 1 });
   },
 );
