@@ -23,19 +23,21 @@ export function offerLead(
   // Without a lease it is not known here who of the others is alive.
   if (metadata === undefined || !state.isLeaseHeld) return undefined;
   const minimum = metadata.settings.minInsyncReplicas;
-  const others = metadata.replicas
-    .filter(({ nodeId, isEligible }) => isEligible && nodeId !== state.self)
-    .map(({ nodeId }) => nodeId);
-  // One that still follows comes last: it may be on this side of the cut.
-  const hopedFor = [
-    ...others.filter((node) => !kept.includes(node) && isCutOff(leader, node)),
-    ...others.filter((node) => kept.includes(node)),
-  ];
-  if (kept.length >= minimum || hopedFor.length < minimum) return undefined;
-  const owed = owedEnd(state, leader);
-  const successor = hopedFor.find(
-    (node) => leader.committed.isr.includes(node) && (lastStored(leader, node) ?? -1) >= owed,
+  const cutOff = metadata.replicas.filter(
+    ({ nodeId, isEligible }) => isEligible && !kept.includes(nodeId) && isCutOff(leader, nodeId),
   );
+  if (kept.length >= minimum || cutOff.length < minimum) return undefined;
+  const owed = owedEnd(state, leader);
+  // What those have that never reached it in this epoch is not known, so one that follows is named. Only then: it may be
+  // on this side of the cut, and an election with too few in sync would cost readers the end that this leader knows.
+  const isUnreached = cutOff.every(({ nodeId }) => lastStored(leader, nodeId) === undefined);
+  const following = metadata.replicas.filter(
+    ({ nodeId, isEligible }) => isEligible && nodeId !== state.self && kept.includes(nodeId),
+  );
+  const successor = (isUnreached ? following : cutOff).find(
+    ({ nodeId }) =>
+      leader.committed.isr.includes(nodeId) && (lastStored(leader, nodeId) ?? -1) >= owed,
+  )?.nodeId;
   if (successor !== undefined && leader.pending?.mayGiveWay !== true)
     effects.push({ kind: 'event', event: { event: 'lead-offered', successor } });
   return successor;

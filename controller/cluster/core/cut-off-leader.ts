@@ -13,7 +13,7 @@ import { type Decided, decided } from './decision.ts';
 import { opened, stepped, subjectOf, withIsr, without, withRound } from './partition-step.ts';
 import type { ClusterRules } from './rules.ts';
 
-/** Follows the shrink that came with the offer. Undefined: the others could not have the minimum either. */
+/** Follows the shrink that came with the offer. Undefined: those who left could not have the minimum either. */
 export function decideOffer(
   image: MetadataImage,
   shrunk: HostedPartition,
@@ -22,12 +22,11 @@ export function decideOffer(
 ): Decided<undefined> | undefined {
   const { topic, partition } = shrunk;
   if (successor === undefined || partition.leader === undefined) return undefined;
-  if (partition.isr.length >= minimumOf(topic, partition)) return undefined;
-  if (![...partition.isr, ...partition.elr].includes(successor)) return undefined;
-  const others = without(partition.replicas, [partition.leader]).filter((one) =>
-    isServing(image, one),
-  );
-  if (!others.includes(successor) || others.length < minimumOf(topic, partition)) return undefined;
+  const members = without([...partition.isr, ...partition.elr], [partition.leader]);
+  if (!members.includes(successor) || !isServing(image, successor)) return undefined;
+  const minimum = minimumOf(topic, partition);
+  const others = without(partition.replicas, partition.isr).filter((one) => isServing(image, one));
+  if (partition.isr.length >= minimum || others.length < minimum) return undefined;
   const round = { ...withRound(partition, 'planned', rules), successor };
   const state = stepped(topic, partition, { ...withIsr(partition, [], rules), ...round }, rules);
   const reason = `broker ${partition.leader} gives way: its followers do not reach it`;

@@ -62,14 +62,28 @@ it('passes the lead on once where no broker reaches another', async () => {
   expect(await readHealed()).toEqual(['before']);
 });
 
-it('gives way to the only one of four followers that reaches it, also after the lead came back', async () => {
+/** Broker 1 leads five replicas with a minimum of three, and these are cut off from 3, 4 and 5. */
+async function ofFive(...parted: number[]) {
   const brokers = Array<'broker'>(5).fill('broker');
   const { world, cluster, client } = await runningCluster([...brokers, 'controller'], 2_000);
   const { time, network } = world;
   const topic = { name: 't', assignment: [[1, 2, 3, 4, 5]], config: { 'min.insync.replicas': 3 } };
   await time.complete(client.admin.createTopic(topic), 30_000);
   await time.advance(500);
-  for (const follower of [3, 4, 5]) network.cutBoth(nodeId(1), nodeId(follower));
+  for (const follower of [3, 4, 5])
+    for (const one of parted) network.cutBoth(nodeId(one), nodeId(follower));
+  return { time, cluster, client };
+}
+
+it('leads on with what only a follower on its own side has: an election would gain nothing', async () => {
+  const { time, cluster, client } = await ofFive(1, 2);
+  await time.complete(client.producer({ acks: 'leader' }).send({ topic: 't' }), 5_000);
+  await time.advance(10_000);
+  expect(cluster.partitions()[0]?.state).toMatchObject({ leader: 1, leaderEpoch: 1, isr: [1, 2] });
+});
+
+it('gives way to the only one of four followers that reaches it, also after the lead came back', async () => {
+  const { time, cluster, client } = await ofFive(1);
   const producer = client.producer({ acks: 'all' });
   for (let offset = 0n; offset < 35n; offset++) {
     const sent = producer.send({ topic: 't', value: 'v' });
