@@ -13,7 +13,7 @@ import { JournalFollower } from '../../controller/journal-follower.ts';
 import { MetadataFeed } from '../../controller/metadata-feed.ts';
 import { MetadataMachine } from '../../controller/metadata-machine.ts';
 import { tellOwnElection } from '../../controller/own-election.ts';
-import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
+import { isVoterIn, type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { Quorum } from '../../controller/raft/driver.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
@@ -107,7 +107,7 @@ export class ControllerRole {
   }
 
   get #isVoter(): boolean {
-    return this.quorum.status.voters.some(({ id }) => id === this.quorum.state.self);
+    return isVoterIn(this.quorum.status, this.quorum.state.self);
   }
 
   static async open(options: ControllerRoleOptions): Promise<ControllerRole> {

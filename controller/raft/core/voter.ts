@@ -35,7 +35,7 @@ export function nodeIdOf(id: VoterId): NodeId {
 }
 
 /** True if the identity is one of the voters. */
-export function isVoterIn(configuration: Configuration, id: VoterId): boolean {
+export function isVoterIn(configuration: Pick<Configuration, 'voters'>, id: VoterId): boolean {
   return configuration.voters.some((voter) => voter.id === id);
 }
 

@@ -15,7 +15,7 @@ it('its successor has the answers too, and ends the round that is open, with eve
   const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
   for (let sent = 0; sent < 3; sent++) await send();
   const state = () => cluster.partitions()[0]?.state;
-  const active = cluster.nodes.find(({ running }) => running?.controller?.quorum.status.isActive);
+  const active = cluster.activeController;
   const [leader, ...followers] = cluster.brokers as [SimNode, SimNode, SimNode];
 
   leader.kill();

@@ -44,7 +44,7 @@ it('a voter that is down is told as silent, and stays so where it comes back wit
   const both = 'broker,controller';
   const { world, cluster } = await runningCluster([both, both, both], 8_000);
   const metric = scraperOf(world);
-  const active = cluster.nodes.find(({ running }) => running?.controller?.quorum.isActive);
+  const active = cluster.activeController;
   const other = cluster.nodes.find((node) => node !== active);
   invariant(active !== undefined && other !== undefined, 'one of three is active');
   const silentAfter = async (change: () => void) => {
