@@ -28,6 +28,14 @@ async function afterTwo(options: Partial<ConsumerOptions> = {}) {
   return { cluster, consumer, told, third };
 }
 
+it('an automatic commit waits for its interval', async () => {
+  const { cluster } = await afterTwo({ autoCommitIntervalMs: 20_000 });
+  await cluster.time.advance(15_000);
+  expect(cluster.commits).toEqual([]);
+  await cluster.time.advance(7_000);
+  expect(cluster.commits).toEqual([2]);
+});
+
 it('an automatic commit that is refused is told, and made again', async () => {
   const { cluster, told } = await afterTwo();
   cluster.takesCommits = false;
