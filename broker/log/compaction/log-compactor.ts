@@ -23,7 +23,7 @@ import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
 import { buildMap } from './map-builder.ts';
 import { type PassPlan, planPass, sealedOf } from './pass-plan.ts';
 import { rememberedBatches } from './remembered-batches.ts';
-import { swapIn } from './segment-swap.ts';
+import { isRefusedBeforeSwap, swapIn } from './segment-swap.ts';
 import { swapFileName } from './swap-names.ts';
 
 /** What a pass may use and do. */
@@ -116,15 +116,17 @@ export async function compactLog(
 
 /**
  * A segment that is gone was deleted or cut meanwhile; what cannot be read is for the search for damage.
- * Any other failure of the disk is fatal.
+ * What was refused and has changed nothing fails this pass alone. Any other failure of the disk is fatal.
  */
 function endingOf(life: LogLifecycle, sheet: Sheet, caught: unknown): Ending {
-  if (caught instanceof FileSystemError && caught.isMissing) return 'changed';
-  if (caught instanceof FileSystemError && caught.isUnreadable) {
+  if (!(caught instanceof FileSystemError)) throw caught;
+  if (caught.isMissing) return 'changed';
+  if (caught.isUnreadable) {
     sheet.damage = { path: caught.path, reason: unreadableReason };
     return 'damaged';
   }
-  if (caught instanceof FileSystemError) life.context.onFatal(caught);
+  if (!isRefusedBeforeSwap(caught)) life.context.onFatal(caught);
+  else if (caught.isFull) return 'no-room';
   throw caught;
 }
 

@@ -8,7 +8,7 @@
  * A crash before 1 is done leaves the old files, one behind it is finished by `finishSwaps`: at no
  * time do some of the old files count beside the new one.
  */
-import type { FileSystem } from '../../../proto/ports/file-system.ts';
+import { type FileSystem, FileSystemError } from '../../../proto/ports/file-system.ts';
 import type { HandlePool } from '../handle-pool.ts';
 import { parseSegmentFileName, segmentFileName } from '../segment.ts';
 import { listSegmentFiles, namesIn, type SegmentFile } from '../segment-files.ts';
@@ -25,10 +25,22 @@ export interface SwapPlace {
 export async function swapIn(place: SwapPlace, file: SwapFile, replaced: number): Promise<void> {
   const { fs, folder } = place;
   const cleaned = `${folder}/${swapFileName(file)}`;
-  if (replaced === 1) return moveIn(place, cleaned, file);
   const swap: SwapFile = { ...file, kind: 'swap' };
-  await fs.rename(cleaned, `${folder}/${swapFileName(swap)}`);
+  try {
+    if (replaced === 1) return await moveIn(place, cleaned, file);
+    await fs.rename(cleaned, `${folder}/${swapFileName(swap)}`);
+  } catch (caught) {
+    if (caught instanceof FileSystemError && isRefusedBeforeSwap(caught))
+      await fs.remove(cleaned).catch(() => undefined);
+    throw caught;
+  }
   await finishSwap(place, swap);
+}
+
+/** A sound disk would not open a file, or let a `.cleaned` one count: the segments are as they were (rule B5.2). */
+export function isRefusedBeforeSwap({ errno, operation, path }: FileSystemError): boolean {
+  if (errno === 'EIO' || errno === 'EROFS') return false;
+  return operation === 'open' || (operation === 'rename' && path.endsWith('.cleaned'));
 }
 
 /** Finishes or removes what a crash left of a pass, and resolves to the segments. Nothing of the log is open yet. */

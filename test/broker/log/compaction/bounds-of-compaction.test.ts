@@ -201,7 +201,7 @@ describe('a pass that cannot go on', () => {
   const first = `/data/logs/${keyOf(0).topicId}-0/${'0'.repeat(20)}.log`;
   const leftovers = async () => (await world.files()).filter((name) => !name.endsWith('.log'));
 
-  test.each(['open', 'write', 'sync'] as const)(
+  test.each(['open', 'write', 'sync', 'rename'] as const)(
     'for want of room at the %s of its file leaves the log as it was, for the next one',
     async (operation) => {
       await putMany(20, 2);
@@ -215,6 +215,35 @@ describe('a pass that cannot go on', () => {
       expect(world.fatal).toBeUndefined();
     },
   );
+
+  test.each([
+    ['open', 'EMFILE'],
+    ['open', 'EACCES'],
+    ['rename', 'EPERM'],
+  ] as const)('for a refused %s (%s) fails alone, and the node goes on', async (at, errno) => {
+    await putMany(20, 2);
+    const before = await readWhole(world, log);
+    world.disk.faults.add(onOperation(at), failWith(errno));
+    await expect(compact()).rejects.toMatchObject({ errno });
+    world.disk.faults.clear();
+    expect(world.fatal).toBeUndefined();
+    expect(await leftovers()).toEqual([]);
+    expect(await readWhole(world, log)).toEqual(before);
+    expect((await compact())?.kind).toBe('done');
+  });
+
+  test.each([
+    ['open', /cleaned$/, 'EROFS'],
+    ['rename', /cleaned$/, 'EIO'],
+    ['rename', /swap$/, 'ENOSPC'],
+  ] as const)('at the %s of %s with %s ends the node', async (operation, path, errno) => {
+    await putMany(40, 2);
+    await compact();
+    await putMany(20, 2);
+    world.disk.faults.add(allOf(onOperation(operation), onPath(path)), failWith(errno));
+    await expect(compact()).rejects.toMatchObject({ errno });
+    expect(world.fatal).toBeDefined();
+  });
 
   test.each([
     ['a flipped bit', () => flipBit(world.disk, first, 8 * 40)],
