@@ -128,6 +128,7 @@ export class ControllerConversation {
       leaderEpoch,
       ...good,
       ...tailOf(driver.log, good.storedEnd),
+      logStart: driver.log.startOffset,
       suspect: isSuspect,
     });
     this.#openRounds.set(driver, leaderEpoch);

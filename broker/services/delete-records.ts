@@ -79,7 +79,8 @@ function startsOfSuccessors(replica: PartitionDriver, epoch: LeaderEpoch): Map<N
   const isBelow = committed.isr.length < minimum;
   const all = metadata?.replicas.map(({ nodeId }) => nodeId) ?? [];
   const eligible = isBelow ? all : (pending?.maximalIsr ?? committed.isr);
-  const others = eligible.filter((node) => node !== self);
+  // Who has left the in-sync set may still have to win, for what it has of `semi-sync` (rule 6.5).
+  const others = [...eligible, ...committed.semiSyncMembers].filter((node) => node !== self);
   return new Map(others.map((node) => [node, followers.get(node)?.logStart ?? 0]));
 }
 

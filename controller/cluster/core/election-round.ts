@@ -55,6 +55,8 @@ export interface RoundAnswer {
   readonly lastEpoch?: LeaderEpoch | undefined;
   /** Where the records of that epoch begin. */
   readonly lastEpochStart?: Offset | undefined;
+  /** Undefined from a broker of an earlier version. */
+  readonly logStart?: Offset | undefined;
 }
 
 /**
@@ -121,7 +123,22 @@ export function decideRound(
     return { kind: 'grace', sinceMs, waitingFor: outstanding };
   }
   // Who comes later with more has to follow all the same, and keeps aside what is cut off.
-  return elect(round, greatest(round, trusted, rules), round.mayLackHolders);
+  return elect(round, greatest(round, electable(round, trusted), rules), round.mayLackHolders);
+}
+
+/**
+ * A deletion of records waits for the members of the sets alone (rule B3.4). Who is in none, and has what each of them
+ * has deleted, would bring that back. To pass it over is safe: the round is decided without its answer too.
+ */
+function electable(round: ElectionRound, trusted: readonly RoundAnswer[]): readonly RoundAnswer[] {
+  const { isr, elr, semiSyncMembers, hasStaleSets } = round;
+  const members = trusted.filter(
+    ({ nodeId }) =>
+      isr.includes(nodeId) || elr.includes(nodeId) || semiSyncMembers.includes(nodeId),
+  );
+  if (hasStaleSets || members.length === 0) return trusted;
+  const deletedTo = Math.min(...members.map(({ logStart = 0 }) => logStart));
+  return trusted.filter(({ logStart = deletedTo }) => logStart >= deletedTo);
 }
 
 /** True if it is decided without a loss once the replicas that run have answered. */

@@ -85,6 +85,7 @@ export interface PromiseAnswer {
   readonly suspect: boolean;
   readonly lastEpoch?: LeaderEpoch | undefined;
   readonly lastEpochStart?: Offset | undefined;
+  readonly logStart?: Offset | undefined;
 }
 
 export function createRounds(
@@ -157,6 +158,7 @@ export function takeAnswers(
       isSuspect,
       lastEpoch,
       lastEpochStart,
+      logStart: answer.logStart,
     });
     touched.add(round);
   }

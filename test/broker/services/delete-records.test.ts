@@ -72,6 +72,17 @@ it('while the in-sync set is below the minimum, who has left it may lead next', 
   expect(await world.run(rejection(answer))).toMatchObject({ facts: { missing: '2' } });
 });
 
+it('so may a semi-sync member that has left it', async () => {
+  const { world, driver, answer, report } = await deleting();
+  const sets = { isr: nodes(1, 3), semiSyncMembers: nodes(1, 2, 3), semiSyncReplicas: 2 };
+  driver.step({
+    kind: 'metadata',
+    metadata: metadata({ ...sets, partitionEpoch: partitionEpoch(9) }),
+  });
+  report(3, 1);
+  expect(await world.run(rejection(answer))).toMatchObject({ facts: { missing: '2' } });
+});
+
 it('another leader has to be asked again', async () => {
   const { world, driver, answer, report } = await deleting();
   report(3, 0);

@@ -10,6 +10,7 @@ import { World } from '../world.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { Candidates } from './candidates.ts';
 import { CommittedRecords } from './committed-records.ts';
+import { DeletedRecords } from './deleted-records.ts';
 import { Losses } from './losses.ts';
 import { MaximalIsr } from './maximal-isr.ts';
 import { OneLeader } from './one-leader.ts';
@@ -165,6 +166,15 @@ describe('S9 and S1: who leads', () => {
     const checker = new OneLeader(new World(1));
     checker.changed(change(seen(1, { role: leading() })));
     expect(() => checker.changed(change(seen(2, { role: leading() })))).toThrow('one-leader');
+  });
+
+  it('finds a leader with a deleted record', () => {
+    const checker = new DeletedRecords();
+    checker.acknowledged(place, 3);
+    const leadFrom = (logStart: number) =>
+      checker.changed(change(seen(1, { role: leading(), logStart })));
+    expect(() => leadFrom(3)).not.toThrow();
+    expect(() => leadFrom(2)).toThrow('deleted-stays-deleted');
   });
 
   it('finds a leader without a promised record', () => {

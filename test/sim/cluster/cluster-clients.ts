@@ -4,6 +4,7 @@ import type { TopicImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Acknowledgements } from '../checkers/acknowledgements.ts';
 import type { CommittedRecords } from '../checkers/committed-records.ts';
+import type { DeletedRecords } from '../checkers/deleted-records.ts';
 import type { Losses } from '../checkers/losses.ts';
 import type { PromisedRecords } from '../checkers/promised-records.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
@@ -27,6 +28,7 @@ export interface ToldCheckers {
   readonly losses: Losses;
   readonly committed: CommittedRecords;
   readonly promised: PromisedRecords;
+  readonly deleted: DeletedRecords;
   readonly acknowledgements: Acknowledgements;
 }
 
@@ -83,7 +85,7 @@ export class ClusterClients {
       (plan, index) =>
         new SimGroup(cluster, { name: `group-${index + 1}`, plan, topics, watermark }),
     );
-    this.operator = new SimOperator(cluster, swarm);
+    this.operator = new SimOperator(cluster, swarm, checkers.deleted);
     this.churn =
       swarm.churn === undefined ? undefined : new SimChurn(cluster, swarm.churn, checkers);
     this.voters = swarm.voters === undefined ? undefined : new SimVoters(cluster, swarm.voters);

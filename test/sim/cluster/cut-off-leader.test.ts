@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { valuesOf } from '../../client/support/values-of.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 /** Broker 2 leads, has taken one record at the level, and is then cut off from 3 and 4. */
@@ -18,12 +19,8 @@ async function cutOff(acks: Acks) {
     network.cut(nodeId(one), nodeId(other));
     network.cut(nodeId(other), nodeId(one));
   };
-  const read = async (): Promise<string[]> => {
-    const values: string[] = [];
-    const all = { topic: 't', partition: 0, from: 'earliest', follow: false } as const;
-    for await (const { value } of client.reader(all)) values.push(String(value));
-    return values;
-  };
+  const read = () =>
+    valuesOf(client.reader({ topic: 't', partition: 0, from: 'earliest', follow: false }));
   const place = () => cluster.partitions()[0]?.state;
   const readHealed = async (): Promise<string[]> => {
     network.healAll();

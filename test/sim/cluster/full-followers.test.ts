@@ -1,5 +1,6 @@
 /** Replicas hold the same records, so their disks fill together: reading and deleting have to go on. */
 import { expect, it } from 'vitest';
+import { valuesOf } from '../../client/support/values-of.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -21,12 +22,7 @@ async function withFullFollowers() {
   await time.advance(2_000);
   await write('before'); // It has the disks asked how much room there is.
   await expect(write('no room')).rejects.toMatchObject({ outcome: 'maybe-written' });
-  const read = async (): Promise<string[]> => {
-    const values: string[] = [];
-    for await (const { value } of client.reader({ topic: 't', follow: false }))
-      values.push(String(value));
-    return values;
-  };
+  const read = () => valuesOf(client.reader({ topic: 't', follow: false }));
   const place = () => cluster.partitions()[0]?.state;
   return { time, leader, place, read: () => time.complete(read(), 5_000) };
 }

@@ -7,6 +7,7 @@ import { type Client, openClient } from '../../../client/client.ts';
 import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { DeletedRecords } from '../checkers/deleted-records.ts';
 import type { ClusterSwarm, TopicPlan } from './cluster-swarm.ts';
 import type { PlacedPartition, SimCluster } from './sim-cluster.ts';
 
@@ -20,6 +21,7 @@ interface Target {
 export class SimOperator {
   readonly #cluster: SimCluster;
   readonly #swarm: ClusterSwarm;
+  readonly #deleted: DeletedRecords;
   readonly #random: SeededRandom;
   readonly #drained = new Set<number>();
   #client: Client | undefined;
@@ -27,9 +29,10 @@ export class SimOperator {
   /** Something was asked for and has no answer yet; only read by others. */
   isActing = false;
 
-  constructor(cluster: SimCluster, swarm: ClusterSwarm) {
+  constructor(cluster: SimCluster, swarm: ClusterSwarm, deleted: DeletedRecords) {
     this.#cluster = cluster;
     this.#swarm = swarm;
+    this.#deleted = deleted;
     this.#random = cluster.world.random.fork('operator');
   }
 
@@ -64,9 +67,7 @@ export class SimOperator {
     const node = this.#one(brokers);
     const admin = this.#client?.admin;
     if (this.#swarm.deletesRecords === true && this.#random.below(3) > 0)
-      return this.#ask('delete records', () =>
-        admin?.deleteRecords({ ...target, before: this.#deletable(target) }, limits),
-      );
+      return this.#ask('delete records', () => this.#delete(target));
     if (this.#swarm.skipsChanges === true && this.#random.below(4) > 0) return this.#passOn(target);
     if (this.#swarm.isOnlyDelayed === true && this.#random.below(16) > 0) return this.#urge(target);
     if (this.#swarm.moving !== undefined && this.#random.below(5) > 0)
@@ -157,6 +158,13 @@ export class SimOperator {
     return this.#cluster
       .partitions()
       .find((one) => one.topic.name === topic && one.state.partition === partition);
+  }
+
+  async #delete(target: Target): Promise<void> {
+    const place = `${this.#find(target)?.topic.topicId}/${target.partition}`;
+    const before = this.#deletable(target);
+    const answer = await this.#client?.admin.deleteRecords({ ...target, before }, limits);
+    if (answer !== undefined) this.#deleted.acknowledged(place, Number(answer.logStartOffset));
   }
 
   /** Up to the highest watermark of any replica, or anywhere below. */

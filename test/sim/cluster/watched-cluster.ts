@@ -4,6 +4,7 @@ import { Acknowledgements } from '../checkers/acknowledgements.ts';
 import { Bounds } from '../checkers/bounds.ts';
 import { Candidates } from '../checkers/candidates.ts';
 import { CommittedRecords } from '../checkers/committed-records.ts';
+import { DeletedRecords } from '../checkers/deleted-records.ts';
 import { Deletions } from '../checkers/deletions.ts';
 import { Leases } from '../checkers/leases.ts';
 import { Losses } from '../checkers/losses.ts';
@@ -33,6 +34,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
     losses,
     committed: new CommittedRecords(world, isRewritten, losses),
     promised: new PromisedRecords(losses),
+    deleted: new DeletedRecords(),
     acknowledgements: new Acknowledgements(swarm.survivesLostDisk ? 2 : 1, losses),
   };
   const partitions = (place: string) => metadata.partition(place);
@@ -77,6 +79,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ToldChec
       told.acknowledgements,
       told.committed,
       told.promised,
+      told.deleted,
     ],
     (node, driver) => leases.watch(node.lease, driver),
   );

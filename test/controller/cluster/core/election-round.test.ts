@@ -118,3 +118,24 @@ describe('where all that is left is suspect', () => {
     expect(decideRound(some, 0).kind).toBe('waiting');
   });
 });
+
+describe('the longest log, which begins before that of the one member in sync', () => {
+  const member = { ...answer(2, 1, 8), logStart: offset(5) };
+  const longest = { ...answer(3, 1, 9), logStart: offset(4) };
+
+  test.each<[string, Partial<ElectionRound>, number]>([
+    ['is passed over: it would bring deleted records back', {}, 2],
+    ['wins if it is eligible', { elr: nodes(3) }, 3],
+    ['wins if it is a semi-sync member', { semiSyncMembers: nodes(1, 2, 3) }, 3],
+    ['wins where the sets may be outdated', { hasStaleSets: true }, 3],
+    [
+      'wins once it has deleted as much',
+      { answers: [member, { ...longest, logStart: offset(5) }] },
+      3,
+    ],
+    ['wins if it does not tell its start', { answers: [member, answer(3, 1, 9)] }, 3],
+  ])('%s', (_, facts, leader) => {
+    const verdict = decideRound(round({ isr: nodes(2), answers: [member, longest], ...facts }), 0);
+    expect(verdict).toMatchObject({ kind: 'elected', leader });
+  });
+});

@@ -588,6 +588,8 @@ export interface PromiseAnswer {
   readonly lastEpoch?: LeaderEpoch | undefined;
   /** Where the records of that epoch begin in this log. */
   readonly lastEpochStart?: Offset | undefined;
+  /** Everything below it is deleted here; absent from earlier versions. */
+  readonly logStart?: Offset | undefined;
 }
 
 export const PromiseAnswer = {
@@ -600,6 +602,7 @@ export const PromiseAnswer = {
     if (message.suspect) writer.uint32(48).bool(message.suspect);
     if (message.lastEpoch !== undefined) writeWhole(writer.uint32(56), 'uint64', message.lastEpoch);
     if (message.lastEpochStart !== undefined) writeWhole(writer.uint32(64), 'uint64', message.lastEpochStart);
+    if (message.logStart !== undefined) writeWhole(writer.uint32(72), 'uint64', message.logStart);
     return writer;
   },
   encode(message: PromiseAnswer): readonly Uint8Array[] {
@@ -614,6 +617,7 @@ export const PromiseAnswer = {
     let suspect_: boolean = false;
     let lastEpoch_: LeaderEpoch | undefined = undefined;
     let lastEpochStart_: Offset | undefined = undefined;
+    let logStart_: Offset | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -625,11 +629,12 @@ export const PromiseAnswer = {
         case 48: suspect_ = reader.bool(); break;
         case 56: lastEpoch_ = branded(makeLeaderEpoch, whole(reader, 'uint64', 'last_epoch'), 'last_epoch'); break;
         case 64: lastEpochStart_ = branded(makeOffset, whole(reader, 'uint64', 'last_epoch_start'), 'last_epoch_start'); break;
+        case 72: logStart_ = branded(makeOffset, whole(reader, 'uint64', 'log_start'), 'log_start'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_, lastEpochStart: lastEpochStart_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_, lastEpochStart: lastEpochStart_, logStart: logStart_ };
   },
   decode(bytes: Uint8Array): PromiseAnswer {
     return guarded('PromiseAnswer', bytes, (reader) => PromiseAnswer.read(reader, reader.len));
