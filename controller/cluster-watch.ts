@@ -18,6 +18,7 @@ import type { Logger } from '../proto/ports/logger.ts';
 import type { ProbeResult } from './broker-probe.ts';
 import type { RoundRules } from './cluster/core/election-round.ts';
 import { decideElections } from './cluster/core/elections.ts';
+import { noteDisk } from './cluster/core/moves-state.ts';
 import { hasEnded } from './cluster/core/registration.ts';
 import { type PromiseAnswer, takeAnswers } from './cluster/core/rounds.ts';
 import { heard, linkBroke, listen, soonestEndMs } from './cluster/core/sessions.ts';
@@ -95,13 +96,14 @@ export class ClusterWatch implements MetadataWatcher {
 
   /**
    * Only the registered incarnation is heard. An epoch that no registration has given out would outrank all
-   * that follow, and their sessions would end whatever they said.
+   * that follow, and their sessions would end whatever they said. Only a heartbeat tells of the disk.
    */
-  heard(nodeId: NodeId, brokerEpoch: BrokerEpoch): void {
+  heard(nodeId: NodeId, brokerEpoch: BrokerEpoch, isDiskFull?: boolean): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     // A word counts from when it came, not from the last tick: its session would end too early.
     this.#listen();
     heard(this.upkeep.sessions, nodeId, brokerEpoch);
+    if (isDiskFull !== undefined) noteDisk(this.upkeep.moves, nodeId, isDiskFull);
   }
 
   /**

@@ -135,7 +135,7 @@ async function heartbeat(
 ): Promise<HeartbeatResponse> {
   const { quorum, machine, queue, watch, clock, sessionMs, electionMs } = options;
   const { nodeId } = request;
-  watch.heard(nodeId, request.brokerEpoch);
+  watch.heard(nodeId, request.brokerEpoch, request.diskFull);
   const { isActive, term } = quorum.status;
   const wallMs = Math.max(0, clock.wall());
   const head = { sessionMs, revision: machine.image.revision, term, wallMs };

@@ -1,7 +1,7 @@
 /**
  * Whether there is room for an append, asked before it is accepted, so that a full disk is a clean
  * refusal and not a failed write (rule B5.3). The disk is asked now and then; between two answers
- * what was appended is subtracted. Nothing runs while nothing is appended.
+ * what was appended is subtracted. Nothing runs while nobody asks.
  *
  * The disk does not know of what was accepted and waits to be written. That may be more than the reserve, without
  * which a commit fails and the node ends: so it is subtracted from each answer. So is what a file that is
@@ -112,6 +112,11 @@ export class DiskSpace {
     if (this.#refusedBytes === undefined) return false;
     if (this.hasRoom(this.#refusedBytes + spareBytes)) this.#refusedBytes = undefined;
     return this.#refusedBytes !== undefined;
+  }
+
+  /** Appends are refused, or would be if any came. */
+  get lacksRoom(): boolean {
+    return this.isRefusing() || !this.hasRoom(spareBytes);
   }
 
   /** The disk says that it is full, and also that bytes are free: it lacks inodes, or a quota is reached. */

@@ -174,7 +174,7 @@ export class LogDirectory {
   }
 
   /** Room on the disk, and whether appends are refused for want of it. */
-  get space(): Pick<DiskSpace, 'free' | 'isRefusing' | 'isDenying'> {
+  get space(): Pick<DiskSpace, 'free' | 'lacksRoom' | 'isRefusing' | 'isDenying'> {
     return this.#context.space;
   }
 

@@ -218,7 +218,7 @@ export class BrokerRole {
       // What is not applied to the replicas yet is not applied.
       appliedRevision: () => (this.#isReady ? this.#metadata.image.revision : revision(0)),
       storageStamp: () => this.#memory.stamp,
-      isDiskFailing: () => this.#options.logs.isStalled,
+      disk: this.#options.logs,
       listener: {
         onGranted: (brokerEpoch) => this.#remember({ ...this.#memory, brokerEpoch, bootId }),
         onRegistered: (brokerEpoch, revision) => {

@@ -39,7 +39,7 @@ export interface MembershipOptions {
   /** Facts that each heartbeat tells. */
   readonly appliedRevision: () => Revision;
   readonly storageStamp: () => number;
-  readonly isDiskFailing: () => boolean;
+  readonly disk: { readonly isStalled: boolean; readonly space: { readonly lacksRoom: boolean } };
   readonly listener: MembershipListener;
 }
 
@@ -277,7 +277,8 @@ export class MembershipDriver {
       revision: this.#options.appliedRevision(),
       wantsShutdown,
       storageStamp: this.#options.storageStamp(),
-      diskFailing: this.#options.isDiskFailing(),
+      diskFailing: this.#options.disk.isStalled,
+      diskFull: this.#options.disk.space.lacksRoom,
     };
     links.call(at, controlMethods.heartbeat, message, sessionMs).then(
       (response) => this.#answered(at, sentMs, response),

@@ -83,7 +83,11 @@ function leftOn(image: MetadataImage, nodeId: NodeId): IntentAnswer {
 }
 
 /** The next moves of replicas off brokers that are to be removed; at most `roomMax` at once. */
-export function decideRemovals(image: MetadataImage, roomMax: number): Decided<undefined> {
+export function decideRemovals(
+  image: MetadataImage,
+  roomMax: number,
+  full: ReadonlySet<NodeId>,
+): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   const extra = new Map<NodeId, number>();
@@ -112,7 +116,7 @@ export function decideRemovals(image: MetadataImage, roomMax: number): Decided<u
       }
       const move = isTarget
         ? takeBackReassignment(image, hosted, 'its new replica is to go')
-        : moveAway(image, hosted, nodeId, extra);
+        : moveAway(image, hosted, nodeId, { extra, full });
       if (move === undefined) continue;
       started.add(partition);
       records.push(...move[0]);
@@ -144,11 +148,11 @@ function moveAway(
   image: MetadataImage,
   hosted: HostedPartition,
   nodeId: NodeId,
-  extra: Map<NodeId, number>,
+  { extra, full }: { readonly extra: Map<NodeId, number>; readonly full: ReadonlySet<NodeId> },
 ): ReturnType<typeof beginReassignment> | undefined {
   const { topic, partition } = hosted;
   const staying = stayingReplicas(partition);
-  const replacement = replacementFor(image, partition, nodeId, extra);
+  const replacement = replacementFor(image, partition, nodeId, { extra, full });
   if (replacement === undefined) {
     const isPossible = staying.length > 1 && lastingBrokers(image).length < staying.length;
     if (!topic.isInternal || !isPossible) return undefined;

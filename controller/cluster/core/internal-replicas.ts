@@ -44,7 +44,7 @@ function grown(
 ): readonly NodeId[] {
   let { replicas } = partition;
   while (replicas.length < replicasDefault) {
-    const next = replacementFor(image, { ...partition, replicas }, undefined, extra);
+    const next = replacementFor(image, { ...partition, replicas }, undefined, { extra });
     if (next === undefined) break;
     extra.set(next, (extra.get(next) ?? 0) + 1);
     replicas = [...replicas, next];

@@ -1,4 +1,4 @@
-/** The planned moves that are under way, and what came of earlier ones: read from the committed records alone. */
+/** The planned moves that are under way, and what came of earlier ones: read from the committed records. And whose disk is full. */
 import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -16,6 +16,8 @@ export interface MovesState {
    * they would fall out of sync: others are asked and elected first. Every controller sees it in the records.
    */
   readonly missed: Set<NodeId>;
+  /** By their last heartbeats. They stay in sync where nothing is written, and as leaders would refuse what comes. */
+  readonly full: Set<NodeId>;
   /** The last move that was not done from one broker to another: only between these two may it be impossible. */
   readonly undone: Map<string, Undone>;
   readonly gaveWay: GaveWay;
@@ -50,9 +52,15 @@ export function createMoves(options: {
     ...options,
     inFlight: new Map(),
     missed: new Set(),
+    full: new Set(),
     undone: new Map(),
     gaveWay: new Map(),
   };
+}
+
+export function noteDisk({ full }: MovesState, node: NodeId, isFull: boolean): void {
+  if (isFull) full.add(node);
+  else full.delete(node);
 }
 
 /** Follows the committed image: a move begins and ends by records alone. */
@@ -94,6 +102,7 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
   for (const { nodeId, state } of delta.brokers) {
     if (state !== 'fenced') continue;
     moves.missed.delete(nodeId);
+    moves.full.delete(nodeId);
     moves.gaveWay.delete(nodeId);
     for (const [pair, { leader, successor }] of moves.undone)
       if (leader === nodeId || successor === nodeId) moves.undone.delete(pair);

@@ -20,7 +20,7 @@ import { type Move, type MovesState, pairOf, type Undone } from './moves-state.t
 import { changed, stepped, subjectOf } from './partition-step.ts';
 import { reassignmentSteps } from './reassignment.ts';
 import { everyClusterRule } from './rules.ts';
-import { successorAtStop, successorFor } from './successor.ts';
+import { type Shunned, successorAtStop, successorFor } from './successor.ts';
 
 /**
  * Takes back what was not handed over in time, so that leader and controller agree again. A reassignment goes on
@@ -69,7 +69,7 @@ export function decideDrains(
     const reason = whyDrained(image, broker.nodeId);
     for (const hosted of partitionsOn(image, broker.nodeId)) {
       if (hosted.partition.leader !== broker.nodeId) continue;
-      const planned = successorFor(image, hosted.partition, plan.added, moves.missed);
+      const planned = successorFor(image, hosted.partition, plan.added, moves);
       const successor =
         broker.state === 'stopping'
           ? successorAtStop(image, hosted.partition, planned, moves.missed)
@@ -123,7 +123,7 @@ function inTurn(undone: Move, waiting: readonly HostedPartition[]): HostedPartit
 }
 
 /**
- * Moves leaderships back to the first replica where that is in sync and serves. Reassignments go on that
+ * Moves leaderships back to the first replica where that is in sync, serves and has room. Reassignments go on that
  * nobody went on with: the leader that was asked for may have died before it led, or an operator may have
  * elected the replica that was on its way in. Answers whether that was all: there may be no room for more.
  */
@@ -142,7 +142,7 @@ export function decideBalance(
       if (preferred === undefined || preferred === partition.leader) continue;
       if (!partition.isr.includes(preferred)) continue;
       if (!mayBePlannedLeader(image, partition, preferred)) continue;
-      if (isKeptFromLead(moves.gaveWay, preferred, nowMs)) continue;
+      if (moves.full.has(preferred) || isKeptFromLead(moves.gaveWay, preferred, nowMs)) continue;
       if (isPutOff(moves, doubtful, { topic, partition }, preferred)) continue;
       if (!plan.add({ topic, partition }, preferred, backToPreferred))
         return { ...plan.decided(), response: false };
@@ -206,11 +206,11 @@ class MovePlan {
   readonly added = new Map<NodeId, number>();
   readonly #records: MetadataRecord[] = [];
   readonly #events: EventDraft[] = [];
-  readonly #missed: ReadonlySet<NodeId>;
+  readonly #shunned: Shunned;
   #room: number;
 
   constructor(moves: MovesState) {
-    this.#missed = moves.missed;
+    this.#shunned = moves;
     this.#room = moves.limit;
     for (const { isOverdue } of moves.inFlight.values()) if (!isOverdue) this.#room--;
   }
@@ -230,7 +230,7 @@ class MovePlan {
 
   /** False: the reassignment has no step to take. */
   goOn(image: MetadataImage, hosted: HostedPartition): boolean {
-    const { records, events } = reassignmentSteps(image, hosted, everyClusterRule, this.#missed);
+    const { records, events } = reassignmentSteps(image, hosted, everyClusterRule, this.#shunned);
     this.#records.push(...records);
     this.#events.push(...events);
     return records.length > 0;

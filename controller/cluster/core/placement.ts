@@ -99,13 +99,16 @@ export function placeReplicas(
 
 /**
  * The broker that a replica moves to, or one more is made on; undefined: none can take it. One that a
- * reassignment drops can: it may be all that is left.
+ * reassignment drops can: it may be all that is left. Of brokers in equally good racks those whose disk is `full` come last.
  */
 export function replacementFor(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   state: PartitionState,
   leaving: NodeId | undefined,
-  extra: ReadonlyMap<NodeId, number>,
+  {
+    extra,
+    full,
+  }: { readonly extra: ReadonlyMap<NodeId, number>; readonly full?: ReadonlySet<NodeId> },
 ): NodeId | undefined {
   const staying = without(state.replicas, state.removing);
   const racks = staying
@@ -114,7 +117,8 @@ export function replacementFor(
   let best: { nodeId: NodeId; shares: number; replicas: number } | undefined;
   for (const { nodeId, rack, state: life } of placeableBrokers(image)) {
     if (life !== 'active' || staying.includes(nodeId)) continue;
-    const replicas = (image.hosting.get(nodeId)?.replicas ?? 0) + (extra.get(nodeId) ?? 0);
+    const held = (image.hosting.get(nodeId)?.replicas ?? 0) + (extra.get(nodeId) ?? 0);
+    const replicas = full?.has(nodeId) === true ? Infinity : held;
     const shares = racks.filter((one) => one === rack).length;
     const isBetter =
       best === undefined ||

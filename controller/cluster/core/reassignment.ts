@@ -19,7 +19,7 @@ import { decided, type EventDraft, type Outcome, type Refused, refused } from '.
 import { findPartition } from './lookup.ts';
 import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
-import { successorFor } from './successor.ts';
+import { type Shunned, successorFor } from './successor.ts';
 import { roomFault } from './topic-checks.ts';
 
 export interface Reassignment {
@@ -82,19 +82,19 @@ export function beginReassignment(
 
 /**
  * What a running reassignment can do as things stand. Called after each step of such a partition; does
- * nothing for others. Of the new leaders those that `missed` a move lately come last.
+ * nothing for others. Of the new leaders the `shunned` come last.
  */
 export function reassignmentSteps(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   { topic, partition }: HostedPartition,
   rules: ClusterRules = everyClusterRule,
-  missed?: ReadonlySet<NodeId>,
+  shunned?: Shunned,
 ): { readonly records: MetadataRecord[]; readonly events: EventDraft[] } {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   let state = partition;
   for (;;) {
-    const next = nextStep(image, { topic, partition: state }, rules, missed);
+    const next = nextStep(image, { topic, partition: state }, rules, shunned);
     if (next === undefined) return { records, events };
     events.push(
       eventOf({ topic, partition: state }, next, 'reassignment-advanced', phaseOf(state, next)),
@@ -108,7 +108,7 @@ function nextStep(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   hosted: HostedPartition,
   rules: ClusterRules,
-  missed: ReadonlySet<NodeId> | undefined,
+  shunned: Shunned | undefined,
 ): PartitionState | undefined {
   const { topic, partition: state } = hosted;
   const { adding, removing, isr, leader, successor } = state;
@@ -120,7 +120,7 @@ function nextStep(
   }
   if (removing.length === 0) return undefined;
   if (rules.handsOverFirst && removing.includes(leader)) {
-    const wanted = successorFor(image, state, undefined, missed);
+    const wanted = successorFor(image, state, undefined, shunned);
     const isAsked = successor !== undefined && !removing.includes(successor);
     return isAsked || wanted === undefined
       ? undefined

@@ -21,7 +21,7 @@ import {
   type RoundVerdict,
 } from './election-round.ts';
 import { recoveryTerms } from './recovery-round.ts';
-import { awaitsHolder, hasHeir, preference } from './successor.ts';
+import { awaitsHolder, hasHeir, preference, type Shunned } from './successor.ts';
 
 /** All rounds are judged this often. */
 const judgeEveryMs = 1_000;
@@ -45,8 +45,8 @@ export interface RoundsState {
   /** How long a decidable round waits for the replicas that can still be reached. */
   readonly graceMs: number;
   readonly rules: RoundRules;
-  /** Who did not take over when asked last: of equals it is elected last. */
-  readonly missed: ReadonlySet<NodeId>;
+  /** Of equals they are elected last. */
+  readonly shunned: Shunned;
   /** Successors that were waited for in vain, until they take over within the usual grace. */
   readonly slow: Set<NodeId>;
   readonly open: Map<string, OpenRound>;
@@ -91,12 +91,12 @@ export interface PromiseAnswer {
 export function createRounds(
   graceMs: number,
   rules: RoundRules = everyRoundRule,
-  missed: ReadonlySet<NodeId> = new Set(),
+  shunned: Shunned = { missed: new Set(), full: new Set() },
 ): RoundsState {
   return {
     graceMs,
     rules,
-    missed,
+    shunned,
     slow: new Set(),
     open: new Map(),
     judgedMs: 0,
@@ -238,12 +238,12 @@ export function electionOf(
     !answers.some(({ nodeId }) => nodeId === successor) &&
     round.formerLeader !== undefined &&
     // For a leader that stops or is drained any other replica will do, and the first is the best.
-    (isStaying(image, round.formerLeader) || !hasHeir(image, partition, rounds.missed, answers));
+    (isStaying(image, round.formerLeader) || !hasHeir(image, partition, rounds.shunned, answers));
   const graceMs = awaitsHolder([successor, round.formerLeader], able, answers)
     ? holdersGraceMs
     : graceOf(rounds, awaitsSuccessor ? successor : undefined);
   return {
-    replicas: preference(image, partition, rounds.missed, round.formerLeader),
+    replicas: preference(image, partition, rounds.shunned, round.formerLeader),
     isr: partition.isr,
     elr: partition.elr,
     semiSyncMembers: partition.semiSyncMembers,

@@ -5,29 +5,35 @@ import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { compareAnswers, type RoundAnswer } from './election-round.ts';
 
+/** Brokers that lead only where no other can. One that has missed a move may not even be reached: it is the very last. */
+export interface Shunned {
+  readonly full: ReadonlySet<NodeId>;
+  readonly missed: ReadonlySet<NodeId>;
+}
+
+const tiers = { fit: 0, full: 1, last: 2 } as const;
+
 /**
  * The preferred leader if it can; else, among the in-sync replicas that can, the one that leads least,
- * so that the partitions of a stopped broker spread over the others. Whoever missed such a move lately, or is
+ * so that the partitions of a stopped broker spread over the others. Whoever is shunned, or is
  * dropped soon, comes last. Undefined: nobody can.
  */
 export function successorFor(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   state: PartitionState,
   extraLeaders?: ReadonlyMap<NodeId, number>,
-  missed?: ReadonlySet<NodeId>,
+  shunned?: Shunned,
 ): NodeId | undefined {
-  let best:
-    | { readonly node: NodeId; readonly isLast: boolean; readonly leaders: number }
-    | undefined;
+  let best: { readonly node: NodeId; readonly tier: number; readonly leaders: number } | undefined;
   for (const [rank, node] of state.replicas.entries()) {
     if (node === state.leader || !state.isr.includes(node)) continue;
     if (!mayBePlannedLeader(image, state, node)) continue;
-    const isLast = missed?.has(node) === true || state.removing.includes(node);
-    if (rank === 0 && !isLast) return node;
+    const tier = tierOf(image, state, shunned, node);
+    if (rank === 0 && tier === tiers.fit) return node;
     const leaders = (image.hosting.get(node)?.leaders ?? 0) + (extraLeaders?.get(node) ?? 0);
     const isBetter =
-      best === undefined || (isLast === best.isLast ? leaders < best.leaders : best.isLast);
-    if (isBetter) best = { node, isLast, leaders };
+      best === undefined || (tier === best.tier ? leaders < best.leaders : tier < best.tier);
+    if (isBetter) best = { node, tier, leaders };
   }
   return best?.node;
 }
@@ -58,24 +64,26 @@ export function successorAtStop(
   return lastResortFor(image, state, missed) ?? planned ?? lastResortFor(image, state);
 }
 
-/** The successor of a planned move first, then the assigned order; who is to go, missed a move or gave way comes last. */
+/** The successor of a planned move first, then the assigned order; who is to go, is shunned or gave way comes last. */
 export function preference(
   image: Pick<MetadataImage, 'brokers'>,
   partition: PartitionState,
-  missed: ReadonlySet<NodeId>,
+  shunned: Shunned,
   formerLeader: NodeId | undefined,
 ): readonly NodeId[] {
   const { successor, replicas, isr } = partition;
   const gaveWay = successor !== undefined && isr.length === 0 ? formerLeader : undefined;
-  const first = successor === undefined ? [] : [successor];
-  const staying: NodeId[] = [];
-  const last: NodeId[] = [];
+  const byTier: [NodeId[], NodeId[], NodeId[]] = [
+    successor === undefined ? [] : [successor],
+    [],
+    [],
+  ];
   for (const node of replicas) {
     if (node === successor) continue;
-    const isLast = node === gaveWay || comesLast(image, partition, missed, node);
-    (isLast ? last : staying).push(node);
+    byTier[node === gaveWay ? tiers.last : tierOf(image, partition, shunned, node)].push(node);
   }
-  return successor === undefined && last.length === 0 ? replicas : [...first, ...staying, ...last];
+  const [fit, full, last] = byTier;
+  return [...fit, ...full, ...last];
 }
 
 /**
@@ -98,18 +106,22 @@ export function awaitsHolder(
 export function hasHeir(
   image: Pick<MetadataImage, 'brokers'>,
   state: PartitionState,
-  missed: ReadonlySet<NodeId>,
+  shunned: Shunned,
   answers: readonly RoundAnswer[],
 ): boolean {
   const isBest = (one: RoundAnswer) => answers.every((other) => compareAnswers(one, other) >= 0);
-  return answers.some((one) => !comesLast(image, state, missed, one.nodeId) && isBest(one));
+  return answers.some(
+    (one) => tierOf(image, state, shunned, one.nodeId) === tiers.fit && isBest(one),
+  );
 }
 
-function comesLast(
+function tierOf(
   image: Pick<MetadataImage, 'brokers'>,
   { removing }: PartitionState,
-  missed: ReadonlySet<NodeId>,
+  shunned: Shunned | undefined,
   node: NodeId,
-): boolean {
-  return missed.has(node) || removing.includes(node) || !isStaying(image, node);
+): (typeof tiers)[keyof typeof tiers] {
+  if (shunned?.missed.has(node) || removing.includes(node) || !isStaying(image, node))
+    return tiers.last;
+  return shunned?.full.has(node) ? tiers.full : tiers.fit;
 }

@@ -73,7 +73,7 @@ export function createUpkeep(options: UpkeepOptions): UpkeepState {
     options,
     sessions: createSessions({ sessionMs, hintMs }),
     fences: createFences(options.releasedAtOnce),
-    rounds: createRounds(graceMs, roundRules, moves.missed),
+    rounds: createRounds(graceMs, roundRules, moves),
     moves,
     balancedMs: 0,
     waitsOn: undefined,
@@ -113,7 +113,7 @@ export function decideUpkeep(
     () => decideElections(upkeep.rounds, image, dueRounds(upkeep.rounds, nowMs), nowMs),
     () => decideMoveTimeouts(upkeep.moves, image, nowMs),
     () => decideDrains(upkeep.moves, image, nowMs),
-    () => decideRemovals(image, upkeep.options.reassignmentsMax),
+    () => decideRemovals(image, upkeep.options.reassignmentsMax, upkeep.moves.full),
     () => {
       upkeep.waitsOn = image;
       upkeep.waitsUntilMs = pauseEndsMs(upkeep.moves, nowMs);

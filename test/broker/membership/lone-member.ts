@@ -38,7 +38,7 @@ export function loneMember(own: Node, controller: Node, given: Given) {
     nodeId: own.address.nodeId,
     registration,
     appliedRevision: () => revision(0),
-    isDiskFailing: () => false,
+    disk: { isStalled: false, space: { lacksRoom: false } },
     storageStamp: () => 0,
     listener: {
       onGranted: () => Promise.resolve(),

@@ -18,9 +18,10 @@ async function withFullFollowers() {
   const producer = client.producer({ acks: 'semi-sync', deliveryTimeoutMs: 3_000 });
   const write = (value: string) => time.complete(producer.send({ topic: 't', value }), 8_000);
   const [leader, ...followers] = cluster.brokers as [SimNode, ...SimNode[]];
+  await write('before');
+  await time.advance(100);
   for (const { disk } of followers) disk.capacityBytes = disk.usedBytes + reserveBytes / 2;
   await time.advance(2_000);
-  await write('before'); // It has the disks asked how much room there is.
   await expect(write('no room')).rejects.toMatchObject({ outcome: 'maybe-written' });
   const read = () => valuesOf(client.reader({ topic: 't', follow: false }));
   const place = () => cluster.partitions()[0]?.state;

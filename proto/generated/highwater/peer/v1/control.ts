@@ -182,6 +182,8 @@ export interface HeartbeatRequest {
   /** The stamp that the directory now holds. */
   readonly storageStamp: number;
   readonly diskFailing: boolean;
+  /** As a leader it would refuse writes. */
+  readonly diskFull: boolean;
 }
 
 export const HeartbeatRequest = {
@@ -192,6 +194,7 @@ export const HeartbeatRequest = {
     if (message.wantsShutdown) writer.uint32(32).bool(message.wantsShutdown);
     if (message.storageStamp !== 0) writeWhole(writer.uint32(40), 'uint64', message.storageStamp);
     if (message.diskFailing) writer.uint32(48).bool(message.diskFailing);
+    if (message.diskFull) writer.uint32(56).bool(message.diskFull);
     return writer;
   },
   encode(message: HeartbeatRequest): readonly Uint8Array[] {
@@ -204,6 +207,7 @@ export const HeartbeatRequest = {
     let wantsShutdown_: boolean = false;
     let storageStamp_: number = 0;
     let diskFailing_: boolean = false;
+    let diskFull_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -213,11 +217,12 @@ export const HeartbeatRequest = {
         case 32: wantsShutdown_ = reader.bool(); break;
         case 40: storageStamp_ = whole(reader, 'uint64', 'storage_stamp'); break;
         case 48: diskFailing_ = reader.bool(); break;
+        case 56: diskFull_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, revision: revision_, wantsShutdown: wantsShutdown_, storageStamp: storageStamp_, diskFailing: diskFailing_ };
+    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, revision: revision_, wantsShutdown: wantsShutdown_, storageStamp: storageStamp_, diskFailing: diskFailing_, diskFull: diskFull_ };
   },
   decode(bytes: Uint8Array): HeartbeatRequest {
     return guarded('HeartbeatRequest', bytes, (reader) => HeartbeatRequest.read(reader, reader.len));
