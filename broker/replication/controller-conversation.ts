@@ -57,6 +57,8 @@ interface PendingProposal {
 export class ControllerConversation {
   readonly #options: ControllerConversationOptions;
   #proposals: PendingProposal[] = [];
+  /** Not sent for want of an active controller. Told so at once, each replica would ask again several times a second. */
+  #unsent: PendingProposal[] = [];
   #answers: PromiseAnswer[] = [];
   #repeated: PromiseAnswer[] = [];
   /** Messages with answers that a controller has not taken yet. */
@@ -139,6 +141,9 @@ export class ControllerConversation {
   /** Another controller is active: it has to be told what the former one may have known alone. */
   activeChanged(): void {
     this.#reask();
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    this.#settle(unsent, undefined);
   }
 
   close(): void {
@@ -178,7 +183,11 @@ export class ControllerConversation {
       }
     }
     const at = this.#options.activeController();
-    if (at === undefined || epoch === undefined) {
+    if (at === undefined) {
+      for (const pending of proposals) this.#unsent.push(pending);
+      return;
+    }
+    if (epoch === undefined) {
       if (proposals.length > 0) this.#later(() => this.#settle(proposals, undefined));
       return;
     }

@@ -102,10 +102,9 @@ function propose(state: PartitionState, leader: Leader, change: Change, effects:
     kind: change.kind,
     proposal,
     maximalIsr: added.length === 0 ? before : [...before, ...added],
-    removed: [
-      ...(pending?.removed ?? []),
-      ...committed.isr.filter((node) => !change.isr.includes(node)),
-    ],
+    removed: committed.isr.filter(
+      (node) => !change.isr.includes(node) || pending?.removed.includes(node) === true,
+    ),
     outcome: 'asked',
     isUncertain: pending !== undefined,
     mayClose: change.kind === 'close' || pending?.mayClose === true,

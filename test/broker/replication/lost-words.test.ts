@@ -60,7 +60,11 @@ async function leaderThatHears(replies: Reply[]) {
   await disk.settle();
   openFollowers(driver);
   report(driver, 2, 0);
-  return { driver, heard, known, aSecond: () => world.time.advance(1_000) };
+  const setActive = (isActive: boolean): void => {
+    known.isActive = isActive;
+    conversation.activeChanged();
+  };
+  return { driver, heard, setActive, aSecond: () => world.time.advance(1_000) };
 }
 
 const failure: Input = { kind: 'log-failed' };
@@ -76,11 +80,11 @@ it.each([
   ['a resignation', failure, { resigns: true }],
   ['a hand-over', handOver, { handedOverTo: 2 }],
 ])('%s is told until a controller has answered it', async (_what, input, words) => {
-  const { driver, heard, known, aSecond } = await leaderThatHears(noAnswers);
-  known.isActive = false;
+  const { driver, heard, setActive, aSecond } = await leaderThatHears(noAnswers);
+  setActive(false);
   driver.step(input);
   await aSecond();
-  known.isActive = true;
+  setActive(true);
   await aSecond();
   expect(heard).toMatchObject([...noAnswers, 'accepted'].map(() => words));
 });
@@ -94,13 +98,13 @@ it.each([
   ],
   ['a hand-over', 'it appends again', handOver, { kind: 'hand-over-cancelled' } as const],
 ])('%s is not told any more once %s', async (_what, _when, input, outcome) => {
-  const { driver, heard, known, aSecond } = await leaderThatHears([]);
-  known.isActive = false;
+  const { driver, heard, setActive, aSecond } = await leaderThatHears([]);
+  setActive(false);
   driver.step(input);
   await aSecond();
   driver.step(outcome);
   await aSecond();
-  known.isActive = true;
+  setActive(true);
   await aSecond();
   expect(heard).toEqual([]);
 });
@@ -114,7 +118,17 @@ it.each(noAnswers)('a proposal that meets %j may yet be committed', async (reply
   });
 });
 
-it('one that is refused may not', async () => {
+it('one that no controller could hear is made again only once there is one', async () => {
+  const { driver, setActive, aSecond } = await leaderThatHears([]);
+  setActive(false);
+  report(driver, 3, 0);
+  await aSecond();
+  expect(driver.state.role).toMatchObject({ pending: { outcome: 'asked' } });
+  setActive(true);
+  expect(driver.state.role).toMatchObject({ pending: { outcome: 'unknown' } });
+});
+
+it('one that is refused will not be committed', async () => {
   const { driver, aSecond } = await leaderThatHears([{ code: 'INELIGIBLE_REPLICA' }]);
   report(driver, 3, 0);
   await aSecond();

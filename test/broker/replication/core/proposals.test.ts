@@ -64,6 +64,15 @@ test('so is one to remove a member', () => {
   expect(proposals(tick(state, 5_101, 1))).toHaveLength(1);
 });
 
+test('one that is never answered does not grow by being repeated', () => {
+  const state = lagging();
+  for (let second = 6; second < 10; second++) {
+    expect(proposals(tick(state, 1_000 * second, 1_000))).toHaveLength(1);
+    answerProposal(state, { kind: 'unknown' });
+  }
+  expect(state.role).toMatchObject({ pending: { removed: [3], maximalIsr: [1, 2, 3] } });
+});
+
 test('refused by a controller that is ahead, the one proposed is waited for until the metadata has come', () => {
   const state = expanding();
   answerProposal(state, rejected(2));
