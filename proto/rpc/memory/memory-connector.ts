@@ -86,6 +86,7 @@ class Dialler {
 
   close(): void {
     this.#connection?.client.close();
+    if (this.#waiting.length > 0) this.#waiting.push((late) => late?.client.close());
   }
 }
 
