@@ -10,55 +10,29 @@
 import type {
   PartitionProposal,
   PromiseAnswer,
-  ProposalAnswer as WireAnswer,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
-import type { ControllerLinks } from '../membership/controller-links.ts';
 import type { Effect, IsrProposal } from './core/effects.ts';
-import type { ProposalAnswer } from './core/inputs.ts';
 import { proposalReason } from './core/proposal-reason.ts';
 import { goodPartOf, tailOf } from './good-part.ts';
 import { LagBytes } from './lag-bytes.ts';
-import { takeNamedOnce } from './named-once.ts';
 import type { PartitionDriver } from './partition-driver.ts';
+import { answerTimeoutMs, type ConversationOptions, ProposalLine } from './proposal-line.ts';
 
-export interface ControllerConversationOptions {
-  readonly nodeId: NodeId;
-  readonly links: ControllerLinks;
-  readonly clock: Clock;
-  readonly activeController: () => NodeId | undefined;
-  readonly brokerEpoch: () => BrokerEpoch | undefined;
-}
-
-const answerTimeoutMs = 2_000;
 /** So long a proposal waits for the bytes that it tells of. */
 const evidenceMs = 50;
 const reaskMs = 250;
-/** Before a proposal that reached no active controller counts as unanswered. */
-const retryMs = 50;
 /** Answers in one message: far below the bound of a repeated field. */
 const answersMax = 5_000;
-/** Proposals in one message, which has to fit into 1 MiB: one that tells why 31 members go takes 2 KiB. */
-const proposalsMax = 400;
 
 type Answer = Extract<Effect, { kind: 'answer-promise' }>;
 
-interface PendingProposal {
-  readonly driver: PartitionDriver;
-  readonly wire: PartitionProposal;
-  /** Absent for resignations and hand-overs, whose outcome arrives as metadata. */
-  readonly proposal: number | undefined;
-}
-
 export class ControllerConversation {
-  readonly #options: ControllerConversationOptions;
-  #proposals: PendingProposal[] = [];
-  /** Not sent for want of an active controller. Told so at once, each replica would ask again several times a second. */
-  #unsent: PendingProposal[] = [];
+  readonly #options: ConversationOptions;
+  readonly #proposals: ProposalLine;
   #answers: PromiseAnswer[] = [];
   #repeated: PromiseAnswer[] = [];
   /** Messages with answers that a controller has not taken yet. */
@@ -69,8 +43,9 @@ export class ControllerConversation {
   #isReasking = false;
   #isClosed = false;
 
-  constructor(options: ControllerConversationOptions) {
+  constructor(options: ConversationOptions) {
     this.#options = options;
+    this.#proposals = new ProposalLine(options);
     this.#lag = new LagBytes(options.clock, evidenceMs);
     this.#schedule = oncePerTurn(options.clock, () => this.#flush());
   }
@@ -94,27 +69,24 @@ export class ControllerConversation {
         semiSyncReplicas,
         offeredTo,
       };
-      this.#proposals.push({ driver, wire, proposal: proposal.proposal });
-      this.#schedule();
+      this.#proposals.add({ driver, wire, proposal: proposal.proposal });
     });
   }
 
   resign(driver: PartitionDriver, leaderEpoch: LeaderEpoch): void {
-    this.#proposals.push({
+    this.#proposals.add({
       driver,
       wire: { ...this.#head(driver, leaderEpoch), resigns: true },
       proposal: undefined,
     });
-    this.#schedule();
   }
 
   handOverReady(driver: PartitionDriver, successor: NodeId, leaderEpoch: LeaderEpoch): void {
-    this.#proposals.push({
+    this.#proposals.add({
       driver,
       wire: { ...this.#head(driver, leaderEpoch), handedOverTo: successor },
       proposal: undefined,
     });
-    this.#schedule();
   }
 
   answerPromise(driver: PartitionDriver, answer: Answer): void {
@@ -141,12 +113,11 @@ export class ControllerConversation {
   /** Another controller is active: it has to be told what the former one may have known alone. */
   activeChanged(): void {
     this.#reask();
-    const unsent = this.#unsent;
-    this.#unsent = [];
-    this.#settle(unsent, undefined);
+    this.#proposals.activeChanged();
   }
 
   close(): void {
+    this.#proposals.close();
     this.#isClosed = true;
   }
 
@@ -167,74 +138,16 @@ export class ControllerConversation {
   }
 
   #flush(): void {
-    const { taken: proposals, left } = takeNamedOnce(this.#proposals);
     const [answers, repeated] = [this.#answers, this.#repeated];
-    this.#proposals = left;
     this.#answers = [];
     this.#repeated = [];
-    if (left.length > 0) this.#schedule();
     const epoch = this.#options.brokerEpoch();
-    if (this.#isClosed) return;
-    if (epoch !== undefined) {
-      // To every controller: one that becomes active in the middle of a round knows them already.
-      for (const controller of this.#options.links.nodeIds) {
-        const isFree = !this.#untaken.has(controller);
-        this.#sendAnswers(controller, epoch, isFree ? [...answers, ...repeated] : answers);
-      }
+    if (this.#isClosed || epoch === undefined) return;
+    // To every controller: one that becomes active in the middle of a round knows them already.
+    for (const controller of this.#options.links.nodeIds) {
+      const isFree = !this.#untaken.has(controller);
+      this.#sendAnswers(controller, epoch, isFree ? [...answers, ...repeated] : answers);
     }
-    const at = this.#options.activeController();
-    if (at === undefined) {
-      for (const pending of proposals) this.#unsent.push(pending);
-      return;
-    }
-    if (epoch === undefined) {
-      if (proposals.length > 0) this.#later(() => this.#settle(proposals, undefined));
-      return;
-    }
-    for (let i = 0; i < proposals.length; i += proposalsMax)
-      this.#sendProposals(at, epoch, proposals.slice(i, i + proposalsMax));
-  }
-
-  #sendProposals(
-    at: NodeId,
-    brokerEpoch: BrokerEpoch,
-    proposals: readonly PendingProposal[],
-  ): void {
-    const { nodeId, links } = this.#options;
-    const partitions = proposals.map((pending) => pending.wire);
-    links
-      .call(
-        at,
-        controlMethods.alterPartitions,
-        { nodeId, brokerEpoch, partitions },
-        answerTimeoutMs,
-      )
-      .then(
-        (response) => this.#settle(proposals, response.partitions),
-        () => this.#later(() => this.#settle(proposals, undefined)),
-      );
-  }
-
-  /** Tells each replica what became of its proposal; without an answer that is not known. */
-  #settle(proposals: readonly PendingProposal[], answers: readonly WireAnswer[] | undefined): void {
-    proposals.forEach((pending, index) => {
-      const { driver, proposal } = pending;
-      const answer = answerOf(pending.wire, answers?.[index]);
-      if (proposal !== undefined) driver.step({ kind: 'proposal-answered', proposal, answer });
-      else if (answer.kind === 'unknown') this.#askAgain(pending);
-    });
-  }
-
-  /** A resignation or a hand-over that is lost would leave the partition without a leader for ever. */
-  #askAgain(pending: PendingProposal): void {
-    const { driver, wire } = pending;
-    const { metadata, role } = driver.state;
-    if (metadata?.leaderEpoch !== wire.leaderEpoch || metadata.leader !== this.#options.nodeId)
-      return;
-    const isMoving = role.kind === 'leader' && role.handOver?.successor === wire.handedOverTo;
-    if (wire.resigns ? role.kind === 'leader' : !isMoving) return;
-    this.#proposals.push(pending);
-    this.#schedule();
   }
 
   #sendAnswers(at: NodeId, brokerEpoch: BrokerEpoch, all: readonly PromiseAnswer[]): void {
@@ -277,18 +190,4 @@ export class ControllerConversation {
       else this.#openRounds.delete(driver);
     }
   }
-
-  #later(callback: () => void): void {
-    this.#options.clock.after(retryMs, callback);
-  }
-}
-
-/** Answers come in the order of the questions; one that names another partition is nobody's. */
-function answerOf(asked: PartitionProposal, wire: WireAnswer | undefined): ProposalAnswer {
-  if (wire?.topicId !== asked.topicId || wire.partition !== asked.partition)
-    return { kind: 'unknown' };
-  if (wire.code === 'OUTCOME_UNKNOWN' || wire.code === 'NOT_CONTROLLER') return { kind: 'unknown' };
-  const { partitionEpoch, isr, semiSyncMembers, semiSyncReplicas } = wire;
-  if (wire.code !== '') return { kind: 'rejected', partitionEpoch };
-  return { kind: 'accepted', partitionEpoch, isr, semiSyncMembers, semiSyncReplicas };
 }

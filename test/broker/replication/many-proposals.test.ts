@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import { underWayMax } from '../../../broker/replication/proposal-line.ts';
 import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
@@ -31,18 +32,21 @@ function leaderOf(partition: number, answered: () => void): PartitionDriver {
   } as unknown as PartitionDriver;
 }
 
-it('a leader that loses the followers of very many partitions shrinks all of their in-sync sets', async () => {
+it('a leader that loses the followers of very many partitions shrinks all of their in-sync sets, so many at a time', async () => {
   const world = createMemoryWorld();
   const [own, controller] = [await world.node(1), await world.node(2)];
   const link = { clock: world.time.clock, logger: silentLogger };
-  const alter = answerControl(controlMethods.alterPartitions, ({ partitions }) =>
-    Promise.resolve({
+  let heard = 0;
+  const alter = answerControl(controlMethods.alterPartitions, async ({ partitions }) => {
+    heard += partitions.length;
+    await new Promise<void>((commit) => link.clock.after(1_000, commit));
+    return {
       partitions: partitions.map(({ topicId, partition, partitionEpoch }) => ({
         ...{ topicId, partition, partitionEpoch, code: '' },
         ...{ isr: [], semiSyncMembers: [], semiSyncReplicas: 0 },
       })),
-    }),
-  );
+    };
+  });
   acceptRequests(controller.endpoint, 'control', () => ({ calls: new Map([alter]) }), link);
   const links = new ControllerLinks({
     ...{ ...link, endpoint: own.endpoint, controllers: [controller.address] },
@@ -63,9 +67,10 @@ it('a leader that loses the followers of very many partitions shrinks all of the
         isr: [{ nodeId: nodeId(101), brokerEpoch: incarnation }],
       },
     );
-  await world.settle();
-  await world.settle();
-  expect(answered).toBe(count);
+  await world.time.advance(900);
+  expect(heard).toBe(underWayMax);
+  await world.time.advance(2_000);
+  expect([heard, answered]).toEqual([count, count]);
   conversation.close();
   links.close();
   await world.close();
