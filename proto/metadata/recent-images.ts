@@ -18,6 +18,8 @@ interface Kept {
 
 /** What an image costs beside what its change replaced: the paths to it in the maps. */
 const overheadBytes = 4096;
+/** A change is measured as it is sent, and kept as objects: 3.5 to 5 times as much. */
+const decodedFactor = 4;
 
 export class RecentImages {
   readonly #bytesMax: number;
@@ -30,7 +32,7 @@ export class RecentImages {
 
   /** Adds an image and the size of the change that made it from the one before. */
   add(image: MetadataImage, changeBytes: number): void {
-    const bytes = changeBytes + overheadBytes;
+    const bytes = decodedFactor * changeBytes + overheadBytes;
     this.#kept.push({ image, bytes });
     this.#bytes += bytes;
     // The latest image lives anyway, whatever its change was.

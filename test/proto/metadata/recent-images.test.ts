@@ -23,7 +23,7 @@ describe('recent images', () => {
       (at) => recent.at(revision(at)) !== undefined,
     );
     expect(kept.length).toBeGreaterThan(100);
-    expect(kept.length).toBeLessThan(250);
+    expect(kept.length).toBeLessThan(150);
     expect(kept.at(-1)).toBe(1_000);
     expect(kept[0]).toBe(1_001 - kept.length);
     recent.add(image(1_001), 2_000_000);
