@@ -58,8 +58,8 @@ export class RecordSource {
   #batch:
     | { readonly batch: ReadBatch; readonly cursor: RecordCursor; readonly epoch: LeaderEpoch }
     | undefined;
-  #arrival: Promise<boolean> | undefined;
-  #wake: (() => void) | undefined;
+  #awaitsArrival = false;
+  #wake: ((arrival?: Promise<boolean>) => void) | undefined;
   readonly #failures: Failure[] = [];
   /** Of the failure that was thrown last. */
   #retry: Failure['retry'];
@@ -229,16 +229,24 @@ export class RecordSource {
     for (;;) {
       this.#throwFailure();
       if (this.#end !== undefined || this.#isInterrupted) return false;
-      this.#arrival ??= this.#options.reads.queue.arrived().finally(() => {
-        this.#arrival = undefined;
+      if (!this.#awaitsArrival) this.#awaitArrival();
+      const outcome = await new Promise<boolean | undefined>((resolve) => {
+        this.#wake = resolve;
       });
-      const woken = new Promise<'woken'>((resolve) => {
-        this.#wake = () => resolve('woken');
-      });
-      const outcome = await Promise.race([this.#arrival, woken]);
       this.#wake = undefined;
-      if (outcome !== 'woken') return outcome;
+      if (outcome !== undefined) return outcome;
     }
+  }
+
+  /** Once for all waits: each that was given up would stay with the promise until a record comes. */
+  #awaitArrival(): void {
+    this.#awaitsArrival = true;
+    const arrival = this.#options.reads.queue.arrived();
+    const tell = (): void => {
+      this.#awaitsArrival = false;
+      this.#wake?.(arrival);
+    };
+    arrival.then(tell, tell);
   }
 
   /** True at the end, and once after an interruption. */

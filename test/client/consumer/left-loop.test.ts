@@ -1,5 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import { liveHeapBytes } from '../../support/live-heap.ts';
 import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/next-record.ts';
@@ -27,6 +28,25 @@ it('a record that comes for a loop that was left goes to the next loop', async (
   }
   expect(texts).toEqual(['1', '2']);
   expect(await cluster.run(asked)).toEqual({ value: undefined, done: true });
+});
+
+it('loops that are left while nothing comes leave nothing behind', async () => {
+  cluster = new FakeCluster();
+  cluster.createTopic('orders');
+  const consumer = (await cluster.connect()).consumer({ group: 'billing', topics: ['orders'] });
+  await cluster.time.advance(1_000);
+  const heapAfter = async (loops: number): Promise<number> => {
+    for (let left = loops; left > 0; left--) {
+      const loop = consumer[Symbol.asyncIterator]();
+      const asked = loop.next();
+      await cluster.time.advance(0);
+      await Promise.all([asked, loop.return?.()]);
+    }
+    return liveHeapBytes();
+  };
+  const before = await heapAfter(2_000);
+  const loops = 20_000;
+  expect(((await heapAfter(loops)) - before) / loops).toBeLessThan(100);
 });
 
 it('what a loop has finished when it is left is committed by close', async () => {
