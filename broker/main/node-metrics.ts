@@ -75,8 +75,8 @@ function addDiskGauges(registry: MetricsRegistry, source: NodeMetricsSource): vo
   });
   registry.gauge(
     'highwater_disk_full',
-    'Whether writes are refused because less than disk-reserve-bytes would be left, or by the disk itself: 1 or 0.',
-    () => Number(source.space()?.isRefusing() ?? false),
+    'Whether writes are or would be refused because less than disk-reserve-bytes would be left, or by the disk itself: 1 or 0.',
+    () => Number(source.space()?.lacksRoom ?? false),
   );
 }
 

@@ -136,11 +136,17 @@ function whyUndecided({ isr, elr }: PartitionState, verdict: Undecided): string 
   return why.join(', ');
 }
 
-/** Such as `1: epoch 4 end 100, 3: epoch 3 end 120 suspect`. */
+/** Such as `1: epoch 4 end 100 start 20, 3: epoch 3 end 120 suspect`. */
 function answersText(round: OpenRound): string {
   let text = '';
-  for (const { nodeId, verifiedEpoch, storedEnd, isSuspect } of round.answers.values()) {
-    const mark = isSuspect ? ' suspect' : '';
+  for (const {
+    nodeId,
+    verifiedEpoch,
+    storedEnd,
+    isSuspect,
+    logStart = 0,
+  } of round.answers.values()) {
+    const mark = `${isSuspect ? ' suspect' : ''}${logStart > 0 ? ` start ${logStart}` : ''}`;
     text += `${text === '' ? '' : ', '}${nodeId}: epoch ${verifiedEpoch} end ${storedEnd}${mark}`;
   }
   return text;

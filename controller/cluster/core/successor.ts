@@ -5,7 +5,7 @@ import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { compareAnswers, type RoundAnswer } from './election-round.ts';
 
-/** Brokers that lead only where no other can. One that has missed a move may not even be reached: it is the very last. */
+/** Brokers that are asked and elected after others. One that has missed a move may not even be reached: it is the very last. */
 export interface Shunned {
   readonly full: ReadonlySet<NodeId>;
   readonly missed: ReadonlySet<NodeId>;
