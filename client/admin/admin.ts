@@ -39,7 +39,7 @@ export interface Admin {
   addPartitions(name: string, partitions: number, limits?: CallLimits): Promise<void>;
   describeTopic(name: string, limits?: CallLimits): Promise<TopicInfo>;
   listTopics(options?: ListOptions): Promise<readonly TopicSummary[]>;
-  /** Deletes the records below `before`; resolves once no replica in sync has them. */
+  /** Deletes the records below `before`; resolves once no replica that may lead next has them. */
   deleteRecords(
     target: PartitionRef & { readonly before: bigint },
     limits?: CallLimits,

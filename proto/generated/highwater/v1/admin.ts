@@ -1574,7 +1574,7 @@ export const adminService = {
   deleteTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteTopic', request: DeleteTopicRequest, response: DeleteTopicResponse } satisfies UnaryMethod<DeleteTopicRequest, DeleteTopicResponse>,
   alterTopic: { kind: 'unary', path: '/highwater.v1.AdminService/AlterTopic', request: AlterTopicRequest, response: AlterTopicResponse } satisfies UnaryMethod<AlterTopicRequest, AlterTopicResponse>,
   addPartitions: { kind: 'unary', path: '/highwater.v1.AdminService/AddPartitions', request: AddPartitionsRequest, response: AddPartitionsResponse } satisfies UnaryMethod<AddPartitionsRequest, AddPartitionsResponse>,
-  /** Answered once no replica in sync has the records. ACK_TIMEOUT: they are deleted at the leader, perhaps not elsewhere. */
+  /** Answered once no replica that may lead next has the records. ACK_TIMEOUT: they are deleted at the leader, perhaps not elsewhere. */
   deleteRecords: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteRecords', request: DeleteRecordsRequest, response: DeleteRecordsResponse } satisfies UnaryMethod<DeleteRecordsRequest, DeleteRecordsResponse>,
   describeTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopic', request: DescribeTopicRequest, response: DescribeTopicResponse } satisfies UnaryMethod<DescribeTopicRequest, DescribeTopicResponse>,
   /** CONTROLLER_NOT_AVAILABLE: no controller has registered this broker since its start. */
