@@ -1,7 +1,9 @@
 /** Records are deleted by offset and sent in batches: a log may begin inside one. */
+
 import { expect, it } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { valuesOf } from '../client/support/values-of.ts';
 
 it('a replica that has nothing is filled by a leader whose log begins inside a batch', {
   timeout: 60_000,
@@ -22,10 +24,8 @@ it('a replica that has nothing is filled by a leader whose log begins inside a b
         timeout: 20_000,
       })
       .toBe(3);
-    const values: string[] = [];
     const reader = hw.reader({ topic, from: 'earliest', to: 'latest', readFrom: 3 });
-    for await (const { value } of reader) values.push(String(value));
-    expect(values).toEqual(['12', '13', '14', '15', '16', '17', '18', '19']);
+    expect(await valuesOf(reader)).toEqual(['12', '13', '14', '15', '16', '17', '18', '19']);
   } finally {
     await hw.close();
     await cluster.close();

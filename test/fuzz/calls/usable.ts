@@ -1,16 +1,18 @@
 /** What an ordinary client can still do after the odd calls. */
+
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { valuesOf } from '../../client/support/values-of.ts';
 import { groupNames } from './plausible-values.ts';
 
 /** Throws unless `kept` has its records, every topic is read and written, and the groups take a member. */
 export async function expectUsable(client: Client): Promise<void> {
   const producer = client.producer();
   await producer.send({ topic: 'kept', value: 'd' });
-  const values = await valuesOf(client, 'kept');
+  const values = await valuesIn(client, 'kept');
   if (values.join('') !== 'abcd') throw new Error(`kept has ${values.join()}`);
   for (const { name } of await client.admin.listTopics()) {
-    await valuesOf(client, name).catch((caught: unknown) => {
+    await valuesIn(client, name).catch((caught: unknown) => {
       // A broker checks a batch and not each of its records: that is left to who reads them.
       if (HighwaterError.from(caught).code !== 'INVALID_RECORD') throw caught;
     });
@@ -24,14 +26,8 @@ export async function expectUsable(client: Client): Promise<void> {
   for (const { group } of await client.groups.list()) await client.groups.describe(group);
 }
 
-async function valuesOf(client: Client, topic: string): Promise<string[]> {
-  const values: string[] = [];
-  for await (const { value } of client.reader({
-    topic,
-    from: 'earliest',
-    to: 'latest',
-    onOutOfRange: 'earliest',
-  }))
-    values.push(String(value));
-  return values;
+function valuesIn(client: Client, topic: string): Promise<string[]> {
+  return valuesOf(
+    client.reader({ topic, from: 'earliest', to: 'latest', onOutOfRange: 'earliest' }),
+  );
 }
