@@ -139,15 +139,11 @@ function whyUndecided({ isr, elr }: PartitionState, verdict: Undecided): string 
 /** Such as `1: epoch 4 end 100 start 20, 3: epoch 3 end 120 suspect`. */
 function answersText(round: OpenRound): string {
   let text = '';
-  for (const {
-    nodeId,
-    verifiedEpoch,
-    storedEnd,
-    isSuspect,
-    logStart = 0,
-  } of round.answers.values()) {
-    const mark = `${isSuspect ? ' suspect' : ''}${logStart > 0 ? ` start ${logStart}` : ''}`;
-    text += `${text === '' ? '' : ', '}${nodeId}: epoch ${verifiedEpoch} end ${storedEnd}${mark}`;
+  for (const answer of round.answers.values()) {
+    const { nodeId, verifiedEpoch, storedEnd, isSuspect, logStart = 0 } = answer;
+    text += `${text === '' ? '' : ', '}${nodeId}: epoch ${verifiedEpoch} end ${storedEnd}`;
+    if (isSuspect) text += ' suspect';
+    if (logStart > 0) text += ` start ${logStart}`;
   }
   return text;
 }
