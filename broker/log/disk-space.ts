@@ -106,17 +106,13 @@ export class DiskSpace {
     this.#refusedBytes = Math.max(this.#refusedBytes ?? 0, bytes);
   }
 
-  /** Appends are refused for want of room: from the first one until it would fit. Or the disk denies them. */
-  isRefusing(): boolean {
+  /** Appends are refused for want of room, or would be if any came: until they would fit. Or the disk denies them. */
+  get lacksRoom(): boolean {
     if (this.isDenying) return true;
+    if (!this.hasRoom(spareBytes)) this.refused(spareBytes);
     if (this.#refusedBytes === undefined) return false;
     if (this.hasRoom(this.#refusedBytes + spareBytes)) this.#refusedBytes = undefined;
     return this.#refusedBytes !== undefined;
-  }
-
-  /** Appends are refused, or would be if any came. */
-  get lacksRoom(): boolean {
-    return this.isRefusing() || !this.hasRoom(spareBytes);
   }
 
   /** The disk says that it is full, and also that bytes are free: it lacks inodes, or a quota is reached. */

@@ -174,7 +174,7 @@ export class LogDirectory {
   }
 
   /** Room on the disk, and whether appends are refused for want of it. */
-  get space(): Pick<DiskSpace, 'free' | 'lacksRoom' | 'isRefusing' | 'isDenying'> {
+  get space(): Pick<DiskSpace, 'free' | 'lacksRoom' | 'isDenying'> {
     return this.#context.space;
   }
 

@@ -8,7 +8,7 @@ export function tellDisk({ space, limits }: LogDirectory, logger: Logger): void 
     const message =
       'The disk refuses writes though bytes are free: it may have no inodes left (df -i), or a quota is reached.';
     logger.warn('disk-full', message, facts);
-  } else if (space.isRefusing()) {
+  } else if (space.lacksRoom) {
     logger.warn('disk-full', 'The disk is full: writes are refused until there is room.', facts);
   } else {
     logger.info('disk-has-room', 'The disk has room again: writes are taken.', facts);

@@ -100,7 +100,7 @@ export class LogMaintenance {
   readonly #due = new Set<PartitionDriver>();
   /** Their retention failed, and may have left files of which the log's size does not tell. */
   readonly #unfinished = new WeakSet<PartitionDriver>();
-  #isRefusing = false;
+  #lacksRoom = false;
   #isStopped = false;
 
   constructor(options: LogMaintenanceOptions) {
@@ -169,11 +169,11 @@ export class LogMaintenance {
 
   /** Once for the node, however many writes are refused. */
   #tellRoom(): void {
-    const isRefusing = this.space.isRefusing();
-    if (isRefusing === this.#isRefusing) return;
-    this.#isRefusing = isRefusing;
+    const { lacksRoom } = this.space;
+    if (lacksRoom === this.#lacksRoom) return;
+    this.#lacksRoom = lacksRoom;
     tellDisk(this.#options.logs, this.#options.logger);
-    if (isRefusing) for (const driver of this.#options.hosted.drivers()) this.retainSoon(driver);
+    if (lacksRoom) for (const driver of this.#options.hosted.drivers()) this.retainSoon(driver);
   }
 
   /** Those that still are, and still are hosted; the others are forgotten. */

@@ -113,14 +113,30 @@ it('a full disk is told once, retention looks at all logs, and room is told', as
   expect(lines.filter(({ event }) => event.startsWith('disk'))).toMatchObject([
     { event: 'disk-full', fields: { reserveBytes } },
   ]);
-  expect(maintenance.space.isRefusing()).toBe(true);
+  expect(maintenance.space.lacksRoom).toBe(true);
   for (const at of [0, 1]) expect(world.log(at).logStartOffset).toBeGreaterThan(5);
 
   world.disk.capacityBytes = 2 ** 40;
   await world.settle(5_000);
   maintenance.stop();
   expect(lines.filter(({ event }) => event.startsWith('disk')).at(-1)?.event).toBe('disk-has-room');
-  expect(maintenance.space.isRefusing()).toBe(false);
+  expect(maintenance.space.lacksRoom).toBe(false);
+});
+
+it('a full disk is told though nobody writes, and once while its room wavers at the brink', async () => {
+  const world = new LogWorld();
+  world.limits = { reserveBytes: 0, scrubBytesPerSecond: 0 };
+  const { maintenance, lines } = await maintained(world);
+  maintenance.start();
+  for (const room of [1e6, 1.1e6, 1e6, 1.1e6, 3e6]) {
+    world.disk.capacityBytes = world.disk.usedBytes + room;
+    await world.settle(5_000);
+  }
+  maintenance.stop();
+  expect(lines.filter(({ event }) => event.startsWith('disk'))).toMatchObject([
+    { event: 'disk-full' },
+    { event: 'disk-has-room' },
+  ]);
 });
 
 it('a disk without inodes is told as full while files are wanted, and other logs go on', async () => {
