@@ -26,6 +26,7 @@ export interface AdminDecisionsOptions {
 /** The table of the active controller. */
 export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
   const { random } = options;
+  const { full } = options.rounds.shunned;
   const draw = (): number => random.below(2 ** 31) / 2 ** 31;
   return new Map([
     forwarded(
@@ -43,6 +44,7 @@ export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
             isInternal: isSystemTopic(request.name),
           },
           { topicId: topicId(random.uuid()), random: draw() },
+          full,
         ),
       (created) => created,
     ),
@@ -59,7 +61,7 @@ export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
     forwarded(
       adminService.addPartitions,
       (image, request) =>
-        decideAddPartitions(image, { name: request.name, total: request.partitions }, draw()),
+        decideAddPartitions(image, { name: request.name, total: request.partitions }, draw(), full),
       nothing,
     ),
     ...clusterDecisions(options),

@@ -11,7 +11,10 @@ import { replacementFor, replicasDefault } from './placement.ts';
 import { beginReassignment } from './reassignment.ts';
 
 /** Begins to give each partition of such a topic the replicas that it lacks and that can be had. */
-export function decideInternalReplicas(image: MetadataImage): Decided<undefined> {
+export function decideInternalReplicas(
+  image: MetadataImage,
+  full: ReadonlySet<NodeId>,
+): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   const extra = new Map<NodeId, number>();
@@ -21,7 +24,7 @@ export function decideInternalReplicas(image: MetadataImage): Decided<undefined>
       const hosted = { topic, partition };
       const isMoving = partition.adding.length + partition.removing.length > 0;
       if (isMoving || partition.leader === undefined) continue;
-      const target = grown(image, hosted, extra);
+      const target = grown(image, hosted, extra, full);
       if (target.length === partition.replicas.length) continue;
       const [changes, told] = beginReassignment(image, hosted, turned(target, partition.partition));
       records.push(...changes);
@@ -41,10 +44,11 @@ function grown(
   image: MetadataImage,
   { partition }: HostedPartition,
   extra: Map<NodeId, number>,
+  full: ReadonlySet<NodeId>,
 ): readonly NodeId[] {
   let { replicas } = partition;
   while (replicas.length < replicasDefault) {
-    const next = replacementFor(image, { ...partition, replicas }, undefined, { extra });
+    const next = replacementFor(image, { ...partition, replicas }, undefined, { extra, full });
     if (next === undefined) break;
     extra.set(next, (extra.get(next) ?? 0) + 1);
     replicas = [...replicas, next];

@@ -2,7 +2,7 @@
  * Where the replicas of new partitions go: leaders and replicas evenly over the brokers, the replicas of
  * one partition over as many racks as there are.
  *
- * A broker is drained or down for a while, and the racks of a partition stay. So they count for more than
+ * A broker is drained, full or down for a while, and the racks of a partition stay. So they count for more than
  * who is there at present, once the partition has replicas enough to take writes.
  *
  * Evenness inside the topic comes first, that of the whole cluster decides between equals: a broker that
@@ -31,13 +31,18 @@ export interface PlacementRequest {
   readonly existing: Iterable<PartitionState>;
   /** In [0, 1): where to begin among equals. */
   readonly random: number;
+  /** Brokers whose disk has no room. */
+  readonly full?: ReadonlySet<NodeId> | undefined;
 }
+
+/** What speaks against a broker; the first two add up. */
+const reserves = { drained: 1, full: 2, down: 4 } as const;
 
 interface Candidate {
   readonly nodeId: NodeId;
   readonly rack: string;
-  /** 1: drained, 2: not serving. Taken only for its rack, or when there are not enough others before it. */
-  readonly reserve: 0 | 1 | 2;
+  /** Above 0 it is taken only for its rack, or when there are not enough others before it. */
+  readonly reserve: number;
   /** Order among equals; turned by the random number. */
   readonly rank: number;
   leaders: number;
@@ -73,7 +78,8 @@ export function placeReplicas(
     minInsyncReplicasOf(settings, replicationFactor),
     semiSyncReplicasOf(settings, replicationFactor),
   );
-  const serving = candidates.filter(({ reserve }) => reserve < 2);
+  const serving = candidates.filter(({ reserve }) => reserve < reserves.down);
+  const writing = serving.filter(({ reserve }) => reserve < reserves.full);
   const placed: NodeId[][] = [];
   for (let partition = 0; partition < request.partitions; partition++) {
     // The last partitions settle who has one more of the topic. Before them the load of the cluster would only
@@ -81,8 +87,9 @@ export function placeReplicas(
     const isNearEnd = request.partitions - partition <= candidates.length;
     const chosen: Candidate[] = [];
     while (chosen.length < replicationFactor) {
-      const isNeeded = chosen.length < Math.min(needed, serving.length);
-      const next = least(isNeeded ? serving : candidates, chosen, isNearEnd);
+      const able = chosen.length < writing.length ? writing : serving;
+      const isNeeded = chosen.length < Math.min(needed, able.length);
+      const next = least(isNeeded ? able : candidates, chosen, isNearEnd);
       if (next === undefined) break;
       if (chosen.length === 0) {
         next.leaders++;
@@ -108,7 +115,7 @@ export function replacementFor(
   {
     extra,
     full,
-  }: { readonly extra: ReadonlyMap<NodeId, number>; readonly full?: ReadonlySet<NodeId> },
+  }: { readonly extra: ReadonlyMap<NodeId, number>; readonly full: ReadonlySet<NodeId> },
 ): NodeId | undefined {
   const staying = without(state.replicas, state.removing);
   const racks = staying
@@ -118,7 +125,7 @@ export function replacementFor(
   for (const { nodeId, rack, state: life } of placeableBrokers(image)) {
     if (life !== 'active' || staying.includes(nodeId)) continue;
     const held = (image.hosting.get(nodeId)?.replicas ?? 0) + (extra.get(nodeId) ?? 0);
-    const replicas = full?.has(nodeId) === true ? Infinity : held;
+    const replicas = full.has(nodeId) ? Infinity : held;
     const shares = racks.filter((one) => one === rack).length;
     const isBetter =
       best === undefined ||
@@ -131,16 +138,18 @@ export function replacementFor(
 
 function candidatesOf(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
-  { existing, random }: PlacementRequest,
+  { existing, random, full }: PlacementRequest,
 ): Candidate[] {
   const brokers = lastingBrokers(image);
   const turn = Math.floor(random * brokers.length);
   const candidates = brokers.map(({ nodeId, rack, state, intent }, i): Candidate => {
     const hosting = image.hosting.get(nodeId);
+    const reserve =
+      (intent === 'serve' ? 0 : reserves.drained) + (full?.has(nodeId) ? reserves.full : 0);
     return {
       nodeId,
       rack,
-      reserve: state !== 'active' ? 2 : intent === 'serve' ? 0 : 1,
+      reserve: state === 'active' ? reserve : reserves.down,
       rank: (i + turn) % brokers.length,
       leaders: 0,
       replicas: 0,

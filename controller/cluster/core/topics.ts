@@ -45,25 +45,25 @@ export interface TopicChance {
 export function decideCreateTopic(
   image: MetadataImage,
   request: CreateTopic,
-  chance: TopicChance,
+  { topicId, random }: TopicChance,
+  full?: ReadonlySet<NodeId>,
 ): Outcome<{ readonly topicId: TopicId }> {
   const { name, config, isInternal } = request;
-  const { topicId } = chance;
   // First: that it is there already holds whatever the brokers could take at present.
   const known = nameFault(image, name, isInternal);
   if (known !== undefined) return known;
   const shape = shapeOf(image, request);
   if ('code' in shape) return shape;
   // Groups are to work in a cluster that is full.
-  const full = isInternal ? undefined : roomFault(image, sizeOf(shape));
-  const fault = configFault(config, shape.replicationFactor) ?? full;
+  const tooMany = isInternal ? undefined : roomFault(image, sizeOf(shape));
+  const fault = configFault(config, shape.replicationFactor) ?? tooMany;
   if (fault !== undefined) return fault;
   if (request.validateOnly) return decided({ topicId });
   const settings = readTopicSettings(config);
   const placed =
     request.assignment.length > 0
       ? request.assignment
-      : placeReplicas(image, { ...shape, settings, existing: [], random: chance.random });
+      : placeReplicas(image, { ...shape, settings, existing: [], random, full });
   const partitions = placed.map((replicas, i) => freshPartition(image, { settings }, i, replicas));
   const event = {
     kind: 'topic-created',
@@ -90,6 +90,7 @@ export function decideAddPartitions(
   image: MetadataImage,
   request: { readonly name: string; readonly total: number },
   random: number,
+  full?: ReadonlySet<NodeId>,
 ): Outcome<undefined> {
   const topic = findAlterableTopic(image, request.name);
   if ('code' in topic) return topic;
@@ -107,6 +108,7 @@ export function decideAddPartitions(
     settings: topic.settings,
     existing: topic.partitions.values(),
     random,
+    full,
   });
   const partitions = placed.map((replicas, i) =>
     pastForgotten(image, freshPartition(image, topic, present + i, replicas)),

@@ -150,7 +150,7 @@ function maybeBalance(
   nowMs: number,
 ): Decided<undefined> {
   if (nowMs < upkeep.balancedMs + upkeep.options.balanceMs) return decided(undefined);
-  const growth = decideInternalReplicas(image);
+  const growth = decideInternalReplicas(image, upkeep.moves.full);
   // The rest is judged on the image that this leaves.
   if (growth.records.length > 0) return growth;
   const balance = decideBalance(upkeep.moves, image, nowMs);

@@ -94,6 +94,16 @@ describe('placement', () => {
     expect([...alone.partitions.values()][0]?.leader).toBe(4);
   });
 
+  it.each([
+    ['for its rack, behind those that take the writes', [3], [1, 2, 3]],
+    ['as a follower, while anybody else can lead', [1, 3, 4], [2, 3, 1]],
+    ['as any other, where all are full', [1, 2, 3, 4], [1, 3, 2]],
+  ])('takes a full broker %s', (_, nodes, replicas) => {
+    const request = { partitions: 1, replicationFactor: 3, settings, existing: [], random: 0 };
+    const full = new Set(nodes.map(nodeId));
+    expect(placeReplicas(racks(['a', 'a', 'b', 'a']), { ...request, full })).toEqual([replicas]);
+  });
+
   it('is the same for the same chance, and turns with it', () => {
     const image = racks(['a', 'b', 'c', 'd']);
     const request = { partitions: 4, replicationFactor: 2, settings, existing: [] };

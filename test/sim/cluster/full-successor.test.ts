@@ -61,3 +61,13 @@ it('a removal copies to another', async () => {
   await run(admin.remove(4));
   expect(await after(5_000)).toMatchObject({ replicas: [2, 3, 6] });
 });
+
+it('new topics and added partitions are placed on others', async () => {
+  const { cluster, admin, run, after } = await withFull(5);
+  await run(admin.createTopic({ name: 'new', partitions: 5 }));
+  await run(admin.addPartitions('t', 5));
+  await after(1_000);
+  const hosts = cluster.partitions().flatMap(({ state }) => state.replicas);
+  expect(hosts).toHaveLength(30);
+  expect(hosts).not.toContain(5);
+});
