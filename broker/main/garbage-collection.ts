@@ -3,15 +3,16 @@
  * broker with a heap of 20 MB would mark all of it after every 8 MB of batches that passed through, and
  * spend more time on that than on the batches. So the limit is kept a fixed amount above what lives.
  *
- * Best of all is a batch that is dead before it is old. V8 collects its young heap after 32 MiB of
- * buffers, whatever its size, and takes for old what outlives two collections: so a batch is not to live
+ * Best of all is a batch that is dead before it is old. The young heap is collected after 32 MiB of
+ * buffers (`young-heap.ts`), and V8 takes for old what outlives two collections: so a batch is not to live
  * for as long as that (`memory-shares.ts`), there are to be no collections in between, and nothing old is
  * to refer to it.
  *
  * Invariant: the garbage that may pile up is at most twice the bytes that are allowed, or half of what lives.
  */
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
 import v8 from 'node:v8';
+import { watchCollections } from './collection-watch.ts';
+import { keepYoungHeap } from './young-heap.ts';
 
 const adjustMs = 5_000;
 /** A mark takes as long as the heap is large: so a large one is marked less often. */
@@ -28,8 +29,7 @@ export function allowGarbage(bytes: number): void {
   // Swept later, dead buffers still count when the next is made, which collects again at once: all that
   // lives is then taken for old.
   v8.setFlagsFromString('--no-concurrent-array-buffer-sweeping');
-  // Grown in one step: in a small young heap the messages around the batches cause collections.
-  v8.setFlagsFromString('--semi-space-growth-factor=16');
+  keepYoungHeap();
   keepFreedMemory(bytes);
   keepLimit(bytes);
 }
@@ -45,11 +45,11 @@ function keepLimit(bytes: number): void {
     const percent = Math.max(growingPercentMin, (100 * bytes) / ((left + oldBytes()) / 2));
     v8.setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
   };
-  new PerformanceObserver((collections) => {
-    if (!collections.getEntries().some(isMark)) return;
+  watchCollections((heap) => {
+    if (heap === 'young') return;
     left = oldBytes();
     adjust();
-  }).observe({ type: 'gc' });
+  });
   adjust();
   setInterval(adjust, adjustMs).unref();
 }
@@ -61,10 +61,6 @@ function keepLimit(bytes: number): void {
  */
 function keepFreedMemory(bytes: number): void {
   Buffer.allocUnsafeSlow(Math.floor(Math.min(bytes, freedBytesKept) / 2));
-}
-
-function isMark({ detail }: { readonly entryType: string; readonly detail?: unknown }): boolean {
-  return (detail as NodeGCPerformanceDetail).kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
 
 function oldBytes(): number {
