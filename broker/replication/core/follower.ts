@@ -200,7 +200,7 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
     return;
   }
   // A log that is cut to its start and still begins behind all that the leader has.
-  if (to < log.start && log.end === log.start) return beginAnew(state, role, to, effects);
+  if (point < log.start && log.end === log.start) return beginAnew(state, role, point, effects);
   // Most cuts take nothing away, and only lead to the next question: whoever reads the log is told of the others.
   if (to < log.end) {
     const ends = { leaderEpoch: role.epoch, logEnd: log.end, truncateTo: to, watermark };
