@@ -9,6 +9,7 @@ import {
 import { withJson } from '../connection/json-texts.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
+import { checkExpectedCandidates } from './expected-candidates.ts';
 import { fullDisks } from './full-disks.ts';
 import {
   type HeldLeadership,
@@ -194,17 +195,19 @@ export class ClusterAdmin {
   /** Elects another leader; a dry run only tells what each candidate would lack. */
   async elect(target: PartitionRef, options: ElectOptions = {}): Promise<ElectionInfo> {
     checkNames(options, electNames, 'elect');
+    const request = {
+      requestId: this.#calls.requestId(),
+      topic: target.topic,
+      partition: checkedPartition(target.partition),
+      leader: options.leader === undefined ? undefined : checkedNode(options.leader),
+      unclean: options.unclean ?? false,
+      dryRun: options.dryRun ?? false,
+      expectedCandidates: (options.expectedCandidates ?? []).map(checkedNode),
+    };
+    await checkExpectedCandidates(this.#calls, this.#metadata, request, options);
     const { candidates, hindrance } = await this.#calls.change(
       adminService.electLeader,
-      {
-        requestId: this.#calls.requestId(),
-        topic: target.topic,
-        partition: checkedPartition(target.partition),
-        leader: options.leader === undefined ? undefined : checkedNode(options.leader),
-        unclean: options.unclean ?? false,
-        dryRun: options.dryRun ?? false,
-        expectedCandidates: (options.expectedCandidates ?? []).map(checkedNode),
-      },
+      request,
       options,
     );
     return {
