@@ -136,6 +136,18 @@ export function replacementFor(
   return best?.nodeId;
 }
 
+/** The `first`, and then the `others`: always one of a rack that has fewest so far. */
+export function continuedByRack(
+  image: Pick<MetadataImage, 'brokers'>,
+  first: readonly NodeId[],
+  others: readonly NodeId[],
+): readonly NodeId[] {
+  const rackOf = (node: NodeId) => image.brokers.get(node)?.rack;
+  const shares = (node: NodeId) => first.filter((one) => rackOf(one) === rackOf(node)).length;
+  const [next] = without(others, first).toSorted((a, b) => shares(a) - shares(b));
+  return next === undefined ? first : continuedByRack(image, [...first, next], others);
+}
+
 function candidatesOf(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   { existing, random, full }: PlacementRequest,

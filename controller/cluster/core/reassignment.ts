@@ -18,6 +18,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { findPartition } from './lookup.ts';
 import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
+import { continuedByRack } from './placement.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { type Shunned, successorFor } from './successor.ts';
 import { roomFault } from './topic-checks.ts';
@@ -168,7 +169,7 @@ export function takeBackReassignment(
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const { adding, formerReplicas: former } = partition;
-  const surplus = surplusOf(hosted);
+  const surplus = surplusOf(image, hosted);
   const back = [...without(partition.removing, surplus)];
   // Each of them gets the place of who was to come for it, that of the preferred leader too.
   const wanted = without(stayingReplicas(partition), surplus).flatMap((node) =>
@@ -193,11 +194,12 @@ export function takeBackReassignment(
  * Who goes at a cancel beside those that were to come: a reassignment that took the place of another one has
  * the old and the new replicas of that. The old ones stay, but none of them in the place of one that has more.
  */
-function surplusOf({ topic, partition }: HostedPartition): readonly NodeId[] {
+function surplusOf(image: MetadataImage, { topic, partition }: HostedPartition): readonly NodeId[] {
   const { replicas, adding, formerReplicas: former, isr, elr } = partition;
   // A move that a controller of an earlier version has touched does not say where it began.
   if (former.length === 0) return [];
-  const ranks = [former.filter((node) => isr.includes(node)), isr, elr, former, replicas];
+  const old = former.filter((node) => isr.includes(node));
+  const ranks = [continuedByRack(image, old, without(isr, adding)), elr, former, replicas];
   const ranked = without(ranks.reduce(union), adding).filter((node) => replicas.includes(node));
   return ranked.slice(Math.max(former.length, replicasAskedBy(topic)));
 }

@@ -219,4 +219,20 @@ describe('a removal', () => {
     world.settle();
     expect(world.partition('orders').adding).toEqual([6]);
   });
+
+  it('keeps the racks apart where it takes back a move that has replaced another', () => {
+    const world = new DecisionWorld([1, 2, 3, 4, 5, 6, 7]);
+    for (const [i, rack] of ['a', 'b', 'c', 'a', 'b', 'c', 'a'].entries())
+      world.restart(i + 1, 2, { rack });
+    world.createTopic('orders', { assignment: [[1, 2, 3].map(nodeId)] });
+    const first = { topic: 'orders', partition: partitionNumber(0) };
+    world.commit(decideReassignment(world.image, { ...first, replicas: [4, 5, 6].map(nodeId) }));
+    for (const id of [4, 5, 6])
+      world.propose(world.proposal('orders', [...world.partition('orders').isr, id]));
+    world.heartbeat(3, { diskFailing: true });
+    world.commit(decideReassignment(world.image, { ...first, replicas: [7, 5, 6].map(nodeId) }));
+    world.commit(decideIntent(world.image, nodeId(7), 'remove'));
+    world.settle();
+    expect(world.partition('orders').replicas.toSorted((a, b) => a - b)).toEqual([1, 2, 6]);
+  });
 });
