@@ -1,6 +1,6 @@
 /** From the metadata image to what one replica and its log want to know. */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
-import { isServing, mayJoinIsr } from '../../proto/metadata/eligibility.ts';
+import { isLeaving, isServing, mayJoinIsr } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { minimumOf, semiSyncWanted } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -69,8 +69,10 @@ function replicasOf(image: MetadataImage, hosted: HostedPartition): readonly Rep
   const made = replicas.map((node) => replicaMetadata(image, hosted, node));
   const last = lastReplicas.get(replicas);
   const isSame = last?.every(
-    ({ brokerEpoch: epoch, isEligible }, at) =>
-      epoch === made[at]?.brokerEpoch && isEligible === made[at].isEligible,
+    ({ brokerEpoch: epoch, isEligible, isLeaving: leaves }, at) =>
+      epoch === made[at]?.brokerEpoch &&
+      isEligible === made[at].isEligible &&
+      leaves === made[at].isLeaving,
   );
   if (last !== undefined && isSame === true) return last;
   lastReplicas.set(replicas, made);
@@ -88,6 +90,7 @@ function replicaMetadata(
     nodeId: node,
     brokerEpoch: broker?.brokerEpoch ?? brokerEpoch(0),
     isEligible: mayJoinIsr(image, hosted, node),
+    isLeaving: isLeaving(hosted.partition, node),
   };
 }
 

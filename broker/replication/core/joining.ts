@@ -23,7 +23,12 @@ export function joiners(state: PartitionState, leader: Leader): NodeId[] {
   const joining: NodeId[] = [];
   for (const [node, { storedEnd = -1 }] of candidates(state, leader))
     if (storedEnd >= least) joining.push(node);
-  return joining;
+  if (joining.length < 2) return joining;
+  // Who stays comes first: a controller of an earlier version refuses one that leaves, and all that are proposed with it.
+  const staying = joining.filter((node) =>
+    state.metadata?.replicas.some(({ nodeId, isLeaving }) => nodeId === node && isLeaving !== true),
+  );
+  return staying.length > 0 ? staying : joining;
 }
 
 /** On a tick. True if a wait has ended: the watermark may move. */

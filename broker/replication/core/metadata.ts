@@ -35,6 +35,8 @@ export interface ReplicaMetadata {
   readonly brokerEpoch: BrokerEpoch;
   /** False: fenced or shutting down, must not be proposed for the in-sync set. */
   readonly isEligible: boolean;
+  /** A reassignment that has nothing more to add drops it. */
+  readonly isLeaving?: boolean;
 }
 
 /** The topic's settings as far as they decide anything here. */

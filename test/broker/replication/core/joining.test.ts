@@ -5,7 +5,9 @@ import { needsTicks } from '../../../../broker/replication/core/leader.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import { partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
+  answerProposal,
   close,
+  events,
   leader,
   metadata,
   nodes,
@@ -137,4 +139,13 @@ test('nor one that has joined and left again', () => {
   const left = metadata({ ...withoutThird, partitionEpoch: partitionEpoch(11) });
   take(state, { kind: 'metadata', metadata: left });
   expect(state.watermark).toBe(3);
+});
+
+test('one that leaves, and is refused, does not keep out one that stays', () => {
+  const replicas = metadata().replicas.map((one) => ({ ...one, isLeaving: one.nodeId === 3 }));
+  const state = leader({ isr: nodes(1), replicas });
+  expect(only(report(state, 3, 0), 'propose')).toHaveLength(1);
+  report(state, 2, 0);
+  answerProposal(state, { kind: 'rejected', partitionEpoch: partitionEpoch(1) });
+  expect(events(tick(state, 200))).toMatchObject([{ event: 'isr-expand-proposed', added: [2] }]);
 });
