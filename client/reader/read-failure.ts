@@ -98,18 +98,22 @@ export function whyGone(
   // One that the cursor's view of the topic lacks too has only just been added.
   if (partition >= known.partitions.length && partition < topic.partitions.length)
     return new HighwaterError('UNKNOWN_PARTITION', 'it was forgotten with a lost quorum');
-  return missingReplica(known, partition, askedOf(options));
+  return missingReplica(known, [partition], askedOf(options));
 }
 
 /** A node that holds no replica would be waited for without end. */
 export function missingReplica(
   topic: TopicView,
-  partition: number,
+  partitions: readonly number[],
   readFrom: ReadFrom,
 ): HighwaterError | undefined {
-  const replicas = topic.partitions[partition]?.replicas ?? [];
-  if (typeof readFrom !== 'number' || replicas.includes(readFrom)) return undefined;
-  return invalidRequest(
-    `${topic.name}/${partition} has no replica on node ${readFrom}; it has them on ${replicas.join(', ')}`,
-  );
+  if (typeof readFrom !== 'number') return undefined;
+  for (const partition of partitions) {
+    const replicas = topic.partitions[partition]?.replicas ?? [];
+    if (replicas.includes(readFrom)) continue;
+    return invalidRequest(
+      `${topic.name}/${partition} has no replica on node ${readFrom}; it has them on ${replicas.join(', ')}`,
+    );
+  }
+  return undefined;
 }

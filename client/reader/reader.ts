@@ -173,10 +173,8 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const topic = this.#parts.metadata.view.topicsByName.get(name);
     if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${name}`);
     const numbers = numbersOf(topic, partition);
-    for (const number of numbers) {
-      const missing = missingReplica(topic, number, this.#readFrom);
-      if (missing !== undefined) throw missing;
-    }
+    const missing = missingReplica(topic, numbers, this.#readFrom);
+    if (missing !== undefined) throw missing;
     this.#taken = topic.partitions.length;
     const { from = 'earliest' } = this.#options;
     const { signal } = this.#stop;
@@ -192,13 +190,16 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     for (const [cursor, begun] of placing) void this.#reads.addSettled(cursor, begun);
   }
 
-  /** The view may not show a partition yet that has records which the level promises. */
+  /** The view may not show a partition yet that has records which the level promises, nor the replica that is named. */
   async #awaitPartitions(): Promise<void> {
     const { topic: name, partition, level } = this.#options;
     const { signal } = this.#stop;
     await awaitTopic(this.#parts, name, { partition, signal });
     const topic = this.#parts.metadata.view.topicsByName.get(name);
-    if (topic === undefined || partition !== undefined || level === 'any') return;
+    if (topic === undefined) return;
+    const missing = missingReplica(topic, numbersOf(topic, partition), this.#readFrom);
+    if (missing !== undefined) return this.#parts.calls.catchUp({ signal });
+    if (partition !== undefined || level === 'any') return;
     const isBehind = this.#session.lastPartitionOf(topic.topicId) >= topic.partitions.length;
     if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
   }

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { valuesOf } from '../../client/support/values-of.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 const keyed = { topic: 't', key: 'kk', value: 'a' };
@@ -11,9 +12,9 @@ async function withTopic() {
   const { world, cluster, client } = await runningCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', assignment: [[5]] }));
-  const cutOff = (ids: readonly number[]): Promise<void> => {
+  const cutOff = (ids: readonly number[], sinceMs = 5_000): Promise<void> => {
     for (const id of ids) world.network.cutBoth(nodeId(1), nodeId(id));
-    return world.time.advance(5_000);
+    return world.time.advance(sinceMs);
   };
   /** Resolves to where the key belongs from then on. */
   const grow = async (): Promise<number> => {
@@ -25,7 +26,7 @@ async function withTopic() {
   /** Each draws where it begins. */
   const open = (brokers = cluster.addresses): Promise<Client>[] =>
     Array.from({ length: 8 }, (_, at) => openClient(cluster.clientMachine(`c${at}`), { brokers }));
-  return { time: world.time, cluster, run, cutOff, grow, open };
+  return { time: world.time, cluster, admin: client.admin, run, cutOff, grow, open };
 }
 
 async function partitionBy(client: Client): Promise<number> {
@@ -64,6 +65,17 @@ it('a client that has left one of them for another does not stay there', async (
   const partition = await grow();
   await time.advance(15_000);
   expect(new Set(await run(Promise.all(clients.map(partitionBy))))).toEqual(new Set([partition]));
+});
+
+it('a reader is not told that a replica is missing which its broker has not heard of', async () => {
+  const { time, admin, run, cutOff, open } = await withTopic();
+  const clients = await run(Promise.all(open(['host-2:9092']).slice(0, 1)));
+  await run(Promise.all(clients.map(partitionBy)));
+  await cutOff([2], 0);
+  await run(admin.reassign({ topic: 't', partition: 0 }, [5, 4]));
+  await time.advance(500);
+  const read = (one: Client) => valuesOf(one.reader({ topic: 't', readFrom: 4, follow: false }));
+  expect(await run(Promise.all(clients.map(read)))).toEqual([['a']]);
 });
 
 it('where no broker knows better, a new client goes by what they tell', async () => {
