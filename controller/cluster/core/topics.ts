@@ -96,7 +96,9 @@ export function decideAddPartitions(
   if ('code' in topic) return topic;
   const present = topic.partitions.size;
   const first = topic.partitions.get(partitionNumber(0));
-  const replicationFactor = first === undefined ? 1 : stayingReplicas(first).length;
+  // A move to fewer replicas may still be taken back.
+  const replicationFactor =
+    first === undefined ? 1 : Math.max(stayingReplicas(first).length, first.formerReplicas.length);
   const shape = { partitions: request.total - present, replicationFactor };
   const fault =
     countFault(request.total, present + 1) ??

@@ -171,6 +171,15 @@ describe('changing a topic', () => {
     expect(world.partition('t', 1).replicas.length).toBe(3);
   });
 
+  it('and with no fewer than it would have if that move were taken back', () => {
+    const world = new DecisionWorld([1, 2, 3, 4]);
+    world.createTopic('t', { assignment: lists([1, 2, 3]) });
+    const move = { topic: 't', partition: partitionNumber(0), replicas: [nodeId(4)] };
+    world.commit(decideReassignment(world.image, move));
+    world.commit(decideAddPartitions(world.image, { name: 't', total: 2 }, 0));
+    expect(world.partition('t', 1).replicas.length).toBe(3);
+  });
+
   it('sets and resets settings, and commits nothing for what is so already', () => {
     const world = new DecisionWorld();
     world.createTopic('t');
