@@ -10,6 +10,8 @@ import { ownCopy } from '../../proto/model/own-copy.ts';
 
 /** Memory that an appended byte may keep. */
 const keptPerByteMax = 2;
+/** Not `Buffer.poolSize`: Node 26 takes a few bytes more. */
+const poolBytes = Buffer.allocUnsafe(1).buffer.byteLength;
 
 /** The batches of one message. */
 export interface MessageBatches {
@@ -41,7 +43,7 @@ export class KeptMessages {
 /** Its other fields may be padding. A short message lies in Node's pool, beside others. */
 function messageBytesOf(batches: Buffer): number {
   const { byteLength } = batches.buffer;
-  return byteLength > Buffer.poolSize ? byteLength : batches.length;
+  return byteLength > poolBytes ? byteLength : batches.length;
 }
 
 /** A batch that was made here, in no more memory than it may keep. */
