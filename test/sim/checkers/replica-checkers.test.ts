@@ -4,7 +4,7 @@ import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/wire/batch-builder.ts';
 import { stampBatch } from '../../../proto/wire/batch-stamp.ts';
-import { leader, nodes, replica } from '../../broker/replication/core/builders.ts';
+import { leader, metadata, nodes, replica, take } from '../../broker/replication/core/builders.ts';
 import type { ReplicaChange, SeenReplica } from '../cluster/replica-watch.ts';
 import { World } from '../world.ts';
 import { Acknowledgements } from './acknowledgements.ts';
@@ -226,6 +226,16 @@ describe('S8: the watermark', () => {
     expect(() => nobody.changed(change(seen(1, { watermark: 4, end: 7 }), { before }))).toThrow(
       'back from 5 to 4',
     );
+  });
+
+  it('goes back where a follower begins anew only if that had no records', () => {
+    const state = replica();
+    take(state, { kind: 'metadata', metadata: metadata({ leader: nodeId(2) }) });
+    const anew = seen(1, { role: state.role, watermark: 3, logStart: 3, end: 3 });
+    const from = (logStart: number) => () =>
+      nobody.changed(change(anew, { before: { ...before, logStart, end: 5 } }));
+    expect(from(5)).not.toThrow();
+    expect(from(4)).toThrow('back from 5 to 3');
   });
 
   it('is found above what somebody in sync has stored', () => {

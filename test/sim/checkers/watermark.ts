@@ -35,7 +35,13 @@ export class Watermark implements ReplicaChecker {
     const who = `node ${node} ${place}`;
     if (watermark > end)
       throw new Violation('watermark', `${who}: ${watermark} above the log's end ${end}`);
-    if (before !== undefined && watermark < before.watermark && !isFromBeforeLoss(driver.state))
+    // A follower without records begins where its leader says, which may be lower (rule B2.11).
+    const beginsAnew =
+      replica.role.kind === 'follower' &&
+      replica.logStart === end &&
+      before?.logStart === before?.end;
+    const mayGoBack = beginsAnew || isFromBeforeLoss(driver.state);
+    if (before !== undefined && watermark < before.watermark && !mayGoBack)
       throw new Violation('watermark', `${who}: back from ${before.watermark} to ${watermark}`);
     const { role } = replica;
     const hasRisen = before?.role === role && watermark > before.watermark;
