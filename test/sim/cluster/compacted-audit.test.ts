@@ -20,7 +20,7 @@ describe('the audit of a compacted log', () => {
   const judge = (...logs: KeyedRecord[][]): void =>
     judgeCompacted(
       't/0',
-      logs.map((found, index) => ({ node: index + 1, found })),
+      logs.map((found, index) => ({ node: index + 1, start: 0, found })),
       ledger,
     );
 
@@ -34,6 +34,14 @@ describe('the audit of a compacted log', () => {
   it('holds with the last of each key, whatever older ones are left', () => {
     judge([at(2, 3, 'a'), at(3, 4, 'b')], [at(0, 1, 'a'), at(2, 3, 'a'), at(3, 4, 'b')]);
     judge([at(2, 3, 'a'), at(4, 5, 'b')]);
+  });
+
+  it('misses no key below the start of a log, and every one from there on', () => {
+    const whole = { node: 2, start: 0, found: [at(2, 3, 'a'), at(3, 4, 'b')] };
+    const from = (start: number) => () =>
+      judgeCompacted('t/0', [{ node: 1, start, found: [at(3, 4, 'b')] }, whole], ledger);
+    expect(from(3)).not.toThrow();
+    expect(from(2)).toThrow('a ends with number 0');
   });
 
   it.each<[string, KeyedRecord[][]]>([

@@ -14,16 +14,19 @@ export interface KeyedRecord {
 
 export interface CompactedLog {
   readonly node: number;
+  /** All below it is deleted. */
+  readonly start: number;
   readonly found: readonly KeyedRecord[];
 }
 
 /** Throws the first difference that it finds. */
 export function judgeCompacted(place: string, logs: readonly CompactedLog[], ledger: Ledger): void {
   const due = lastPromised(place, ledger);
-  const ends = logs.map((log) => lastOfKeys(place, log, ledger));
-  for (const [index, last] of ends.entries()) {
-    const where = `node ${logs[index]?.node} ${place}`;
+  for (const log of logs) {
+    const where = `node ${log.node} ${place}`;
+    const last = lastOfKeys(place, log, ledger);
     for (const [key, promised] of due) {
+      if ((promised.offset ?? log.start) < log.start) continue;
       const number = last.get(key)?.number ?? 0;
       if (number < promised.number)
         throw new Violation(
@@ -31,9 +34,24 @@ export function judgeCompacted(place: string, logs: readonly CompactedLog[], led
           `${where}: ${key} ends with number ${number}, ${promised.number} was acknowledged`,
         );
     }
+  }
+  expectSameEnds(place, logs, ledger);
+}
+
+/** Of what no replica has deleted. */
+function expectSameEnds(place: string, logs: readonly CompactedLog[], ledger: Ledger): void {
+  const from = Math.max(...logs.map(({ start }) => start));
+  let first: Map<string, SentRecord> | undefined;
+  for (const log of logs) {
+    const found = log.found.filter(({ offset }) => offset >= from);
+    const last = lastOfKeys(place, { ...log, found }, ledger);
+    first ??= last;
     for (const [key, record] of last)
-      if (ends[0]?.get(key) !== record)
-        throw new Violation('replicas-agree', `${where}: ${key} ends with ${record.number}`);
+      if (first.get(key) !== record)
+        throw new Violation(
+          'replicas-agree',
+          `node ${log.node} ${place}: ${key} ends with ${record.number}`,
+        );
   }
 }
 

@@ -13,6 +13,5 @@ export function deletingRecords(swarm: ClusterSwarm): ClusterSwarm {
     readers: [],
     groups: [],
     churn: undefined,
-    compacted: undefined,
   };
 }

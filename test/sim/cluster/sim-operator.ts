@@ -62,11 +62,12 @@ export class SimOperator {
 
   async #act(): Promise<unknown> {
     const brokers = this.#cluster.brokers.map((node) => Number(node.id));
-    const plan = this.#one(this.#swarm.topics);
+    const { topics, compacted, deletesRecords } = this.#swarm;
+    const plan = this.#one(deletesRecords && compacted ? [...topics, compacted.topic] : topics);
     const target = { topic: plan.name, partition: this.#random.below(plan.partitions) };
     const node = this.#one(brokers);
     const admin = this.#client?.admin;
-    if (this.#swarm.deletesRecords === true && this.#random.below(3) > 0)
+    if (deletesRecords === true && this.#random.below(3) > 0)
       return this.#ask('delete records', () => this.#delete(target));
     if (this.#swarm.skipsChanges === true && this.#random.below(4) > 0) return this.#passOn(target);
     if (this.#swarm.isOnlyDelayed === true && this.#random.below(16) > 0) return this.#urge(target);
