@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-/** Where it fails it takes all the memory that it gets. */
-const bounded = 'ulimit -c 0; ulimit -d 900000; exec "$@"';
+/** Where it fails it takes all the memory that it gets. What V8 only reserves for code counts too, for each thread. */
+const bounded = 'ulimit -c 0; ulimit -d 1800000; exec "$@"';
 
 async function outputOf(file: string, ...given: readonly string[]): Promise<string> {
   const child = fileURLToPath(new URL(file, import.meta.url));

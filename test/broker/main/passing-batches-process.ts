@@ -1,0 +1,29 @@
+/** Buffers pass as batches do through a node, while its heap grows; prints what V8 made of that. */
+import { setTimeout as nextTick } from 'node:timers/promises';
+import v8 from 'node:v8';
+import { allowGarbage } from '../../../broker/main/garbage-collection.ts';
+
+const MiB = 1024 * 1024;
+const tail: Buffer[] = [];
+const heap: object[][] = [];
+let youngMiB = 0;
+
+/** By the timers that the node looks by: a slow machine lets no more pass between two looks. */
+async function pass(batches: number, objectsEach: number): Promise<void> {
+  for (let at = 0; at < batches; at++) {
+    tail[at % 8] = Buffer.allocUnsafeSlow(MiB);
+    heap.push(Array.from({ length: objectsEach }, () => ({ at })));
+    const young = v8.getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
+    youngMiB = Math.max(youngMiB, (young?.space_size ?? 0) / MiB);
+    await nextTick(1);
+  }
+}
+
+allowGarbage(64 * MiB);
+await pass(200, 5_000);
+const profiler = new v8.GCProfiler();
+profiler.start();
+await pass(1_000, 0);
+const { statistics } = profiler.stop();
+const marks = statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact').length;
+process.stdout.write(JSON.stringify({ collections: statistics.length, marks, youngMiB }));
