@@ -21,9 +21,13 @@ export class OwnCuts implements ReplicaChecker {
 
   changed({ replica, before, earlier }: ReplicaChange): void {
     const { node, place, end } = replica;
-    const isUnclean = isFromBeforeLoss(replica.driver.state);
     if (before !== undefined && end < before.end) this.#world.reach('log cut');
-    if (before !== undefined && end < before.end && end < before.watermark && !isUnclean)
+    if (
+      before !== undefined &&
+      end < before.end &&
+      end < before.watermark &&
+      !mayGoBack(replica, before)
+    )
       throw new Violation(
         'own-cuts',
         `node ${node} cuts ${place} to ${end}, its watermark was ${before.watermark}`,
@@ -34,4 +38,13 @@ export class OwnCuts implements ReplicaChecker {
       `node ${node} begins ${place} with ${end}, process ${earlier.start} had stored ${earlier.stored}`,
     );
   }
+}
+
+/** Below its watermark. A follower without records cuts none: it begins where its leader says, also lower (rule B2.11). */
+export function mayGoBack(
+  { role, logStart, end, driver }: SeenReplica,
+  before: Pick<SeenReplica, 'logStart' | 'end'>,
+): boolean {
+  const staysEmpty = before.logStart === before.end && logStart === end;
+  return (role.kind === 'follower' && staysEmpty) || isFromBeforeLoss(driver.state);
 }

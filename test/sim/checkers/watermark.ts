@@ -6,8 +6,9 @@
  */
 import type { ReplicaChange, ReplicaChecker, ReplicaWatch } from '../cluster/replica-watch.ts';
 import { Violation } from '../world.ts';
-import { isFromBeforeLoss, Losses } from './losses.ts';
+import { Losses } from './losses.ts';
 import { maximalIsr } from './maximal-isr.ts';
+import { mayGoBack } from './own-cuts.ts';
 
 type WasMovedAfter = (place: string, node: number, partitionEpoch: number) => boolean;
 
@@ -35,13 +36,7 @@ export class Watermark implements ReplicaChecker {
     const who = `node ${node} ${place}`;
     if (watermark > end)
       throw new Violation('watermark', `${who}: ${watermark} above the log's end ${end}`);
-    // A follower without records begins where its leader says, which may be lower (rule B2.11).
-    const beginsAnew =
-      replica.role.kind === 'follower' &&
-      replica.logStart === end &&
-      before?.logStart === before?.end;
-    const mayGoBack = beginsAnew || isFromBeforeLoss(driver.state);
-    if (before !== undefined && watermark < before.watermark && !mayGoBack)
+    if (before !== undefined && watermark < before.watermark && !mayGoBack(replica, before))
       throw new Violation('watermark', `${who}: back from ${before.watermark} to ${watermark}`);
     const { role } = replica;
     const hasRisen = before?.role === role && watermark > before.watermark;
