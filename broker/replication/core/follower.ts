@@ -193,10 +193,10 @@ function cut(state: PartitionState, role: Follower, at: EpochEnd, effects: Effec
   const hasLost = log.end > at.endOffset && mayHoldLost(state, role);
   if (isPassed && at.endOffset >= watermark && !hasLost)
     return beginAnew(state, role, at.endOffset, effects);
-  if (to < watermark && !mayHaveMissedLoss(state, role) && state.rules.haltsBelowWatermark) {
+  if (point < watermark && !mayHaveMissedLoss(state, role) && state.rules.haltsBelowWatermark) {
     state.role = { kind: 'stopped', why: 'halted' };
-    effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: to } });
-    effects.push({ kind: 'halt', reason: 'cut-below-watermark', watermark, truncateTo: to });
+    effects.push({ kind: 'event', event: { event: 'halted', watermark, truncateTo: point } });
+    effects.push({ kind: 'halt', reason: 'cut-below-watermark', watermark, truncateTo: point });
     return;
   }
   // A log that is cut to its start and still begins behind all that the leader has.

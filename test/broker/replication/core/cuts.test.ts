@@ -24,6 +24,11 @@ test('an unclean election excuses no cut of what was committed after it', () => 
   expect(only(diverged(state, 1, 3), 'halt')).toHaveLength(1);
 });
 
+test('nor a lower start of a compacted log that has deleted all that was committed', () => {
+  const state = afterUnclean({ verifiedEpoch: leaderEpoch(2), logStart: offset(4) }, true);
+  expect(only(diverged(state, 1, 3), 'halt')).toMatchObject([{ truncateTo: 3 }]);
+});
+
 test('a compacted log that is cut below its watermark is copied anew; one that is cut at it is not', () => {
   expect(only(diverged(afterUnclean({}, true), 1, 3), 'truncate')).toMatchObject([{ to: 0 }]);
   expect(only(diverged(afterUnclean({}, true), 1, 4), 'truncate')).toMatchObject([{ to: 4 }]);
