@@ -117,6 +117,7 @@ export class LogMaintenance {
     this.#every(retentionCheckMs, () => this.#each(this.#retention));
     this.#every(compactionCheckMs, () => this.#each(this.#compaction));
     this.#every(diskCheckMs, () => this.#tellRoom());
+    this.#every(roomCheckMs, () => this.#lacksRoom && this.#each(this.#retention));
     this.#every(roomCheckMs, () => this.#lookForRoom());
     this.#every(roomCheckMs, () => this.#each(this.#badFiles, this.#troubled()));
     const pace = this.#scrubPace;
@@ -169,11 +170,10 @@ export class LogMaintenance {
 
   /** Once for the node, however many writes are refused. */
   #tellRoom(): void {
-    const { lacksRoom } = this.space;
-    if (lacksRoom === this.#lacksRoom) return;
-    this.#lacksRoom = lacksRoom;
+    if (this.space.lacksRoom === this.#lacksRoom) return;
+    this.#lacksRoom = !this.#lacksRoom;
     tellDisk(this.#options.logs, this.#options.logger);
-    if (lacksRoom) for (const driver of this.#options.hosted.drivers()) this.retainSoon(driver);
+    if (this.#lacksRoom) void this.#each(this.#retention);
   }
 
   /** Those that still are, and still are hosted; the others are forgotten. */

@@ -139,6 +139,24 @@ it('a full disk is told though nobody writes, and once while its room wavers at 
   ]);
 });
 
+it('retention goes on looking for as long as a disk is full', async () => {
+  const world = new LogWorld();
+  world.limits = { reserveBytes: 0, scrubBytesPerSecond: 0 };
+  world.config = { ...world.config, segmentBytes: 500, retentionBytes: 600 };
+  const { maintenance } = await maintained(world);
+  maintenance.start();
+  world.disk.capacityBytes = world.disk.usedBytes + 500_000;
+  await world.settle(4_000);
+  const log = world.log(0);
+  expect(log.logStartOffset).toBeGreaterThan(5);
+  for (let at = 10; at < 20; at++) log.append([batch({ baseOffset: at, payload: 300 })]);
+  await world.settle();
+  log.setHighWatermark(offset(20));
+  await world.settle(6_000);
+  maintenance.stop();
+  expect(log.logStartOffset).toBeGreaterThan(15);
+});
+
 it('a disk without inodes is told as full while files are wanted, and other logs go on', async () => {
   const world = new LogWorld();
   const { maintenance, lines } = await maintained(world);
