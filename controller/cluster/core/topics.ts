@@ -96,9 +96,7 @@ export function decideAddPartitions(
   if ('code' in topic) return topic;
   const present = topic.partitions.size;
   const first = topic.partitions.get(partitionNumber(0));
-  // A move to fewer replicas may still be taken back.
-  const replicationFactor =
-    first === undefined ? 1 : Math.max(stayingReplicas(first).length, first.formerReplicas.length);
+  const replicationFactor = first === undefined ? 1 : factorOf(image, first);
   const shape = { partitions: request.total - present, replicationFactor };
   const fault =
     countFault(request.total, present + 1) ??
@@ -124,6 +122,12 @@ export function decideAddPartitions(
     evidence,
   } as const;
   return decided(undefined, [record('partitionsAdded', { topicId, partitions })], [event]);
+}
+
+/** A move to fewer replicas may be taken back for as long as it adds any. */
+function factorOf(image: MetadataImage, state: PartitionState): number {
+  const former = state.adding.length > 0 ? state.formerReplicas.length : 0;
+  return Math.max(stayingReplicas(state).length, Math.min(former, lastingBrokers(image).length));
 }
 
 interface Shape {
