@@ -5,7 +5,7 @@ import type { ClientParts } from '../client-parts.ts';
 
 /** The broker that answers may not have heard yet of a topic that was just created elsewhere. */
 const graceMs = 1_000;
-const askMs = 10_000;
+export const askMs = 10_000;
 
 export interface TopicQuestion {
   /** Which of its partitions is wanted; the first unless said. */

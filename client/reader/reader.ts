@@ -11,7 +11,7 @@ import { isCompressionLoaded, loadCompression } from '../../proto/wire/compressi
 import { compressionNames } from '../../proto/wire/compression-id.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { invalidRequest } from '../connection/checked-input.ts';
-import { awaitTopic } from '../connection/known-topic.ts';
+import { askMs, awaitTopic } from '../connection/known-topic.ts';
 import { leavable } from '../connection/leavable.ts';
 import { cancelledBefore, pause } from '../connection/waiting.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
@@ -198,7 +198,9 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const topic = this.#parts.metadata.view.topicsByName.get(name);
     if (topic === undefined) return;
     const missing = missingReplica(topic, numbersOf(topic, partition), this.#readFrom);
-    if (missing !== undefined) return this.#parts.calls.catchUp({ signal });
+    // Where nobody can tell more, the refusal goes by the view.
+    if (missing !== undefined)
+      return this.#parts.calls.catchUp({ signal, timeoutMs: askMs }).catch(() => undefined);
     if (partition !== undefined || level === 'any') return;
     const isBehind = this.#session.lastPartitionOf(topic.topicId) >= topic.partitions.length;
     if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
