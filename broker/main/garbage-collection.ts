@@ -3,7 +3,7 @@
  * broker with a heap of 20 MB would mark all of it after every 8 MB of batches that passed through, and
  * spend more time on that than on the batches. So the limit is kept a fixed amount above what lives.
  *
- * Best of all is a batch that is dead before it is old. The young heap is collected after 32 MiB of
+ * Best of all is a batch that is dead before it is old. The young heap is collected at about 32 MiB of
  * buffers (`young-heap.ts`), and V8 takes for old what outlives two collections: so a batch is not to live
  * for as long as that (`memory-shares.ts`), there are to be no collections in between, and nothing old is
  * to refer to it.

@@ -8,7 +8,7 @@ const MiB = 1024 * 1024;
 export interface MemoryShares {
   /**
    * Recent batches of all logs, for readers at the tail: what a producer has under way at one leader, so
-   * that followers find everything here, and no more. V8 collects its young heap when 32 MiB of buffers
+   * that followers find everything here, and no more. V8 collects its young heap when about 32 MiB of buffers
    * are new, and what it meets there twice grows old. A batch that passes through less than the rest of
    * that is gone before; from twice this size on, all of the heap was marked for every 64 MiB of batches,
    * which stopped a node for 20 ms and more, once a second under load.

@@ -1,5 +1,5 @@
 /**
- * The young heap is to be of 16 MiB, and to be collected before 32 MiB of buffers are new. V8 saw to both up to Node 22.
+ * The young heap is to be two halves of 16 MiB, collected at about 32 MiB of buffers. V8 saw to both up to Node 22.
  * Since then it lets that heap grow to four times the size, and waits for so many buffers that it marks the whole
  * heap first: once for every 50 MB of batches. No flag that could be set in a running process undoes that in all versions.
  */
@@ -33,8 +33,8 @@ function collectByBuffers(watch: CollectionWatch): void {
   let seen = bufferBytes();
   let least = seen;
   const collectYoung = (): void => {
-    // It would end a mark that is made step by step in one long pause.
-    if (watch.isMarking()) return;
+    // It would end a mark that is made step by step in one long pause. And V8 may have collected since the look.
+    if (watch.isMarking() || bufferBytes() < seen) return;
     collect({ type: 'minor' });
     least = seen = bufferBytes();
   };
