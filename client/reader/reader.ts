@@ -200,7 +200,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const missing = missingReplica(topic, numbersOf(topic, partition), this.#readFrom);
     // Where nobody can tell more, the refusal goes by the view.
     if (missing !== undefined)
-      return this.#parts.calls.catchUp({ signal, timeoutMs: askMs }).catch(() => undefined);
+      await this.#parts.calls.catchUp({ signal, timeoutMs: askMs }).catch(() => undefined);
     if (partition !== undefined || level === 'any') return;
     const isBehind = this.#session.lastPartitionOf(topic.topicId) >= topic.partitions.length;
     if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
