@@ -15,6 +15,7 @@ import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
 import { tellDisk } from './disk-news.ts';
+import { RetentionTries } from './retention-tries.ts';
 
 export interface LogMaintenanceOptions {
   readonly logs: LogDirectory;
@@ -73,13 +74,14 @@ export class LogMaintenance {
   readonly #scrubPace: IoPace | undefined;
   readonly #promptPace: IoPace;
   readonly #timers = new Set<Timer>();
+  readonly #tries = new RetentionTries();
   readonly #retention: Chore = {
     isDue: (driver) => this.#mayExpire(driver),
-    run: async (driver) => {
-      this.#unfinished.add(driver);
-      await driver.retain();
-      this.#unfinished.delete(driver);
-    },
+    run: (driver) => this.#tries.retain(driver),
+  };
+  readonly #makingRoom: Chore = {
+    isDue: (driver) => this.#mayExpire(driver),
+    run: (driver) => this.#tries.makeRoom(driver),
   };
   readonly #compaction: Chore = {
     isDue: (driver) =>
@@ -98,8 +100,6 @@ export class LogMaintenance {
   };
   /** Retention looks at these before its next round. */
   readonly #due = new Set<PartitionDriver>();
-  /** Their retention failed, and may have left files of which the log's size does not tell. */
-  readonly #unfinished = new WeakSet<PartitionDriver>();
   #lacksRoom = false;
   #isStopped = false;
 
@@ -117,7 +117,7 @@ export class LogMaintenance {
     this.#every(retentionCheckMs, () => this.#each(this.#retention));
     this.#every(compactionCheckMs, () => this.#each(this.#compaction));
     this.#every(diskCheckMs, () => this.#tellRoom());
-    this.#every(roomCheckMs, () => this.#lacksRoom && this.#each(this.#retention));
+    this.#every(roomCheckMs, () => this.#lacksRoom && this.#each(this.#makingRoom));
     this.#every(roomCheckMs, () => this.#lookForRoom());
     this.#every(roomCheckMs, () => this.#each(this.#badFiles, this.#troubled()));
     const pace = this.#scrubPace;
@@ -132,7 +132,7 @@ export class LogMaintenance {
     this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#each(search));
   }
 
-  /** Retention looks at the replica at once: its settings have changed, or room is wanted. */
+  /** Retention looks at the replica at once: its settings have changed. */
   retainSoon(driver: PartitionDriver): void {
     this.#due.add(driver);
     if (this.#due.size > 1) return;
@@ -173,7 +173,7 @@ export class LogMaintenance {
     if (this.space.lacksRoom === this.#lacksRoom) return;
     this.#lacksRoom = !this.#lacksRoom;
     tellDisk(this.#options.logs, this.#options.logger);
-    if (this.#lacksRoom) void this.#each(this.#retention);
+    if (this.#lacksRoom) void this.#each(this.#makingRoom);
   }
 
   /** Those that still are, and still are hosted; the others are forgotten. */
@@ -222,7 +222,7 @@ export class LogMaintenance {
 
   #mayExpire(driver: PartitionDriver): boolean {
     const isBusy = isStopped(driver) ? !this.#waitsForRoom(driver) : driver.state.log.isCutting;
-    return !isBusy && (this.#unfinished.has(driver) || this.#options.logs.mayExpire(driver));
+    return !isBusy && (this.#tries.hasFailed(driver) || this.#options.logs.mayExpire(driver));
   }
 
   /** A full disk has stopped the replica. Its log is whole, and nobody else could make room there. */

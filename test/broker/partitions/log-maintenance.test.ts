@@ -157,6 +157,27 @@ it('retention goes on looking for as long as a disk is full', async () => {
   expect(log.logStartOffset).toBeGreaterThan(15);
 });
 
+it('retention that fails on a full disk is tried again soon, and told only at its usual pace', async () => {
+  const world = new LogWorld();
+  world.limits = { retentionCheckMs: 30_000, reserveBytes: 0, scrubBytesPerSecond: 0 };
+  world.config = { ...world.config, segmentBytes: 500, retentionBytes: 600 };
+  const { maintenance, lines } = await maintained(world);
+  // As on a file system that copies on write.
+  const fault = world.disk.faults.add(onOperation('remove'), failWith('ENOSPC'));
+  world.disk.capacityBytes = world.disk.usedBytes + 500_000;
+  maintenance.start();
+  const told = () => lines.filter(({ event }) => event === 'log-maintenance-failed');
+  await world.settle(28_000);
+  expect(told()).toMatchObject([{ fields: { partition: 0 } }, { fields: { partition: 1 } }]);
+  await world.settle(5_000);
+  expect(told()).toHaveLength(4);
+  expect((await world.files()).length).toBeGreaterThan(5);
+  fault.remove();
+  await world.settle(6_000);
+  maintenance.stop();
+  expect((await world.files()).length).toBeLessThan(5);
+});
+
 it('a disk without inodes is told as full while files are wanted, and other logs go on', async () => {
   const world = new LogWorld();
   const { maintenance, lines } = await maintained(world);
