@@ -97,7 +97,7 @@ function clusterDecisions({
     ),
     forwarded(
       adminService.reassignPartition,
-      (image, request) => decideReassignment(image, request),
+      (image, request) => decideReassignment(image, request, { shunned: rounds.shunned }),
       nothing,
     ),
     forwarded(

@@ -29,6 +29,7 @@ import { decideAlterPartitions } from './cluster/core/alter-partitions.ts';
 import { decideProducerIds } from './cluster/core/cluster-facts.ts';
 import { decideHeartbeat } from './cluster/core/heartbeat.ts';
 import { decideRegistration } from './cluster/core/registration.ts';
+import { everyClusterRule } from './cluster/core/rules.ts';
 import { presenceOf, takeStampTurn } from './cluster/core/sessions.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
@@ -165,7 +166,9 @@ async function heartbeat(
 
 async function alter({ queue, watch }: ControlServiceOptions, request: AlterPartitionsRequest) {
   watch.heard(request.nodeId, request.brokerEpoch);
-  const { response } = await queue.decide((image) => decideAlterPartitions(image, request));
+  const { response } = await queue.decide((image) =>
+    decideAlterPartitions(image, request, everyClusterRule, watch.upkeep.moves),
+  );
   return { partitions: response };
 }
 

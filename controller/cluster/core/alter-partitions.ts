@@ -20,6 +20,7 @@ import { registeredBroker } from './heartbeat.ts';
 import { judgeProposal, type PartitionProposal, type ProposalVerdict } from './isr-change.ts';
 import { reassignmentSteps } from './reassignment.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
+import type { Shunned } from './successor.ts';
 
 export interface AlterPartitions {
   readonly nodeId: NodeId;
@@ -47,6 +48,7 @@ export function decideAlterPartitions(
   image: MetadataImage,
   request: AlterPartitions,
   rules: ClusterRules = everyClusterRule,
+  shunned?: Shunned,
 ): Outcome<readonly ProposalAnswer[]> {
   const broker = registeredBroker(image, request, rules);
   if ('code' in broker) return broker;
@@ -74,7 +76,7 @@ export function decideAlterPartitions(
     const round = decideOffer(image, hosted, proposal.offeredTo, rules);
     // Told that its shrink was accepted, a leader that gives way would lead on until it hears of the round.
     answers.push(round === undefined ? answer : { ...answer, code: 'FENCED_LEADER_EPOCH' });
-    const steps = round ?? reassignmentSteps(image, hosted, rules);
+    const steps = round ?? reassignmentSteps(image, hosted, rules, shunned);
     records.push(...steps.records);
     events.push(...steps.events);
   }

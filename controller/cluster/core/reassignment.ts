@@ -32,11 +32,17 @@ export interface Reassignment {
   readonly expectedReplicas?: readonly NodeId[];
 }
 
+/** What the steps that follow at once go by. */
+interface StepTerms {
+  readonly rules?: ClusterRules;
+  readonly shunned?: Shunned | undefined;
+}
+
 /** Begins or cancels a reassignment of one partition. */
 export function decideReassignment(
   image: MetadataImage,
   request: Reassignment,
-  rules: ClusterRules = everyClusterRule,
+  terms: StepTerms = {},
 ): Outcome<undefined> {
   const hosted = findPartition(image, request.topic, request.partition);
   if ('code' in hosted) return hosted;
@@ -46,9 +52,9 @@ export function decideReassignment(
     const message = `${subjectOf(hosted)} was placed anew: on ${found}; expected ${expected}`;
     return refused('INVALID_REASSIGNMENT', message);
   }
-  if (request.replicas.length === 0) return cancel(image, hosted, rules);
+  if (request.replicas.length === 0) return cancel(image, hosted, terms);
   const fault = targetFault(image, hosted, request.replicas);
-  return fault ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, rules));
+  return fault ?? decided(undefined, ...beginReassignment(image, hosted, request.replicas, terms));
 }
 
 /**
@@ -59,7 +65,7 @@ export function beginReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   target: readonly NodeId[],
-  rules: ClusterRules = everyClusterRule,
+  { rules, shunned }: StepTerms = {},
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const adding = without(target, standing(partition));
@@ -74,7 +80,7 @@ export function beginReassignment(
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
   const event = eventOf(hosted, state, 'reassignment-started', 'asked for');
-  const steps = reassignmentSteps(image, { topic, partition: state }, rules);
+  const steps = reassignmentSteps(image, { topic, partition: state }, rules, shunned);
   return [
     [changed(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
@@ -144,7 +150,7 @@ function nextStep(
 function cancel(
   image: MetadataImage,
   hosted: HostedPartition,
-  rules: ClusterRules,
+  terms: StepTerms,
 ): Outcome<undefined> {
   const { adding, removing } = hosted.partition;
   if (adding.length === 0) {
@@ -154,7 +160,7 @@ function cancel(
         : 'it only drops replicas now, and another one may take its place';
     return refused('INVALID_REASSIGNMENT', `${subjectOf(hosted)}: nothing to cancel, ${reason}`);
   }
-  return decided(undefined, ...takeBackReassignment(image, hosted, 'asked for', rules));
+  return decided(undefined, ...takeBackReassignment(image, hosted, 'asked for', terms));
 }
 
 /**
@@ -165,7 +171,7 @@ export function takeBackReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   reason: string,
-  rules: ClusterRules = everyClusterRule,
+  { rules, shunned }: StepTerms = {},
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const { adding, formerReplicas: former } = partition;
@@ -183,7 +189,7 @@ export function takeBackReassignment(
     removing: [...surplus, ...adding],
   });
   const event = eventOf(hosted, state, 'reassignment-cancelled', reason);
-  const steps = reassignmentSteps(image, { topic, partition: state }, rules);
+  const steps = reassignmentSteps(image, { topic, partition: state }, rules, shunned);
   return [
     [changed(topic.topicId, state), ...steps.records],
     [event, ...steps.events],

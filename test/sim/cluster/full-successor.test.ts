@@ -42,6 +42,25 @@ it('a drain hands over to another, and writes go on', async () => {
   expect(await write()).toMatchObject({ offset: 1n });
 });
 
+it.each([
+  ['adds a replica', [3, 4, 5]],
+  ['only drops it', [3, 4]],
+])('so does a move that drops the leader, and %s', async (_, replicas) => {
+  const { admin, run, after } = await withFull(3);
+  await run(admin.reassign({ topic: 't', partition: 0 }, replicas));
+  expect(await after(2_000)).toMatchObject({ leader: 4, replicas });
+});
+
+it('so does a move that is taken back from its new leader', async () => {
+  const { admin, run, after } = await withFull(2, 6);
+  const place = { topic: 't', partition: 0 };
+  await run(admin.reassign(place, [5, 6, 4]));
+  await run(admin.elect(place, { leader: 5 }));
+  expect(await after(1_000)).toMatchObject({ leader: 5, adding: [5, 6] });
+  await run(admin.reassign(place, []));
+  expect(await after(2_000)).toMatchObject({ leader: 3, replicas: [2, 3, 4] });
+});
+
 it('it does take over where all are full', async () => {
   const { admin, run, after } = await withFull(2, 3, 4);
   await run(admin.drain(2));
