@@ -123,7 +123,9 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
     degradeAtMs: Infinity,
     isDuplicate,
   };
-  if (isWeak(state, acks) && endOffset > leader.weakEnd) leader.weakEnd = endOffset;
+  // A question may name any offset: no follower would ever have one beyond the log, and be offered the lead.
+  if (isWeak(state, acks) && endOffset > leader.weakEnd && endOffset <= state.log.end)
+    leader.weakEnd = endOffset;
   switch (acks) {
     case 'none':
       return acknowledge(state, waiter, false, effects);

@@ -11,7 +11,7 @@ import {
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
 import type { RpcHeaders } from '../../../proto/ports/rpc.ts';
 import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
@@ -86,6 +86,24 @@ it('a question about records that there are not takes from no write its time to 
   tick();
   await world.settle();
   expect(told).toEqual([]);
+});
+
+it('a question about records that there are not keeps no leader that is cut off from giving way', async () => {
+  const { world, driver, proposals } = await leaderOfOne({ semiSyncOnTimeout: 'degrade' });
+  const all = { isr: nodes(1, 2, 3), semiSyncMembers: nodes(1, 2, 3) };
+  const facts = { ...all, partitionEpoch: partitionEpoch(2) };
+  driver.step({ kind: 'metadata', metadata: metadata(facts, { semiSyncOnTimeout: 'degrade' }) });
+  for (const follower of [2, 3]) report(driver, follower, 1);
+  const beyond = { ...asked, endOffset: offset(1_000_000), timeoutMs: 10 };
+  const answer = awaitStored(driver, beyond, world.clock);
+  for (const id of [2, 3]) {
+    const who = { follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 };
+    driver.step({ kind: 'follower-closed', ...who, nowMs: world.clock.now() });
+  }
+  await world.settle(5_001);
+  driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 5_001 });
+  expect(await world.run(answer)).toMatchObject({ reached: false });
+  expect(proposals).toMatchObject([{ isr: [{ nodeId: 1 }], offeredTo: 2 }]);
 });
 
 it('under the next leader what it holds is judged, and what it does not hold is lost', async () => {
