@@ -66,7 +66,8 @@ export class ServerStream<Request, Response>
     if (this.#isClosed || this.#isEnding) return true;
     const parts = this.#method.response.encode(message);
     try {
-      return this.#outgoing.send(parts, measured(parts), sent);
+      // What it answers is done, and so may be other messages of the stream, which get no answer now.
+      return this.#outgoing.send(parts, measured(parts, 'maybe-written'), sent);
     } catch (error) {
       this.cancel(HighwaterError.from(error));
       return true;

@@ -134,7 +134,9 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
         (who === 'caller' ? stream : server.stream).send(
           Buffer.alloc(limits.rpcMessageBytesMax + 1),
         );
-        expect(await bed.settled(client.closed)).toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
+        const error = await bed.settled(client.closed);
+        expect(error).toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
+        if (who === 'server') expect(error).toMatchObject({ outcome: 'maybe-written' });
         expect(await bed.settled(probe.closed)).toBeDefined();
       },
     );
