@@ -104,7 +104,9 @@ export class ProposalLine {
     proposals.forEach((pending, index) => {
       const { driver, proposal } = pending;
       const answer = answerOf(pending.wire, answers?.[index]);
-      if (proposal !== undefined) driver.step({ kind: 'proposal-answered', proposal, answer });
+      const { leaderEpoch } = pending.wire;
+      if (proposal !== undefined)
+        driver.step({ kind: 'proposal-answered', leaderEpoch, proposal, answer });
       else if (answer.kind === 'unknown') this.#askAgain(pending);
     });
   }

@@ -174,6 +174,8 @@ export interface FollowerClosed {
 /** What became of a `propose` effect. */
 export interface ProposalAnswered {
   readonly kind: 'proposal-answered';
+  /** Of the proposal: each epoch numbers its own, and an answer may come when this replica leads the next. */
+  readonly leaderEpoch: LeaderEpoch;
   readonly proposal: number;
   readonly answer: ProposalAnswer;
 }

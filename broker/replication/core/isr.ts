@@ -20,7 +20,7 @@ export function onProposalAnswered(
   effects: Effect[],
 ): void {
   const leader = state.role;
-  if (leader.kind !== 'leader') return;
+  if (leader.kind !== 'leader' || answered.leaderEpoch !== leader.epoch) return;
   const { pending, committed } = leader;
   if (pending === undefined || pending.proposal.proposal !== answered.proposal) return;
   const { answer } = answered;

@@ -50,8 +50,9 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
   const accept = (): void => {
     const sets = { isr: nodes(2, 1, 3), semiSyncMembers: [], semiSyncReplicas: 0 };
     const answer = { kind: 'accepted', partitionEpoch: partitionEpoch(2), ...sets } as const;
+    const { leaderEpoch } = state([2, 1, 3]);
     for (const driver of asking.splice(0))
-      driver.step({ kind: 'proposal-answered', proposal: 1, answer });
+      driver.step({ kind: 'proposal-answered', leaderEpoch, proposal: 1, answer });
   };
   expect(asking).toEqual([]);
   table.apply(after(image, record('brokerUnfenced', three)));

@@ -47,7 +47,7 @@ it('semi-sync is reached once its members are committed and have stored it', asy
   expect(semiSync).toBe('open');
   const committed = { isr: nodes(1, 3), semiSyncMembers: nodes(1, 3), semiSyncReplicas: 2 };
   driver.step({
-    ...{ kind: 'proposal-answered', proposal },
+    ...{ kind: 'proposal-answered', leaderEpoch: leaderEpoch(1), proposal },
     answer: { kind: 'accepted', partitionEpoch: partitionEpoch(2), ...committed },
   });
   expect(await world.run(answer)).toEqual({ reached: true, storedBy: [1, 3], isrSize: 2 });

@@ -28,7 +28,7 @@ export type Message =
       readonly to: NodeId;
       readonly incarnation: number;
       readonly proposal: number;
-      readonly leaderEpoch: number;
+      readonly leaderEpoch: LeaderEpoch;
       readonly answer: ProposalAnswer;
     };
 
@@ -37,12 +37,11 @@ export function deliver(world: World, index: number): void {
   const [message] = world.messages.splice(index, 1);
   if (message === undefined) return;
   if ('answer' in message) {
-    const { to, proposal, answer } = message;
+    const { to, leaderEpoch, proposal, answer } = message;
     const { core } = brokerOf(world, to);
-    // An answer of an earlier incarnation or epoch died with its connection or its request.
-    const isCurrent = core.role.kind === 'leader' && core.role.epoch === message.leaderEpoch;
-    if (core.brokerEpoch !== message.incarnation || !isCurrent) return;
-    feed(world, to, { kind: 'proposal-answered', proposal, answer });
+    // An answer to an earlier incarnation died with its connection.
+    if (core.brokerEpoch !== message.incarnation) return;
+    feed(world, to, { kind: 'proposal-answered', leaderEpoch, proposal, answer });
     return;
   }
   dispatch(world, message.from, message.effect, message.incarnation);

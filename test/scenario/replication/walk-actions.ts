@@ -125,9 +125,9 @@ export const actions = {
     if (leader?.core.role.kind !== 'leader' || random() < 0.5) return;
     const pending = leader.core.role.pending;
     if (pending === undefined) return;
-    const { proposal } = pending.proposal;
+    const { leaderEpoch, proposal } = pending.proposal;
     const answer = { kind: 'unknown' } as const;
-    feed(world, leader.node, { kind: 'proposal-answered', proposal, answer });
+    feed(world, leader.node, { kind: 'proposal-answered', leaderEpoch, proposal, answer });
   },
   crash(world: World, random: Random) {
     const broker = pick(world.brokers, random);

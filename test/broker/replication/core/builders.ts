@@ -136,7 +136,8 @@ export function close(state: PartitionState, follower: number, nowMs = 0): Effec
 /** The controller's answer to the latest proposal. */
 export function answerProposal(state: PartitionState, answer: ProposalAnswer): Effect[] {
   const proposal = state.role.kind === 'leader' ? state.role.proposals : 0;
-  return take(state, { kind: 'proposal-answered', proposal, answer });
+  const epoch = state.metadata?.leaderEpoch ?? leaderEpoch(0);
+  return take(state, { kind: 'proposal-answered', leaderEpoch: epoch, proposal, answer });
 }
 
 /** Metadata of the partition epoch `change`. */

@@ -207,9 +207,10 @@ const accepted = {
 
 claim(
   proposing,
-  { kind: 'proposal-answered', proposal: 1, answer: accepted },
+  { kind: 'proposal-answered', leaderEpoch: leaderEpoch(1), proposal: 1, answer: accepted },
   {
     'of another proposal': { proposal: 2 },
+    'of another epoch': { leaderEpoch: leaderEpoch(0) },
     'with a change that is known': { answer: { ...accepted, partitionEpoch: partitionEpoch(1) } },
   },
   { deposed },
