@@ -4,13 +4,14 @@ import { constants } from 'node:http2';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { plainCode } from '../../../support/plain-code.ts';
 
-/** Where it fails it takes all the memory that it gets. What V8 only reserves for code counts too, for each thread. */
-const bounded = 'ulimit -c 0; ulimit -d 1800000; exec "$@"';
+/** Where it fails it takes all the memory that it gets. */
+const bounded = 'ulimit -c 0; ulimit -d 900000; exec "$@"';
 
 async function outputOf(file: string, ...given: readonly string[]): Promise<string> {
-  const child = fileURLToPath(new URL(file, import.meta.url));
-  const command = ['-c', bounded, 'sh', process.execPath, '--import', 'tsx', child, ...given];
+  const child = await plainCode(fileURLToPath(new URL(file, import.meta.url)));
+  const command = ['-c', bounded, 'sh', process.execPath, child, ...given];
   const options = { timeout: 30_000, killSignal: 'SIGKILL' } as const;
   const { stdout } = await promisify(execFile)('sh', command, options);
   return stdout;
