@@ -76,6 +76,7 @@ export interface AppendRejected {
   readonly rejectedIndex: LogIndex;
   /** The last position at which the logs may agree. */
   readonly hint: LogPosition;
+  /** 0 where a message of an earlier term is refused. */
   readonly round: number;
 }
 

@@ -193,7 +193,6 @@ function onCurrent(turn: Turn, message: Envelope): void {
 function onOutdated(turn: Turn, { from, body }: Envelope): void {
   if (body.kind !== 'append-request' && body.kind !== 'snapshot-chunk') return;
   const hint = turn.state.log.last;
-  const { round } = body;
-  const rejectedIndex = hint.index;
-  send(turn, from, { kind: 'append-rejected', rejectedIndex, hint, round });
+  // Each term counts its rounds from 1, and the sender may lead this one too: none of those is answered (rule B4.14).
+  send(turn, from, { kind: 'append-rejected', rejectedIndex: hint.index, hint, round: 0 });
 }
