@@ -166,9 +166,11 @@ async function heartbeat(
 
 async function alter({ queue, watch }: ControlServiceOptions, request: AlterPartitionsRequest) {
   watch.heard(request.nodeId, request.brokerEpoch);
-  const { response } = await queue.decide((image) =>
+  const { response, isChange } = await queue.decide((image) =>
     decideAlterPartitions(image, request, everyClusterRule, watch.upkeep.moves),
   );
+  // All were refused. Who has lost its lead may not know the leader that resigns, and that is not said again.
+  if (!isChange) await queue.confirm();
   return { partitions: response };
 }
 
