@@ -41,6 +41,8 @@ export class CoreCluster {
   messages: Envelope[] = [];
   /** What happened since the story last looked. */
   readonly told: string[] = [];
+  /** Reads that were served since somebody last took them. */
+  readonly served: { readonly id: number; readonly index: number }[] = [];
   now = 0;
   /** Entries of one message, in bytes; 1 is one entry at a time. */
   appendBytesMax = 512 * 1024;
@@ -100,8 +102,11 @@ export class CoreCluster {
     this.input(number, { kind: 'propose', id: ++this.#ids, data: Buffer.from(text) });
   }
 
-  ask(number: number, input: (id: number) => InputBody): void {
-    this.input(number, input(++this.#ids));
+  /** Returns the id of the request. */
+  ask(number: number, input: (id: number) => InputBody): number {
+    const id = ++this.#ids;
+    this.input(number, input(id));
+    return id;
   }
 
   /** Delivers what lies between two members or all, and what that brings forth, until it is quiet. */
@@ -190,6 +195,8 @@ export class CoreCluster {
   #run(number: number, effects: readonly Effect[]): void {
     for (const effect of effects) {
       if (effect.kind === 'send') this.messages.push(effect.message);
+      if (effect.kind === 'read-ready')
+        this.served.push(...effect.ids.map((id) => ({ id, index: effect.index })));
       const line = lineOf(effect);
       if (line !== undefined) this.told.push(`${number} ${line}`);
     }

@@ -1,7 +1,7 @@
 /**
  * What must hold in a quorum of bare cores after every action: one leader a term, one value at a
- * committed index, every leader has what was committed before its term, and what is committed is on
- * enough disks to outlive a crash of everybody.
+ * committed index, every leader has what was committed before its term, what is committed is on
+ * enough disks to outlive a crash of everybody, and a read sees all that was committed before it was asked.
  */
 import type { LogEntry } from '../../../controller/raft/core/entry.ts';
 import { logIndex } from '../../../proto/model/offset.ts';
@@ -18,6 +18,9 @@ export class QuorumChecks {
   readonly #leaders = new Map<number, number>();
   /** By index, from 1; with the highest term that anybody knew when it was first seen committed. */
   readonly #committed: { readonly entry: LogEntry; readonly knownTerm: number }[] = [];
+  /** By request: how much was committed when the read was asked. */
+  readonly #asked = new Map<number, number>();
+  reads = 0;
 
   constructor(cluster: CoreCluster) {
     this.#cluster = cluster;
@@ -35,12 +38,26 @@ export class QuorumChecks {
     return this.#committed.filter(({ entry }) => entry.body.kind === 'config').length;
   }
 
+  /** Asks a member for a read, which is judged when it is served. */
+  read(number: number): void {
+    const id = this.#cluster.ask(number, (id) => ({ kind: 'read', id }));
+    this.#asked.set(id, this.committed);
+  }
+
   check(): void {
+    for (const { id, index } of this.#cluster.served.splice(0)) this.#onServed(id, index);
     for (const [number, { state, isDown }] of this.#cluster.members) {
       if (isDown) continue;
       if (state.role.kind === 'leader') this.#onLeader(number, state.hard.term);
       for (let index = 1; index <= state.commitIndex; index++) this.#onCommitted(number, index);
     }
+  }
+
+  #onServed(id: number, index: number): void {
+    this.reads++;
+    const committed = this.#asked.get(id) ?? Number.POSITIVE_INFINITY;
+    if (index < committed)
+      throw new Violation(`fresh-read: read ${id} is served at ${index}, asked at ${committed}`);
   }
 
   /** Election safety, and leader completeness when a leader is first seen. */

@@ -18,6 +18,8 @@ export interface QuorumWalkOptions {
   readonly isThin?: boolean;
   /** Voters are removed, none added. */
   readonly removes?: boolean;
+  /** Whoever takes itself for the leader is asked for a read after each action. */
+  readonly reads?: boolean;
   /** The rule to break; undefined: the product as it is. */
   readonly broken?: keyof Rules | undefined;
 }
@@ -28,6 +30,8 @@ export interface QuorumWalk {
   readonly committed: number;
   /** The one of the formation included. */
   readonly configurations: number;
+  /** Served. */
+  readonly reads: number;
 }
 
 /** Walks from one seed. Throws a `Violation` when the quorum contradicts itself. */
@@ -52,11 +56,13 @@ export function walkQuorum(seed: number, options: QuorumWalkOptions): QuorumWalk
     actions[name](cluster, random);
     cluster.told.length = 0;
     checks.check();
+    if (options.reads === true) for (const leader of leaders(cluster)) checks.read(leader);
   }
   return {
     terms: checks.terms,
     committed: checks.committed,
     configurations: checks.configurations,
+    reads: checks.reads,
   };
 }
 
