@@ -39,7 +39,7 @@ export function awaitStored(
     : watchStored(replica, request, deadlineMs, { clock, signal });
 }
 
-/** While too few are in sync a write is answered at once, and so would be whoever then asks again, and again. */
+/** While too few are in sync, or beyond the log, the answer comes at once: so it would to whoever asks again, and again. */
 async function awaitSemiSync(
   replica: PartitionDriver,
   request: AwaitStoredRequest,

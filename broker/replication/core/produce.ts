@@ -73,7 +73,11 @@ function awaitDuplicate(
   const leader = state.role;
   if (leader.kind !== 'leader') return;
   const { acks, token } = produce;
-  const code = levelUnreachable(state, leader, acks);
+  // A question may name any offset, and nothing waits beyond the log: its time would run before a record is there,
+  // and no follower could have what it names.
+  const isBeyond = at.endOffset > state.log.end;
+  const code =
+    levelUnreachable(state, leader, acks) ?? (isBeyond ? 'SEMI_SYNC_TIMEOUT' : undefined);
   if (code !== undefined) {
     const result = { kind: 'failed', code, outcome: 'maybe-written' } as const;
     effects.push({ kind: 'reply', token, result });
@@ -123,9 +127,7 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
     degradeAtMs: Infinity,
     isDuplicate,
   };
-  // A question may name any offset: no follower would ever have one beyond the log, and be offered the lead.
-  if (isWeak(state, acks) && endOffset > leader.weakEnd && endOffset <= state.log.end)
-    leader.weakEnd = endOffset;
+  if (isWeak(state, acks) && endOffset > leader.weakEnd) leader.weakEnd = endOffset;
   switch (acks) {
     case 'none':
       return acknowledge(state, waiter, false, effects);

@@ -126,10 +126,8 @@ function noteOutlasted(state: PartitionState, leader: Leader): void {
   const wanted = state.metadata?.settings.semiSyncReplicas ?? 0;
   const end = semiSync.outlasted?.endOffset;
   if (end !== undefined && storedBy(state, leader, end).length < wanted) return;
-  // A question may name any offset: one beyond the log is stored by nobody, and would stay overdue.
   semiSync.outlasted = waiting.semiSync.find(
-    ({ deadlineMs, degradeAtMs, endOffset }) =>
-      deadlineMs <= nowMs && degradeAtMs < Infinity && endOffset <= state.log.end,
+    ({ deadlineMs, degradeAtMs }) => deadlineMs <= nowMs && degradeAtMs < Infinity,
   );
 }
 

@@ -88,6 +88,21 @@ it('a question about records that there are not takes from no write its time to 
   expect(told).toEqual([]);
 });
 
+it('a question that was asked before its records were written takes from them no time to degrade', async () => {
+  const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
+  const { world, driver, produce } = await leaderOfOne(degrades);
+  const early = { ...asked, endOffset: offset(2), timeoutMs: 60_000 };
+  void awaitStored(driver, early, world.clock);
+  await world.settle(200);
+  await produce();
+  const told: unknown[] = [];
+  driver.awaitLevel(offset(2), { acks: 'semi-sync', deadlineMs: Infinity }, (one) =>
+    told.push(one),
+  );
+  driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
+  expect(told).toEqual([]);
+});
+
 it('a question about records that there are not keeps no leader that is cut off from giving way', async () => {
   const { world, driver, proposals } = await leaderOfOne({ semiSyncOnTimeout: 'degrade' });
   const all = { isr: nodes(1, 2, 3), semiSyncMembers: nodes(1, 2, 3) };
