@@ -8,35 +8,42 @@ import type {
 } from '../../proto/generated/highwater/v1/produce.ts';
 import { errorTable, HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { offset } from '../../proto/model/offset.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import { epochAt } from '../log/core/epoch-history.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import type { Leader, PartitionState } from '../replication/core/state.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { CallWrites } from './waiting-writes.ts';
 import { watchMoves } from './watch-moves.ts';
 
 const waitMsMax = 120_000;
 /** Stored ends move without the watermark: they are looked at, the less often the longer they are waited for. */
 const lookMs = { min: 10, max: 250, shareOfWait: 0.25 };
 
-interface Waiting {
-  readonly clock: Clock;
-  readonly signal: AbortSignal | undefined;
+interface Asker {
+  /** Tells that nobody waits any more. */
+  readonly signal: AbortSignal;
+  readonly writes: CallWrites;
 }
 
-/** Resolves when the level is reached or the time has ended; `signal` tells that nobody waits any more. */
+interface Waiting extends Asker {
+  readonly clock: Clock;
+}
+
+/** Resolves when the level is reached or the time has ended. */
 export function awaitStored(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
   clock: Clock,
-  signal?: AbortSignal,
+  asker: Asker,
 ): Promise<AwaitStoredResponse> {
   const deadlineMs = clock.now() + Math.min(request.timeoutMs, waitMsMax);
   const isSemiSync = request.replicas === 0 && request.acks === 'semi-sync';
   return isSemiSync
-    ? awaitSemiSync(replica, request, deadlineMs, { clock, signal })
-    : watchStored(replica, request, deadlineMs, { clock, signal });
+    ? awaitSemiSync(replica, request, deadlineMs, { ...asker, clock })
+    : watchStored(replica, request, deadlineMs, { ...asker, clock });
 }
 
 /** While too few are in sync, or beyond the log, the answer comes at once: so it would to whoever asks again, and again. */
@@ -44,14 +51,15 @@ async function awaitSemiSync(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
   deadlineMs: number,
-  { clock, signal }: Waiting,
+  waiting: Waiting,
 ): Promise<AwaitStoredResponse> {
+  const { clock, signal } = waiting;
   for (;;) {
-    const answer = await awaitAsWrite(replica, request, deadlineMs);
+    const answer = await awaitAsWrite(replica, request, deadlineMs, waiting);
     const leftMs = deadlineMs - clock.now();
     if (answer.reached || leftMs <= 0) return answer;
     await watchMoves([], clock, Math.min(leftMs, lookMs.max), signal).over;
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
     if (clock.now() >= deadlineMs) return answer;
   }
 }
@@ -64,12 +72,18 @@ async function awaitAsWrite(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
   deadlineMs: number,
+  { signal, writes }: Asker,
 ): Promise<AwaitStoredResponse> {
   const { endOffset } = request;
   leaderOf(replica, request);
-  const result = await new Promise<ProduceResult>((resolve) =>
-    replica.awaitLevel(endOffset, { acks: 'semi-sync', deadlineMs }, resolve),
-  );
+  let leave = (): void => {};
+  const result = await new Promise<ProduceResult | undefined>((resolve) => {
+    leave = () => resolve(undefined);
+    listenForAbort(signal, leave);
+    enterAsWrite(replica, { endOffset, deadlineMs }, writes, resolve);
+  });
+  signal.removeEventListener('abort', leave);
+  if (result === undefined) throw HighwaterError.from(signal.reason);
   if (result.kind === 'acknowledged') {
     const { storedBy, isrSize, isDegraded } = result.receipt;
     return { reached: !isDegraded, storedBy: [...storedBy], isrSize };
@@ -81,6 +95,25 @@ async function awaitAsWrite(
   return { reached: false, storedBy, isrSize: leader.committed.isr.length };
 }
 
+/**
+ * The replica keeps it until it is decided, also where its caller has gone: so it counts as a write that waits
+ * (row F34). Made apart from what names the signal, whose reason keeps the call.
+ */
+function enterAsWrite(
+  replica: PartitionDriver,
+  { endOffset, deadlineMs }: { readonly endOffset: Offset; readonly deadlineMs: number },
+  writes: CallWrites,
+  done: (result: ProduceResult) => void,
+): void {
+  writes.begun(1);
+  const decide = (result: ProduceResult): void => {
+    writes.decided(1);
+    done(result);
+  };
+  if (writes.mustRefuse()) decide({ kind: 'failed', code: 'OVERLOADED', outcome: 'maybe-written' });
+  else replica.awaitLevel(endOffset, { acks: 'semi-sync', deadlineMs }, decide);
+}
+
 async function watchStored(
   replica: PartitionDriver,
   request: AwaitStoredRequest,
@@ -89,7 +122,7 @@ async function watchStored(
 ): Promise<AwaitStoredResponse> {
   const sinceMs = clock.now();
   for (;;) {
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
     const leader = leaderOf(replica, request);
     const storedBy = holders(replica, leader, request);
     const answer = { storedBy, isrSize: leader.committed.isr.length };

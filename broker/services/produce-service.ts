@@ -80,7 +80,7 @@ export function registerProduce(registry: RpcRegistry, options: ProduceServiceOp
     return serveStream(stream, caller.writes, (request, done) => produce(caller, request, done));
   });
   registry.unary(produceService.awaitStored, (request, context) =>
-    stored(options, request, context),
+    stored(callerOf(context), request, context.signal),
   );
   registry.unary(produceService.initProducer, (request, context) => {
     options.authorizer.authorize(options.authorizer.principalOf(context), 'produce', {
@@ -91,16 +91,15 @@ export function registerProduce(registry: RpcRegistry, options: ProduceServiceOp
 }
 
 async function stored(
-  options: ProduceServiceOptions,
+  { options, principal, writes }: Caller,
   request: AwaitStoredRequest,
-  context: RpcCallContext,
+  signal: AbortSignal,
 ): Promise<AwaitStoredResponse> {
-  const principal = options.authorizer.principalOf(context);
   const found = options.partitions.find(request);
   if (found.kind === 'failed') throw errorOf(found.failure);
   options.authorizer.authorize(principal, 'produce', { kind: 'topic', name: found.topic.name });
   try {
-    return await awaitStored(found.replica, request, options.clock, context.signal);
+    return await awaitStored(found.replica, request, options.clock, { signal, writes });
   } catch (caught) {
     throw namingLeader(caught, options.partitions, request);
   }

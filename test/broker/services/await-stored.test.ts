@@ -5,6 +5,7 @@ import { Traffic } from '../../../broker/metrics/traffic.ts';
 import { awaitStored } from '../../../broker/services/await-stored.ts';
 import { failureOf } from '../../../broker/services/failure.ts';
 import { registerProduce } from '../../../broker/services/produce-service.ts';
+import { WaitingWrites } from '../../../broker/services/waiting-writes.ts';
 import {
   type AwaitStoredRequest,
   produceService,
@@ -29,10 +30,15 @@ const asked: AwaitStoredRequest = {
   ...{ endOffset: offset(1), acks: 'semi-sync', replicas: 0, timeoutMs: 1_000 },
 };
 
+const asker = () => ({
+  signal: new AbortController().signal,
+  writes: new WaitingWrites().ofCall('asker'),
+});
+
 it('semi-sync is not reached by replicas that no election would ask for', async () => {
   const { world, driver } = await leaderOfOne();
   report(driver, 2, 1);
-  const answer = awaitStored(driver, asked, world.clock);
+  const answer = awaitStored(driver, asked, world.clock, asker());
   await world.settle(1_500);
   driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
   expect(await world.run(answer)).toEqual({ reached: false, storedBy: [1, 2], isrSize: 2 });
@@ -41,7 +47,7 @@ it('semi-sync is not reached by replicas that no election would ask for', async 
 it('semi-sync is reached once its members are committed and have stored it', async () => {
   const { world, driver, proposals } = await leaderOfOne();
   report(driver, 3, 1);
-  const answer = awaitStored(driver, asked, world.clock);
+  const answer = awaitStored(driver, asked, world.clock, asker());
   await world.settle();
   const [{ proposal, semiSync } = { proposal: 0, semiSync: 'keep' }] = proposals;
   expect(semiSync).toBe('open');
@@ -55,14 +61,14 @@ it('semi-sync is reached once its members are committed and have stored it', asy
 
 it('semi-sync is refused where the topic has none', async () => {
   const { world, driver } = await leaderOfOne({ semiSyncReplicas: 0 });
-  const answer = awaitStored(driver, asked, world.clock);
+  const answer = awaitStored(driver, asked, world.clock, asker());
   await expect(world.run(answer)).rejects.toMatchObject({ code: 'SEMI_SYNC_OFF' });
 });
 
 it('semi-sync that degrades is not reached, and is waited for as long as was asked', async () => {
   const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
   const { world, driver } = await leaderOfOne(degrades);
-  const answer = awaitStored(driver, asked, world.clock);
+  const answer = awaitStored(driver, asked, world.clock, asker());
   const untilMs = world.clock.now() + asked.timeoutMs;
   await world.settle(200);
   driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
@@ -75,7 +81,7 @@ it('a question about records that there are not takes from no write its time to 
   const { world, driver } = await leaderOfOne(degrades);
   const tick = () => driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
   const beyond = { ...asked, endOffset: offset(1_000_000), timeoutMs: 10 };
-  const answer = awaitStored(driver, beyond, world.clock);
+  const answer = awaitStored(driver, beyond, world.clock, asker());
   await world.settle(200);
   tick();
   expect(await world.run(answer)).toMatchObject({ reached: false });
@@ -92,7 +98,7 @@ it('a question that was asked before its records were written takes from them no
   const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
   const { world, driver, produce } = await leaderOfOne(degrades);
   const early = { ...asked, endOffset: offset(2), timeoutMs: 60_000 };
-  void awaitStored(driver, early, world.clock);
+  void awaitStored(driver, early, world.clock, asker());
   await world.settle(200);
   await produce();
   const told: unknown[] = [];
@@ -110,7 +116,7 @@ it('a question about records that there are not keeps no leader that is cut off 
   driver.step({ kind: 'metadata', metadata: metadata(facts, { semiSyncOnTimeout: 'degrade' }) });
   for (const follower of [2, 3]) report(driver, follower, 1);
   const beyond = { ...asked, endOffset: offset(1_000_000), timeoutMs: 10 };
-  const answer = awaitStored(driver, beyond, world.clock);
+  const answer = awaitStored(driver, beyond, world.clock, asker());
   for (const id of [2, 3]) {
     const who = { follower: nodeId(id), brokerEpoch: brokerEpoch(id), stream: 1 };
     driver.step({ kind: 'follower-closed', ...who, nowMs: world.clock.now() });
@@ -127,7 +133,7 @@ it('under the next leader what it holds is judged, and what it does not hold is 
   driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(2), ...isr }) });
   await world.settle();
   const ask = (end: number) =>
-    awaitStored(driver, { ...asked, acks: 'leader', endOffset: offset(end) }, world.clock);
+    awaitStored(driver, { ...asked, acks: 'leader', endOffset: offset(end) }, world.clock, asker());
   expect(await world.run(ask(1))).toMatchObject({ reached: true, storedBy: [1] });
   await expect(world.run(ask(2))).rejects.toMatchObject({ code: 'LEADERSHIP_LOST' });
   await produce();
@@ -145,7 +151,7 @@ it.each([
   const { world, driver } = await leaderOfOne();
   report(driver, 2, 1);
   report(driver, 3, 0);
-  const answer = await world.run(awaitStored(driver, { ...asked, ...level }, world.clock));
+  const answer = await world.run(awaitStored(driver, { ...asked, ...level }, world.clock, asker()));
   expect(answer).toEqual({ reached, storedBy: [1, 2], isrSize: 2 });
 });
 
@@ -166,7 +172,7 @@ async function waitingLong(level: Partial<AwaitStoredRequest>) {
       return world.clock.after(ms, callback);
     },
   };
-  const answer = awaitStored(driver, { ...asked, timeoutMs: 60_000, ...level }, clock);
+  const answer = awaitStored(driver, { ...asked, timeoutMs: 60_000, ...level }, clock, asker());
   await world.settle(30_000);
   return { ...leader, answer, looks: () => looks };
 }
@@ -195,13 +201,23 @@ it('a leader that is deposed meanwhile sends who waits to the next one', async (
 
 it('a leader that has not heard of the epoch of the receipt tells of no loss', async () => {
   const { world, driver } = await leaderOfOne();
-  const answer = awaitStored(driver, { ...asked, leaderEpoch: leaderEpoch(2) }, world.clock);
+  const answer = awaitStored(
+    driver,
+    { ...asked, leaderEpoch: leaderEpoch(2) },
+    world.clock,
+    asker(),
+  );
   await expect(answer).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });
 
 it('who names no epoch is told so, and of no loss', async () => {
   const { world, driver } = await leaderOfOne();
-  const answer = awaitStored(driver, { ...asked, leaderEpoch: leaderEpoch(0) }, world.clock);
+  const answer = awaitStored(
+    driver,
+    { ...asked, leaderEpoch: leaderEpoch(0) },
+    world.clock,
+    asker(),
+  );
   await expect(answer).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
 });
 

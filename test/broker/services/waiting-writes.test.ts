@@ -9,7 +9,9 @@ import {
   type ProduceResponse,
   produceService,
 } from '../../../proto/generated/highwater/v1/produce.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../proto/ports/rpc.ts';
 import { ServerStream } from '../../../proto/rpc/call/server-stream.ts';
 import { ServerUnary } from '../../../proto/rpc/call/server-unary.ts';
@@ -24,9 +26,9 @@ const bounds = { waitingWritesPauseFrom: 512, waitingWritesMax: 2048 };
 
 const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
 
-async function stalledNode() {
+async function stalledNode(within = bounds) {
   const { driver, world, commit } = await leaderOfOne();
-  const bed = produceBed(driver, 'orders', bounds);
+  const bed = produceBed(driver, 'orders', within);
   const { address } = await bed.start();
   const place = { topicId: driver.topicId, topic: '', partition: driver.partition };
   const settle = async (): Promise<void> => {
@@ -43,7 +45,9 @@ async function stalledNode() {
     const bytes = batch({ baseOffset: 0, producerId: 7, producerEpoch: 0, baseSequence });
     return request([{ batchBytes: bytes.length }], [bytes]);
   };
-  return { driver, commit, settle, request, sequenced, dial };
+  const level = { acks: 'semi-sync', replicas: 0, timeoutMs: 120_000 } as const;
+  const question = { ...place, ...level, leaderEpoch: leaderEpoch(1), endOffset: offset(1) };
+  return { driver, world, question, commit, settle, request, sequenced, dial };
 }
 
 const codesOf = ({ partitions }: ProduceResponse): string[] => [
@@ -96,7 +100,7 @@ it('keeps no message for a duplicate that waits', async () => {
 const one = { records: [{ headers: [] }] };
 
 it('keeps no call and no stream for a write whose caller has gone', async () => {
-  const { driver, settle, request, dial } = await stalledNode();
+  const { driver, question, settle, request, dial } = await stalledNode();
   const channel = dial('c');
   const kept = (): number[] => [liveCount(ServerUnary), liveCount(ServerStream)];
   const before = kept();
@@ -104,6 +108,7 @@ it('keeps no call and no stream for a write whose caller has gone', async () => 
     const patience = new AbortController();
     const options = { deadlineMs: 60_000, signal: patience.signal };
     channel.unary(produceService.produce, request([one]), options).catch(() => undefined);
+    channel.unary(produceService.awaitStored, question, options).catch(() => undefined);
     const stream = streamOf(channel);
     stream.send(request([one]));
     await settle();
@@ -113,6 +118,32 @@ it('keeps no call and no stream for a write whose caller has gone', async () => 
   await settle();
   for (const [at, count] of kept().entries()) expect(count - (before[at] ?? 0)).toBeLessThan(5);
   expect(driver.log.endOffset).toBe(21);
+});
+
+it('counts questions for semi-sync whose callers have gone until they are decided', async () => {
+  const few = { waitingWritesPauseFrom: 5, waitingWritesMax: 10 };
+  const { driver, world, question, settle, dial } = await stalledNode(few);
+  const askAndGo = async (channel: RpcChannel): Promise<string> => {
+    const patience = new AbortController();
+    const options = { deadlineMs: 60_000, signal: patience.signal };
+    const code = channel.unary(produceService.awaitStored, question, options).then(
+      () => 'answered',
+      (caught: unknown) => HighwaterError.from(caught).code,
+    );
+    await settle();
+    patience.abort();
+    await settle();
+    return code;
+  };
+  const greedy = dial('greedy');
+  const heard: string[] = [];
+  for (let at = 0; at < 12; at++) heard.push(await askAndGo(greedy));
+  expect(heard).toEqual([...times(10, 'CANCELLED'), ...times(2, 'OVERLOADED')]);
+  expect(await askAndGo(dial('modest'))).toBe('CANCELLED');
+
+  driver.step({ kind: 'tick', nowMs: world.clock.now() + 200_000, ableToServeMs: 10 });
+  await settle();
+  expect(await askAndGo(greedy)).toBe('CANCELLED');
 });
 
 it('stops reading who has most of what waits, reads the others, and goes on once it is decided', async () => {
