@@ -207,8 +207,8 @@ export class PartitionTable {
     const log = this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
     await log.flush().catch(() => undefined);
-    // What it has accepted may still wait for room; the next look may find it stored.
-    if (log.storedEnd !== log.logEndOffset) return;
+    // What it has accepted or verified may not be on the disk yet; the next look may find it there.
+    if (log.storedEnd !== log.logEndOffset || driver.log.isVerifying) return;
     await this.#openAgain(driver, true);
     const fields = { topicId, partition, logEndOffset: log.logEndOffset };
     this.#options.logger.info('log-reopened', 'A log that had no room takes part again.', fields);

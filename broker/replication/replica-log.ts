@@ -43,6 +43,7 @@ export class ReplicaLog implements LogListener {
   readonly #log: PartitionLog;
   #cuts = 0;
   #beginsAnew = false;
+  #verifying = 0;
   #listener: ReplicaLogListener | undefined;
 
   constructor(log: PartitionLog) {
@@ -81,6 +82,11 @@ export class ReplicaLog implements LogListener {
 
   get verifiedEpoch(): LeaderEpoch {
     return this.#log.verifiedEpoch ?? leaderEpoch(0);
+  }
+
+  /** `verifiedEpoch` is ahead of the disk: a replica made of this log would take it for durable (rule 6.5). */
+  get isVerifying(): boolean {
+    return this.#verifying > 0;
   }
 
   get isDamaged(): boolean {
@@ -224,7 +230,8 @@ export class ReplicaLog implements LogListener {
   }
 
   persistVerifiedEpoch(epoch: LeaderEpoch | undefined): Promise<void> {
-    return this.#log.setVerifiedEpoch(epoch);
+    this.#verifying++;
+    return this.#log.setVerifiedEpoch(epoch).finally(() => this.#verifying--);
   }
 
   /**
