@@ -106,7 +106,8 @@ function divergedAt(state: PartitionState, position: Position | undefined): Offs
   // An epoch without records still ends the one before it, where it began.
   if (isLater && role.epochStart !== undefined && role.epoch > position.epoch) {
     // The history may name later epochs all the same: led here before a restart, or with all their records deleted.
-    const isOpenEnded = endOffset === log.end;
+    // A leader does not wait until its first records are committed: it would call the position out of range meanwhile.
+    const isOpenEnded = endOffset >= (role.kind === 'leader' ? watermark : log.end);
     // Not where this log ends: a follower that still copies has not come to it yet.
     if (isOpenEnded) endOffset = role.epochStart;
     if (isOpenEnded && endOffset <= watermark && endOffset < position.offset) return endOffset;

@@ -121,6 +121,19 @@ test('a leader that has appended nothing knows that the epoch before its own has
   expect(verdict).toEqual({ kind: 'position-lost', divergedAt: 5 });
 });
 
+test.each([6, 9])('and so does one whose first records are not committed yet: at %i', (next) => {
+  const state = soleLeader();
+  take(state, {
+    kind: 'metadata',
+    metadata: metadata({ leaderEpoch: leaderEpoch(3), isr: nodes(1) }),
+  });
+  produce(state, { count: 2, acks: 'none' });
+  expect(state).toMatchObject({ watermark: 5, log: { end: 7 } });
+  const verdict = decideRead(state, { ...read(next), position: at(1, next) });
+  expect(verdict).toEqual({ kind: 'position-lost', divergedAt: 5 });
+  expect(decideRead(state, { ...read(5), position: at(1, 5) }).kind).toBe('wait');
+});
+
 test('also where it has led an epoch without records in between, which a restart finds in the history', () => {
   const history = [
     { epoch: leaderEpoch(1), startOffset: offset(0) },
