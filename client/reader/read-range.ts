@@ -8,6 +8,7 @@ import type { ReaderOptions } from './reader-options.ts';
 import {
   type OffsetTarget,
   placeAt,
+  provedIfBefore,
   type ReadStart,
   resolveStart,
   type StartPlace,
@@ -53,12 +54,13 @@ export async function readRange(
 ): Promise<ReadRange> {
   const { follow, to } = options;
   const isBounded = follow === false || to === 'latest';
-  const [asked, told] = await Promise.all([
+  const [asked, first] = await Promise.all([
     resolveStart(target, from),
     isBounded ? resolveStart(target, 'latest') : undefined,
   ]);
-  const latest = told === undefined ? undefined : latestOf(target, told, options, session);
   const isFixed = typeof from !== 'string' && 'offset' in from;
+  const told = isFixed && first !== undefined ? await provedIfBefore(target, first, asked) : first;
+  const latest = told === undefined ? undefined : latestOf(target, told, options, session);
   if (isFixed && told !== undefined) await checkBehindEnd(target, asked, told);
   // No broker will be asked for what lies behind the end, so that none can refuse it.
   const isBeyond = isFixed && latest !== undefined && asked.offset > latest.offset;

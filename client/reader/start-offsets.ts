@@ -117,12 +117,26 @@ export async function resolveLaterStart(
 ): Promise<StartPlace> {
   const place = await resolveStart(target, from);
   if (typeof from === 'string' || !('offset' in from)) return place;
-  const [first, end] = await Promise.all([ask(target, earliest), ask(target, latest)]);
+  const [first, told] = await Promise.all([ask(target, earliest), ask(target, latest)]);
+  const end = await provedIfBefore(target, told, place);
   if (place.offset >= first.offset && place.offset <= end.offset) return place;
   throw new HighwaterError(
     'OFFSET_OUT_OF_RANGE',
     `${target.topic.name}/${target.partition} can be read from ${first.offset} to ${end.offset}, not from ${place.offset}`,
   );
+}
+
+/**
+ * The end by which a place may be refused. A leader that was replaced and has not heard tells one of the past,
+ * so where that lies before the place it is asked for again, of a leader that proves itself.
+ */
+export async function provedIfBefore(
+  target: OffsetTarget,
+  end: StartPlace,
+  place: StartPlace,
+): Promise<StartPlace> {
+  if (place.offset <= end.offset || target.level === 'linearizable') return end;
+  return ask({ ...target, level: 'linearizable' }, latest);
 }
 
 async function ask(target: OffsetTarget, question: Question): Promise<StartPlace> {
