@@ -124,8 +124,11 @@ export class PartitionReads {
   #assign(cursor: PartitionCursor): void {
     // Started where it stands, one that moves would be told again that this is not kept, and move twice.
     if (this.#isClosed || cursor.isMoving) return;
-    // It may begin behind all that it should read, or go on there.
-    if (cursor.to !== undefined && cursor.next >= cursor.to) cursor.isDone = true;
+    // It may begin behind all that it should read, or go on there: no broker will say that it is caught up.
+    if (cursor.to !== undefined && cursor.next >= cursor.to) {
+      cursor.isDone = true;
+      this.queue.push(endOf(cursor));
+    }
     if (cursor.isDone || this.#endsIfGone(cursor)) return;
     const { clock } = this.#options.parts.machine;
     const chosen = replicaFor(cursor, this.#options);

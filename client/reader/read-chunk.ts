@@ -18,11 +18,12 @@ export interface ReadChunk {
   readonly failure?: HighwaterError;
 }
 
-/** Stands behind all that came of a partition. */
-export function endOf(cursor: PartitionCursor, failure: HighwaterError): ReadChunk {
+/** Stands behind all that came of a partition; without a failure that was all that it should read. */
+export function endOf(cursor: PartitionCursor, failure?: HighwaterError): ReadChunk {
   const { topic, partition, next, to } = cursor;
   const place = { topicId: topic.topicId, topic: topic.name, partition, from: next, to };
-  return { cursor, place, bytes: Buffer.alloc(0), headers: [], isCaughtUp: false, failure };
+  const end = failure === undefined ? { isCaughtUp: true } : { isCaughtUp: false, failure };
+  return { cursor, place, bytes: Buffer.alloc(0), headers: [], ...end };
 }
 
 /** The part of a message's payload that belongs to one partition. */

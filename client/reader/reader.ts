@@ -252,8 +252,6 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     cursor.toEpoch = range.toEpoch;
     // Who names a node wants what it has by now, and not to wait until it has everything.
     cursor.isEndAwaited = typeof this.#readFrom !== 'number' && !isWithin;
-    // No broker will say of a partition that has nothing to read that it is caught up.
-    if (to !== undefined && start.offset >= to) this.#hasCaughtUp(cursor);
   }
 
   async *#deliver(chunk: ReadChunk): AsyncGenerator<ReadBatch> {

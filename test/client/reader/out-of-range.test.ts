@@ -1,6 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { valuesOf } from '../support/values-of.ts';
 import { collect, numbers, withRecords, write } from './written-records.ts';
 
 let cluster: FakeCluster;
@@ -24,4 +25,17 @@ it('a reader that was passed by retention while its broker was away goes on once
   if (topic !== undefined) cluster.elect(topic, 0, 1);
   await cluster.time.advance(3_000);
   expect(texts).toEqual([...numbers(0, 10), ...numbers(20, 40)]);
+});
+
+it('a partition that goes on behind the end of the read has caught up', async () => {
+  cluster = new FakeCluster();
+  const hw = await withRecords(cluster, 30, 2);
+  const [partition] = cluster.topics.get('orders')?.partitions ?? [];
+  if (partition !== undefined) partition.start = offset(20);
+  const range = { from: { offset: 0n }, to: { offset: 15n } };
+  const reader = hw.reader({ topic: 'orders', ...range, onOutOfRange: 'earliest' });
+  const values = valuesOf(reader);
+  await cluster.run(reader.caughtUp(), 5_000);
+  await cluster.run(reader.close());
+  expect(await values).toEqual(numbers(10, 20));
 });
