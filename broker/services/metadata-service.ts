@@ -157,7 +157,11 @@ class MetadataStream {
     const holdsAll = this.#told !== undefined && isWithin(wanted, this.#wanted);
     this.#wanted = wanted;
     this.#takesParts = request.takesParts;
-    this.#told = this.#isAsked && !holdsAll ? undefined : source.imageAt(request.revision);
+    const held = this.#isAsked && !holdsAll ? undefined : source.imageAt(request.revision);
+    // The client takes an update that has crossed its question. Changes told on top of what it held before would not
+    // name what that one brought and is gone since.
+    const isCrossed = held !== undefined && held.revision < (this.#told?.revision ?? 0);
+    if (!isCrossed) this.#told = held;
     this.#held = request.revision;
     this.#toldFacts = '';
     this.#isAsked = true;

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openAuthorizer } from '../../../broker/access/authorizer.ts';
 import { registerMetadata } from '../../../broker/services/metadata-service.ts';
+import { applyUpdate, emptyView } from '../../../client/metadata/cluster-view.ts';
 import {
   type MetadataUpdate,
   metadataService,
@@ -207,6 +208,24 @@ describe('a stream of metadata', () => {
     await bed.time.advance(100);
     expect(updates.length).toBeLessThan(30);
     expect(updates.flatMap(({ topics }) => topics)).toHaveLength(31);
+  });
+
+  it('goes on from what is on its way where a question crosses it: that may be gone since', async () => {
+    const { updates, stream } = await watching({});
+    const held = known.image.revision;
+    stream.pause();
+    for (let at = 0; at < 30; at++) {
+      another(`t${at}`, 200 + at, new Map([['note', 'x'.repeat(500_000)]]));
+      await bed.time.advance(10);
+    }
+    known.take(after(known.image, record('topicDeleted', { topicId: topicId(uuid(200)) })));
+    stream.send({ revision: held, topics: [], takesParts: false });
+    await bed.time.advance(10);
+    stream.resume();
+    await bed.time.advance(100);
+    const view = updates.reduce(applyUpdate, emptyView);
+    expect(view.revision).toBe(known.image.revision);
+    expect([...view.topicsByName.keys()]).not.toContain('t0');
   });
 
   it('says when its broker has lost touch, and when it is back', async () => {
