@@ -204,7 +204,8 @@ function duplicateFault(
   if (before === undefined || presence === 'gone' || hasEnded(before)) return undefined;
   const storage = judgeStorage(before, request);
   const isElsewhere = before.peerHost !== request.peerHost || before.peerPort !== request.peerPort;
-  if (storage === 'known' && !(isElsewhere && presence === 'heard')) return undefined;
+  if (storage === 'known' && !(isElsewhere && presence === 'heard'))
+    return lateFault(before, request, presence);
   const address = hostPort(before);
   // Either may be the original: nobody is told to empty this one.
   const why =
@@ -216,6 +217,23 @@ function duplicateFault(
     `node id ${request.nodeId} belongs to a live broker at ${address}, ${why}: ` +
       'unless that broker has just died, stop the wrong one; a new node needs an id of its own and an empty directory',
     { nodeId: request.nodeId, storageId: before.storageId, address },
+  );
+}
+
+/**
+ * What a dead process had sent may arrive behind the registration of the next one, and would end that. It lacks the
+ * epoch of that one. So does a start after a crash between grant and write, which is taken once the other is gone.
+ */
+function lateFault(
+  { nodeId, brokerEpoch }: BrokerImage,
+  { lastBrokerEpoch }: Registration,
+  presence: Presence,
+): Refused | undefined {
+  if (presence !== 'heard' || (lastBrokerEpoch ?? 0) >= brokerEpoch) return undefined;
+  return refused(
+    'DUPLICATE_BROKER',
+    `node id ${nodeId} belongs to a process that has just registered: if that has died, this one is taken once its session is over`,
+    { nodeId, brokerEpoch },
   );
 }
 

@@ -40,6 +40,16 @@ describe('a registration', () => {
     expect(refusing).toEqual(expected);
   });
 
+  it('of a dead process, which comes late, does not end the next one that is not let serve yet', () => {
+    const world = new DecisionWorld();
+    const late = world.registration(2, 2);
+    world.commit(world.register(2, 3));
+    expect(refusal(decideRegistration(world.image, late, 'heard')).code).toBe('DUPLICATE_BROKER');
+    // So looks a start after a crash between the grant of an epoch and its write.
+    for (const presence of ['presumed', 'gone'] as const)
+      expect(decideRegistration(world.image, late, presence).kind).toBe('decided');
+  });
+
   it('is refused where two nodes of one id start at once, and not after the first has stopped', () => {
     const world = new DecisionWorld();
     const other = { storageId: storageId(uuid(999)) };
