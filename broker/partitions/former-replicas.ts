@@ -1,48 +1,71 @@
 /**
- * What replicas that were taken out or moved away leave to those that come in their place.
+ * What replicas that were taken out, moved away or hosted by an earlier process leave to those that come in their place.
  *
  * A cut goes on when its replica ends. One that was made from the log meanwhile would believe in records that
- * are about to go, claim them in a round, and lead with them (rule B2.8).
+ * are about to go, claim them in a round, and lead with them (rule B2.8). So does the commit of a verified epoch,
+ * which the next would take for durable (rule 6.5). And what one has led the next does not lead on, however late it
+ * comes: followers may have been pushed what the log never took (rule 6.3).
  */
+import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionState } from '../replication/core/state.ts';
 import type { ReplicaLog } from '../replication/replica-log.ts';
 
 interface EndedReplica extends LogKey {
-  readonly state: Pick<PartitionState, 'streams'>;
-  readonly log: Pick<ReplicaLog, 'cutting'>;
+  readonly state: Pick<PartitionState, 'streams' | 'forfeitedEpoch'>;
+  readonly log: Pick<ReplicaLog, 'cutting' | 'verifying'>;
+}
+
+/** What a replica begins with beside its log. */
+export interface ReplicaPast {
+  /** The highest stream that any has opened: leaders ignore lower ones, and do not mind a gap. */
+  readonly streams: number;
+  readonly forfeitedEpoch: LeaderEpoch | undefined;
 }
 
 export class FormerReplicas {
   /** One number for all: one for each would stay for as long as its replica might come back. */
   #streams = 0;
-  readonly #cutting = new Set<string>();
-  readonly #onCut: (keys: readonly LogKey[]) => void;
+  readonly #forfeited = new Map<string, LeaderEpoch>();
+  readonly #changing = new Set<string>();
+  readonly #onChanged: (keys: readonly LogKey[]) => void;
 
-  /** `onCut` is told of logs that may have a replica again. Nothing waits for that: a cut may wait for room. */
-  constructor(onCut: (keys: readonly LogKey[]) => void) {
-    this.#onCut = onCut;
+  /** `onChanged` is told of logs that may have a replica again. Nothing waits for that: a cut may wait for room. */
+  constructor(onChanged: (keys: readonly LogKey[]) => void) {
+    this.#onChanged = onChanged;
   }
 
   add({ topicId, partition, state, log }: EndedReplica): void {
     const key = { topicId, partition };
     this.#streams = Math.max(this.#streams, state.streams);
-    if (log.cutting === undefined) return;
-    this.#cutting.add(logName(key));
-    const ended = (): void => {
-      this.#cutting.delete(logName(key));
-      this.#onCut([key]);
-    };
-    // A failure is told by the replica that asked for the cut.
-    log.cutting.then(ended, ended);
+    if (state.forfeitedEpoch >= 0) this.forfeit(key, leaderEpoch(state.forfeitedEpoch));
+    if (log.cutting === undefined && log.verifying === undefined) return;
+    this.#changing.add(logName(key));
+    // A failure is told by the replica that asked for the change.
+    void Promise.allSettled([log.cutting, log.verifying]).then(() => {
+      this.#changing.delete(logName(key));
+      this.#onChanged([key]);
+    });
   }
 
-  isCutting(key: LogKey): boolean {
-    return this.#cutting.has(logName(key));
+  /** This epoch is not led by whoever comes. */
+  forfeit(key: LogKey, epoch: LeaderEpoch): void {
+    this.#forfeited.set(logName(key), epoch);
   }
 
-  /** The highest stream that any has opened: leaders ignore lower ones, and do not mind a gap. */
-  get streams(): number {
-    return this.#streams;
+  /** The log goes. A replica that comes back is elected in a later epoch. */
+  forget(key: LogKey): void {
+    this.#forfeited.delete(logName(key));
+  }
+
+  isChanging(key: LogKey): boolean {
+    return this.#changing.has(logName(key));
+  }
+
+  /** For the replica that is made now, which keeps it from here on. */
+  takePast(key: LogKey): ReplicaPast {
+    const forfeitedEpoch = this.#forfeited.get(logName(key));
+    this.forget(key);
+    return { streams: this.#streams, forfeitedEpoch };
   }
 }

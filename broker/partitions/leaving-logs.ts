@@ -25,8 +25,6 @@ export class LeavingLogs {
   readonly #last = new Map<string, readonly LogKey[]>();
   /** Logs that are being set aside. No other is made at their place meanwhile, so nothing more is to go there. */
   readonly #aside = new Set<string>();
-  /** Logs that a stray has held up, until they have a replica. */
-  readonly #heldUp = new Set<string>();
 
   /** What is to be deleted next; undefined if nothing more may join it. */
   #deletion: LogKey[] | undefined;
@@ -51,16 +49,8 @@ export class LeavingLogs {
   /** Makes logs. Where a stray finds no room to leave, its place is asked for again later. */
   async make(keys: readonly LogKey[]): Promise<void> {
     const left = await makeLogs(this.#place, keys);
-    for (const name of left.map(logName)) {
-      this.#aside.add(name);
-      this.#heldUp.add(name);
-    }
+    for (const key of left) this.#aside.add(logName(key));
     if (left.length > 0) this.#place.node.clock.after(roomRetryMs, () => this.#release(left));
-  }
-
-  /** Told once. Its replica begins as at a start, however late: an earlier process may have led it. */
-  wasHeldUp(key: LogKey): boolean {
-    return this.#heldUp.delete(logName(key));
   }
 
   /**

@@ -8,6 +8,7 @@ import type { Rules } from '../replication/core/rules.ts';
 import { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicaLog } from '../replication/replica-log.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import type { ReplicaPast } from './former-replicas.ts';
 
 /** What of the node matters. */
 export interface ReplicaHost {
@@ -19,22 +20,15 @@ export interface ReplicaHost {
   readonly rules: Rules | undefined;
 }
 
-/** What is committed, whether this process has only begun, and what it did for the replica before. */
-export interface ReplicaPast {
-  readonly partition: PartitionState;
-  readonly isStart: boolean;
-  readonly streams: number;
-}
-
 /** It has applied no metadata yet. */
 export function openReplica(
   host: ReplicaHost,
   log: PartitionLog,
-  { partition, isStart, streams }: ReplicaPast,
+  partition: PartitionState,
+  { streams, forfeitedEpoch }: ReplicaPast,
 ): PartitionDriver {
   const { nodeId, brokerEpoch, node, rules, isLeaseHeld } = host;
   const replicaLog = new ReplicaLog(log);
-  const wasLeader = isStart && partition.leader === nodeId;
   const state = createPartition({
     self: nodeId,
     brokerEpoch,
@@ -45,8 +39,7 @@ export function openReplica(
     watermark: log.highWatermark,
     verifiedEpoch: replicaLog.verifiedEpoch,
     isSuspect: partition.suspects.includes(nodeId) || replicaLog.isDamaged,
-    // What an earlier incarnation led is not led on: it may have pushed what is not here (rule 6.3).
-    forfeitedEpoch: wasLeader ? partition.leaderEpoch : undefined,
+    forfeitedEpoch,
     isLeaseHeld: isLeaseHeld(),
     streams,
     ...(rules === undefined ? {} : { rules }),

@@ -55,7 +55,7 @@ export class PartitionTable {
     this.#options = options;
     this.#repair = new ReplicaRepair(options.nodeId);
     this.#cutEnds = new CutEnds(options.logs, options.node.clock, (one) => this.#tellAgain(one));
-    const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys, false));
+    const open = (keys: readonly LogKey[]): void => this.#enqueue(() => this.#open(keys));
     this.#former = new FormerReplicas(open);
     this.#leaving = new LeavingLogs(options, open);
     this.#news = new BrokerNews(options, (driver) => this.#tellAgain(driver));
@@ -81,9 +81,13 @@ export class PartitionTable {
   /** The image at or after this broker's registration: what the start has left is sorted out. */
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
-    const wanted = Array.from(partitionsOn(image, this.#options.nodeId), keyOfHosted);
+    const { nodeId } = this.#options;
+    const hosted = [...partitionsOn(image, nodeId)];
+    for (const led of hosted.filter(({ partition }) => partition.leader === nodeId))
+      this.#former.forfeit(keyOfHosted(led), led.partition.leaderEpoch);
+    const wanted = hosted.map(keyOfHosted);
     const sorted = this.#leaving.sortOut(wanted, () => this.#image === undefined);
-    const opened = sorted.then(() => this.#open(wanted, true));
+    const opened = sorted.then(() => this.#open(wanted));
     // A stop waits for this as for other work: the logs are closed behind it.
     this.#work = opened.catch(() => undefined);
     await opened;
@@ -107,7 +111,7 @@ export class PartitionTable {
       } else if (was !== undefined) this.#dropTopic(was);
     }
     if (brokersDiffer(before, image)) this.#news.changed(this.drivers());
-    if (added.length > 0) this.#enqueue(() => this.#open(added, false));
+    if (added.length > 0) this.#enqueue(() => this.#open(added));
   }
 
   /** The lease was granted or has run out. */
@@ -195,28 +199,25 @@ export class PartitionTable {
     if (this.find(topicId, partition) !== driver) return;
     this.#repair.forget({ key: driver }); // First: the end of a refill would take the mark away.
     await driver.log.markDamage(damage.at);
-    await this.#openAgain(driver, false);
+    await this.#openAgain(driver);
   }
 
-  /**
-   * The disk was full and has room. What the replica led it has forfeited, as if the process had begun
-   * anew: it may have pushed what its log never took (rule 6.3).
-   */
+  /** The disk was full and has room. */
   async #reopen(driver: PartitionDriver): Promise<void> {
     const { topicId, partition } = driver;
     const log = this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
     await log.flush().catch(() => undefined);
-    // What it has accepted or verified may not be on the disk yet; the next look may find it there.
-    if (log.storedEnd !== log.logEndOffset || driver.log.isVerifying) return;
-    await this.#openAgain(driver, true);
+    // What it has accepted may not be on the disk yet; the next look may find it there.
+    if (log.storedEnd !== log.logEndOffset) return;
+    await this.#openAgain(driver);
     const fields = { topicId, partition, logEndOffset: log.logEndOffset };
     this.#options.logger.info('log-reopened', 'A log that had no room takes part again.', fields);
   }
 
-  async #openAgain(driver: PartitionDriver, hasForfeited: boolean): Promise<void> {
+  async #openAgain(driver: PartitionDriver): Promise<void> {
     this.#takeOut(driver);
-    await this.#open([{ topicId: driver.topicId, partition: driver.partition }], hasForfeited);
+    await this.#open([{ topicId: driver.topicId, partition: driver.partition }]);
   }
 
   /** It may have left since, and another have its place. */
@@ -247,19 +248,20 @@ export class PartitionTable {
       this.#repair.forget({ key });
       const driver = this.find(key.topicId, key.partition);
       if (driver !== undefined) this.#takeOut(driver, 'stop');
+      this.#former.forget(key);
     }
     this.#enqueue(this.#leaving.add(keys, this.#hasForgotten));
   }
 
   /** Those of them that are to be here by then; logs that are missing are made. */
-  async #open(keys: readonly LogKey[], isStart: boolean): Promise<void> {
+  async #open(keys: readonly LogKey[]): Promise<void> {
     const { logs } = this.#options;
     const missing = keys.filter((key) => this.#present(key) && logs.get(key) === undefined);
     if (missing.length > 0) await this.#leaving.make(missing);
     for await (const key of inTurns(keys, this.#options.node.clock)) {
       const present = this.#present(key);
       const log = present && logs.get(key);
-      if (log === undefined || present === undefined || this.#former.isCutting(key)) continue;
+      if (log === undefined || present === undefined || this.#former.isChanging(key)) continue;
       if (this.find(key.topicId, key.partition) !== undefined) continue;
       const replica = repairedReplica(log, present);
       const verdict = this.#repair.judge(replica);
@@ -269,7 +271,7 @@ export class PartitionTable {
         await this.#repair.cut(replica);
       }
       const now = verdict === 'cut' ? this.#present(key) : present;
-      if (now !== undefined) this.#host(log, now, this.#leaving.wasHeldUp(key) || isStart);
+      if (now !== undefined) this.#host(log, now);
     }
   }
 
@@ -282,11 +284,10 @@ export class PartitionTable {
     return { topic, partition };
   }
 
-  #host(log: PartitionLog, { topic, partition }: HostedPartition, isStart: boolean): void {
+  #host(log: PartitionLog, { topic, partition }: HostedPartition): void {
     log.configure(logConfigOf(topic));
     this.#repair.hosted(repairedReplica(log, { topic, partition }));
-    const { streams } = this.#former;
-    const driver = openReplica(this.#options, log, { partition, isStart, streams });
+    const driver = openReplica(this.#options, log, partition, this.#former.takePast(log.key));
     this.#drivers.set(logName(log.key), driver);
     this.#tell(driver, topic, partition);
   }

@@ -40,10 +40,11 @@ export class ReplicaLog implements LogListener {
   readonly goodEnd: number;
   /** The cut that is under way; only read by others. */
   cutting: Promise<void> | undefined;
+  /** The last commit of `verifiedEpoch`, while that is ahead of the disk; only read by others. */
+  verifying: Promise<void> | undefined;
   readonly #log: PartitionLog;
   #cuts = 0;
   #beginsAnew = false;
-  #verifying = 0;
   #listener: ReplicaLogListener | undefined;
 
   constructor(log: PartitionLog) {
@@ -82,11 +83,6 @@ export class ReplicaLog implements LogListener {
 
   get verifiedEpoch(): LeaderEpoch {
     return this.#log.verifiedEpoch ?? leaderEpoch(0);
-  }
-
-  /** `verifiedEpoch` is ahead of the disk: a replica made of this log would take it for durable (rule 6.5). */
-  get isVerifying(): boolean {
-    return this.#verifying > 0;
   }
 
   get isDamaged(): boolean {
@@ -230,8 +226,11 @@ export class ReplicaLog implements LogListener {
   }
 
   persistVerifiedEpoch(epoch: LeaderEpoch | undefined): Promise<void> {
-    this.#verifying++;
-    return this.#log.setVerifiedEpoch(epoch).finally(() => this.#verifying--);
+    const commit = this.#log.setVerifiedEpoch(epoch).finally(() => {
+      if (this.verifying === commit) this.verifying = undefined;
+    });
+    this.verifying = commit;
+    return commit;
   }
 
   /**

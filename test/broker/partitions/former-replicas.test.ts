@@ -11,8 +11,11 @@ it('replicas that have ended leave nothing in memory', () => {
   const former = new FormerReplicas(() => undefined);
   const keyOf = (number: number) => ({ topicId: theTopic, partition: partitionNumber(number) });
   const before = liveHeapBytes();
-  for (let number = 0; number < count; number++)
-    former.add({ ...keyOf(number), state: { streams: 1 }, log: { cutting: undefined } });
+  const state = { streams: 1, forfeitedEpoch: 1 };
+  for (let number = 0; number < count; number++) {
+    former.add({ ...keyOf(number), state, log: { cutting: undefined, verifying: undefined } });
+    former.forget(keyOf(number));
+  }
   expect(liveHeapBytes() - before).toBeLessThan(count * 16);
-  expect(former.isCutting(keyOf(0))).toBe(false);
+  expect(former.isChanging(keyOf(0))).toBe(false);
 });

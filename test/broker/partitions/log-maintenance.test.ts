@@ -66,8 +66,8 @@ async function maintained(
   const host = { nodeId: nodeId(1), brokerEpoch: brokerEpoch(1), node, rules: undefined };
   const drivers = [0, 1].map((at) => {
     const partition = { ...state([1, 2, 3]), partition: partitionNumber(at) };
-    const past = { partition, isStart: false, streams: 0 };
-    return openReplica({ ...host, isLeaseHeld: () => true }, world.log(at), past);
+    const past = { streams: 0, forfeitedEpoch: undefined };
+    return openReplica({ ...host, isLeaseHeld: () => true }, world.log(at), partition, past);
   });
   const lines: LogLine[] = [];
   const damages: FoundDamage[] = [];

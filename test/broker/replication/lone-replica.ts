@@ -44,7 +44,12 @@ export async function loneReplica(
   };
   const partition = { ...state([1, 2, 3]), partition: partitionNumber(0) };
   const host = { nodeId: nodeId(self), brokerEpoch: brokerEpoch(self), node, rules: undefined };
-  const past = { partition, isStart: false, streams: 0 };
-  const driver: PartitionDriver = openReplica({ ...host, isLeaseHeld: () => true }, log, past);
+  const past = { streams: 0, forfeitedEpoch: undefined };
+  const driver: PartitionDriver = openReplica(
+    { ...host, isLeaseHeld: () => true },
+    log,
+    partition,
+    past,
+  );
   return { world, log, driver, proposals, failures };
 }
