@@ -3,7 +3,7 @@
  * whether each of them is in the controllers' logs exactly once.
  */
 import { connect } from '../../client/index.ts';
-import { snapshotEntriesMax } from '../../controller/raft/state-machine.ts';
+import { snapshotSizes } from '../../controller/raft/timing.ts';
 import {
   type ControllerScene,
   killTrial,
@@ -36,8 +36,10 @@ export const controllerFailoverBench: Bench = {
 };
 
 const writersCount = 4;
+/** About three times what a change of the writers takes in the log. */
+const changeBytesMax = 400;
 /** The audit needs logs that no snapshot has trimmed: after so many changes the trials go on in a new cluster. */
-const changesMax = snapshotEntriesMax / 2;
+const changesMax = Math.floor(snapshotSizes.trailingBytes / changeBytesMax);
 
 interface Trials {
   readonly run: (scene: ControllerScene) => Promise<number>;

@@ -22,7 +22,12 @@ export interface QuorumStateMachine {
  * A snapshot is due after so many entries, however small: the rows that it replaces are removed in one go, by all
  * members at about the same moment, and a quiet cluster would gather hundreds of thousands.
  */
-export const snapshotEntriesMax = 20_000;
+const snapshotEntriesMax = 20_000;
+/**
+ * And after so many, if they are larger than the last snapshot: a start applies them one by one, which takes far
+ * longer than restoring as many bytes. So snapshots at most double what a member writes.
+ */
+const outweighingEntriesMin = 1_000;
 
 export class StateMachineDriver {
   readonly #machine: QuorumStateMachine;
@@ -31,6 +36,7 @@ export class StateMachineDriver {
   /** Applied since the last snapshot. */
   #bytes = 0;
   #snapshotIndex = logIndex(0);
+  #snapshotBytes = 0;
   #endsWithCommand = false;
 
   constructor(machine: QuorumStateMachine, snapshotEveryBytes: number) {
@@ -45,8 +51,7 @@ export class StateMachineDriver {
   restore({ data, index }: Snapshot): void {
     this.#machine.restore(data, index);
     this.#appliedIndex = index;
-    this.#snapshotIndex = index;
-    this.#bytes = 0;
+    this.#countFrom(data);
   }
 
   apply(entries: readonly LogEntry[]): void {
@@ -64,12 +69,21 @@ export class StateMachineDriver {
    * takes its index for that of the last change, and would tell of one that those with the log never reach.
    */
   maybeSnapshot(): TakenSnapshot | undefined {
-    const entries = this.#appliedIndex - this.#snapshotIndex;
-    const isDue = this.#bytes >= this.#snapshotEveryBytes || entries >= snapshotEntriesMax;
-    if (!isDue || !this.#endsWithCommand) return undefined;
-    this.#snapshotIndex = this.#appliedIndex;
-    this.#bytes = 0;
+    if (!this.#isDue || !this.#endsWithCommand) return undefined;
     const data = this.#machine.snapshot();
+    this.#countFrom(data);
     return { index: this.#appliedIndex, data, checksum: crc32c(data) };
+  }
+
+  get #isDue(): boolean {
+    const entries = this.#appliedIndex - this.#snapshotIndex;
+    if (this.#bytes >= this.#snapshotEveryBytes || entries >= snapshotEntriesMax) return true;
+    return entries >= outweighingEntriesMin && this.#bytes >= this.#snapshotBytes;
+  }
+
+  #countFrom(snapshot: Uint8Array): void {
+    this.#snapshotIndex = this.#appliedIndex;
+    this.#snapshotBytes = snapshot.length;
+    this.#bytes = 0;
   }
 }

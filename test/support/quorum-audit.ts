@@ -38,7 +38,7 @@ export async function readQuorumLog(data: string): Promise<ChangesFound> {
   });
   try {
     const { loaded, recovery } = await openQuorumStore(store);
-    if (loaded.snapshot !== undefined) throw new Error('the log was trimmed: count fewer changes');
+    if (loaded.base.index > 0) throw new Error('the log was trimmed: count fewer changes');
     if (recovery.damagedFrom !== undefined) throw new Error('the log is damaged');
     const found = { times: new Map<string, number>(), entries: new Map<number, string>() };
     const greatest = new Map<string, number>();
