@@ -23,7 +23,7 @@ export class TailCache {
   #unwrittenBytes = 0;
   /** For each written batch, oldest first, the tail it is in. */
   readonly #order = new Queue<LogTail>();
-  /** How many of these places stand for nothing: their batches went with a cut or with their log. */
+  /** How many of these places stand for nothing: their batches went with a cut, a compaction or their log. */
   #empty = 0;
 
   constructor(bytesMax: number) {
@@ -155,6 +155,16 @@ export class LogTail {
       this.#cache.removed(last.bytes.length, at < this.#writtenCount);
     }
     this.#writtenCount = Math.min(this.#writtenCount, this.#entries.length);
+    this.#cache.tidy();
+  }
+
+  /** Forgets what is written below an offset. */
+  dropBelow(start: number): void {
+    while ((this.#entries.at(0)?.baseOffset ?? start) < start) {
+      const dropped = this.dropOldest();
+      if (dropped === undefined) break;
+      this.#cache.removed(dropped.bytes.length, true);
+    }
     this.#cache.tidy();
   }
 

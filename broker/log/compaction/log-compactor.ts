@@ -249,8 +249,11 @@ async function finishGroup(
     const done = await segments.exchange(group, by, () =>
       swapIn({ fs, handles, folder: life.folder }, file, group.length),
     );
-    if (done) life.state.bytes = segments.bytes;
-    return done;
+    if (!done) return false;
+    life.state.bytes = segments.bytes;
+    // Who took a replaced record from memory may go on in the files, where the mark that deleted it is gone by then.
+    life.tail.dropBelow(endOffset);
+    return true;
   });
   if (isDone) return 'done';
   await fs.remove(`${life.folder}/${swapFileName(file)}`).catch(() => undefined);

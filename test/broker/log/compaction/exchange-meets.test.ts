@@ -9,7 +9,7 @@ import { SeededRandom } from '../../../../proto/ports/memory/seeded-random.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
-async function ofOneKey(batches: number): Promise<LogWorld> {
+async function ofOneKey(batches: number, tailCacheBytes = 0): Promise<LogWorld> {
   const world = new LogWorld();
   world.config = {
     ...defaultLogConfig,
@@ -17,7 +17,7 @@ async function ofOneKey(batches: number): Promise<LogWorld> {
     retentionMs: -1,
     compaction: { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1000 },
   };
-  world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
+  world.limits = { reserveBytes: 0, tailCacheBytes };
   await world.start();
   const log = await world.create();
   for (let at = 0; at < batches; at++) {
@@ -195,6 +195,25 @@ test('a mark outlasts the compaction that removes what it deleted: a new replica
   expect(await recordsAt(10)).toMatchObject([{ key: 'k', value: null }]);
   await world.run(compact(world));
   expect(await recordsAt(10)).toEqual([]);
+});
+
+test('a deleted key is not read from memory once its mark is gone: the reader may go on in the files', async () => {
+  const world = await ofOneKey(10, 10_000);
+  const log = world.log();
+  await deleteAt10(world);
+  await world.run(compact(world));
+  await world.settle(2_000);
+  await world.run(compact(world));
+  const keysAt = async (at: number) =>
+    decodeBatches(Buffer.concat((await world.run(read(world, at))).buffers)).flatMap(
+      ({ records }) => records.map(({ key }) => key),
+    );
+  const first = await keysAt(9);
+  expect(log.isInMemory(offset(19))).toBe(true);
+
+  const other = await world.create(1);
+  await world.appendSingly(other, 2, 5_000);
+  expect([first, await keysAt(10)]).toEqual([[], []]);
 });
 
 test('after a crash in a pass the watermark is not below what has replaced other records', async () => {
