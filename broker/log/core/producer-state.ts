@@ -10,7 +10,7 @@
  * for a producer from when its last batch was taken, whatever the records said by then: a retry comes
  * soon after that, and has to find the producer here.
  *
- * Invariant: per producer the remembered batches are those last appended, oldest first, of one epoch.
+ * Invariant: per producer the remembered batches are those last appended, oldest first, of one run of sequences.
  */
 import { EarlierProducers } from './earlier-producers.ts';
 import { KnownProducer, type RememberedBatch } from './known-producer.ts';
@@ -113,7 +113,7 @@ export class ProducerState {
     if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
     if (batch.producerId < 0) return;
     const before = this.#known(batch.producerId);
-    const isSame = before?.epoch === batch.producerEpoch && this.#rules.remembersFive;
+    const isSame = before !== undefined && goesOn(before, batch) && this.#rules.remembersFive;
     const producer = isSame ? before : new KnownProducer(batch.producerId, batch.producerEpoch);
     producer.lastTimestamp = Math.max(this.#largestTimestamp, takenMs);
     producer.remember({
@@ -182,6 +182,15 @@ export class ProducerState {
     this.#recent.delete(producerId);
     if (this.#latest?.producerId === producerId) this.#latest = undefined;
   }
+}
+
+/**
+ * False where the sequences begin anew: in another epoch, or in the same for a leader that had forgotten the producer.
+ * Told from the batch and not by the time, since each replica lets go of what has expired at its own moment.
+ */
+function goesOn(before: KnownProducer, batch: ProducerBatch): boolean {
+  if (before.epoch !== batch.producerEpoch) return false;
+  return batch.baseSequence !== 0 || before.batches().at(-1)?.lastSequence === sequenceModulus - 1;
 }
 
 function knownOf(entry: ProducerEntry | undefined): KnownProducer | undefined {

@@ -81,6 +81,19 @@ describe('producer state', () => {
     expect(again.check(sent(0, 0, 2))).toEqual(state.check(sent(0, 0, 2)));
   });
 
+  test('an expired producer that begins again is new, whether a snapshot has let go of it or not', () => {
+    for (const hasSnapshot of [true, false]) {
+      const state = new ProducerState(settings);
+      for (const at of [0, 5, 10]) state.apply(sent(at, at), 0);
+      state.apply(sent(0, 15, 2, 2000), 0);
+      if (hasSnapshot) state.snapshot(20);
+      expect(state.check(sent(0, 20))).toEqual({ kind: 'append' });
+      state.apply(sent(0, 20), 0);
+      expect(state.check(sent(5, 25))).toEqual({ kind: 'append' });
+      expect(state.check(sent(0, 25))).toMatchObject({ batch: { baseOffset: 20 } });
+    }
+  });
+
   test('of too many producers the one that has been silent for longest is forgotten', () => {
     const state = new ProducerState(settings);
     for (const id of [1, 2, 3]) state.apply(sent(0, id * 5, id), 0);
