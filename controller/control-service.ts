@@ -151,8 +151,8 @@ async function heartbeat(
     };
   }
   const renewsStamp = takeStampTurn(watch.upkeep.sessions, nodeId);
-  const { fences, rounds } = watch.upkeep;
-  const terms = { renewsStamp, fences, rounds };
+  const { fences, rounds, moves } = watch.upkeep;
+  const terms = { renewsStamp, fences, rounds, moves };
   // With the revision of the decision: a fence may have been on its way to its commit when the heartbeat came.
   const { response, revision } = await queue.decide((image) =>
     decideHeartbeat(image, request, terms),

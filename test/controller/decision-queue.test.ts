@@ -21,6 +21,7 @@ function heartbeatOf(epoch: number) {
     decideHeartbeat(image, request, {
       fences: createFences(1),
       rounds: { open: new Map() },
+      moves: { inFlight: new Map() },
       renewsStamp: false,
     });
 }

@@ -15,8 +15,9 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
 import { type FencesState, fence } from './fencing.ts';
+import type { MovesState } from './moves-state.ts';
 import { without } from './partition-step.ts';
-import type { RoundsState } from './rounds.ts';
+import { type RoundsState, roundOf } from './rounds.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import { lastResortFor } from './successor.ts';
 
@@ -47,17 +48,19 @@ interface HeartbeatTerms {
   /** A fence that takes several changes makes one for each heartbeat. */
   readonly fences: FencesState;
   readonly rounds: Pick<RoundsState, 'open'>;
+  readonly moves: Pick<MovesState, 'inFlight'>;
 }
 
 /** Decides what follows from a heartbeat. */
 export function decideHeartbeat(
   image: MetadataImage,
   request: Heartbeat,
-  { renewsStamp, fences, rounds }: HeartbeatTerms,
+  terms: HeartbeatTerms,
   rules: ClusterRules = everyClusterRule,
 ): Outcome<HeartbeatAnswer> {
   const broker = registeredBroker(image, request, rules);
   if ('code' in broker) return broker;
+  const { renewsStamp, fences } = terms;
   const { nodeId, brokerEpoch } = broker;
   const named = { nodeId, brokerEpoch };
   const subject = `broker ${nodeId}`;
@@ -89,7 +92,7 @@ export function decideHeartbeat(
   if (
     request.wantsShutdown &&
     !hasMovableLeadership(image, broker) &&
-    !isHandingOver(image, rounds, nodeId)
+    !isHandingOver(image, terms, nodeId)
   ) {
     const step = fence(image, broker, { reason: 'orderly stop', fences }, rules);
     return decided(answer(step.isFenced, step.isFenced), step.records, step.events);
@@ -169,16 +172,18 @@ function hasMovableLeadership(image: MetadataImage, broker: BrokerImage): boolea
  * A hand-over ends with its round, for the leader and for its successor. The answer of a fenced broker does not count
  * there: a replica that lacks the last records could win before the other of the two has answered, or the round would wait
  * for it until it is back, as it may for any semi-sync member. A round that may wait for dead brokers is not waited for,
- * nor one that is overdue.
+ * nor one that is overdue. It is found by its move: the round may be opened by the very change that this heartbeat is
+ * decided in, and is among the open ones only once that is committed.
  */
 function isHandingOver(
   image: MetadataImage,
-  { open }: HeartbeatTerms['rounds'],
+  { moves, rounds }: HeartbeatTerms,
   node: NodeId,
 ): boolean {
-  return [...open.values()].some(({ formerLeader, topicId, partition, isOverdue }) => {
+  return [...moves.inFlight.values()].some(({ leader: formerLeader, topicId, partition }) => {
     const state = partitionOf(image, topicId, partition);
-    if (isOverdue || state?.successor === undefined) return false;
+    if (state?.successor === undefined || state.leader !== undefined) return false;
+    if (roundOf(rounds, topicId, partition)?.isOverdue) return false;
     const isNeeded = !electsFromInSync({ ...state, isr: without(state.isr, [node]) });
     const takesPart = node === formerLeader || node === state.successor || isNeeded;
     return takesPart && state.isr.includes(node) && electsFromInSync(state);

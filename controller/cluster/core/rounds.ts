@@ -283,7 +283,7 @@ function begin(topicId: TopicId, { before, after }: PartitionChange, nowMs: numb
 
 /** The round of a partition, if one is open. */
 export function roundOf(
-  rounds: RoundsState,
+  rounds: Pick<RoundsState, 'open'>,
   topicId: TopicId,
   partition: PartitionNumber,
 ): OpenRound | undefined {

@@ -1,8 +1,8 @@
 /**
  * What the active controller does by itself as time passes and facts are committed.
  *
- * The driver calls `decideUpkeep` on each tick and after each commit, replays what it returns onto its
- * undecided image, and calls again until nothing is left to do. Standbys only follow and listen, so
+ * The driver calls `decideUpkeep` on each tick and after each commit, commits what it returns,
+ * and calls again until nothing is left to do. Standbys only follow and listen, so
  * that one of them is ready when it becomes active.
  */
 import type { ImageDelta } from '../../../proto/metadata/delta.ts';
@@ -81,7 +81,7 @@ export function createUpkeep(options: UpkeepOptions): UpkeepState {
   };
 }
 
-/** Follows each change of the image that decisions are made on, and also one that is dropped. */
+/** Follows what is committed. A decision may be made on an image that is ahead: on top of others of the same change. */
 export function followImage(upkeep: UpkeepState, delta: ImageDelta, nowMs: number): void {
   followRounds(upkeep.rounds, delta, nowMs);
   followMoves(upkeep.moves, delta, nowMs);

@@ -1,5 +1,5 @@
 /** A leader that stops has handed over, and the round for its successor takes longer than a heartbeat. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -15,7 +15,15 @@ async function withTopic(config: Record<string, number> = {}) {
     network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
   const stop = (node = 2) => cluster.node(node)?.running?.stop() ?? Promise.reject();
   const leader = () => cluster.partitions()[0]?.state.leader;
-  return { time, cluster, run, send, delay, stop, leader };
+  /** The word of the leader that it has handed over and its next heartbeat wait together behind another change. */
+  const stopBehindChange = async () => {
+    const stopped = stop();
+    await time.runUntil(() => cluster.partitions()[0]?.state.successor === 3, 1_000);
+    cluster.node(1)?.slowDown(120);
+    delay(1, 3, 400);
+    await run(Promise.all([client.admin.alterTopic('t', { 'retention.ms': 1e9 }), stopped]));
+  };
+  return { time, cluster, run, send, delay, stop, stopBehindChange, leader };
 }
 
 it.each([200, 700])(
@@ -60,4 +68,23 @@ it('it does not wait for a round that needs a broker which has died', async () =
   cluster.node(4)?.kill();
   await time.complete(stopped, 5_000);
   expect(leader()).toBeUndefined();
+});
+
+describe('where its heartbeat is decided in the change that opens the round', () => {
+  it('what it acknowledged is kept', async () => {
+    const { send, delay, stopBehindChange } = await withTopic();
+    await send('leader');
+    delay(2, 4, 1_800);
+    await send('leader');
+    await stopBehindChange();
+    expect((await send('leader')).offset).toBe(2n);
+  });
+
+  it('the partition is not left waiting for it', async () => {
+    const { time, send, stopBehindChange, leader } = await withTopic({ 'semi.sync.replicas': 1 });
+    await send('semi-sync');
+    await stopBehindChange();
+    await time.advance(3_000);
+    expect(leader()).toBe(3);
+  });
 });
