@@ -26,7 +26,8 @@ export interface AdminDecisionsOptions {
 /** The table of the active controller. */
 export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
   const { random } = options;
-  const { full } = options.rounds.shunned;
+  const { shunned } = options.rounds;
+  const { full } = shunned;
   const draw = (): number => random.below(2 ** 31) / 2 ** 31;
   return new Map([
     forwarded(
@@ -55,7 +56,7 @@ export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
     ),
     forwarded(
       adminService.alterTopic,
-      (image, request) => decideAlterTopic(image, request),
+      (image, request) => decideAlterTopic(image, request, shunned),
       nothing,
     ),
     forwarded(
@@ -72,15 +73,17 @@ function clusterDecisions({
   rounds,
   voterLevels,
 }: AdminDecisionsOptions): (readonly [string, ForwardedChange])[] {
+  const { shunned } = rounds;
   return [
     forwarded(
       adminService.drainBroker,
-      (image, request) => decideIntent(image, request.nodeId, request.undo ? 'serve' : 'drain'),
+      (image, request) =>
+        decideIntent(image, request.nodeId, request.undo ? 'serve' : 'drain', shunned),
       ({ leadersLeft }) => ({ leadersLeft }),
     ),
     forwarded(
       adminService.removeBroker,
-      (image, request) => decideIntent(image, request.nodeId, 'remove'),
+      (image, request) => decideIntent(image, request.nodeId, 'remove', shunned),
       ({ replicasLeft }) => ({ replicasLeft }),
     ),
     forwarded(
@@ -97,7 +100,7 @@ function clusterDecisions({
     ),
     forwarded(
       adminService.reassignPartition,
-      (image, request) => decideReassignment(image, request, { shunned: rounds.shunned }),
+      (image, request) => decideReassignment(image, request, { shunned }),
       nothing,
     ),
     forwarded(

@@ -20,7 +20,7 @@ import { registeredBroker } from './heartbeat.ts';
 import { judgeProposal, type PartitionProposal, type ProposalVerdict } from './isr-change.ts';
 import { reassignmentSteps } from './reassignment.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
-import type { Shunned } from './successor.ts';
+import { noneShunned, type Shunned } from './successor.ts';
 
 export interface AlterPartitions {
   readonly nodeId: NodeId;
@@ -48,7 +48,7 @@ export function decideAlterPartitions(
   image: MetadataImage,
   request: AlterPartitions,
   rules: ClusterRules = everyClusterRule,
-  shunned?: Shunned,
+  shunned: Shunned = noneShunned,
 ): Outcome<readonly ProposalAnswer[]> {
   const broker = registeredBroker(image, request, rules);
   if ('code' in broker) return broker;
@@ -76,7 +76,7 @@ export function decideAlterPartitions(
     const round = decideOffer(image, hosted, proposal.offeredTo, rules);
     // Told that its shrink was accepted, a leader that gives way would lead on until it hears of the round.
     answers.push(round === undefined ? answer : { ...answer, code: 'FENCED_LEADER_EPOCH' });
-    const steps = round ?? reassignmentSteps(image, hosted, rules, shunned);
+    const steps = round ?? reassignmentSteps(image, hosted, { shunned, rules });
     records.push(...steps.records);
     events.push(...steps.events);
   }

@@ -43,7 +43,8 @@ export function decideElections(
       // Asked again in the change that elects it, it would never take a write: that waits for the next balance.
       if (hosted.partition.successor !== undefined && verdict.leader === round.formerLeader)
         continue;
-      const steps = reassignmentSteps(image, { topic: hosted.topic, partition: state });
+      const elected = { topic: hosted.topic, partition: state };
+      const steps = reassignmentSteps(image, elected, { shunned: rounds.shunned });
       records.push(...steps.records);
       events.push(...steps.events);
     } else {

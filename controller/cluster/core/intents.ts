@@ -27,6 +27,7 @@ import { takeBackHandOver } from './moves.ts';
 import { without } from './partition-step.ts';
 import { lastingBrokers, placeableBrokers, replacementFor } from './placement.ts';
 import { beginReassignment, reassignmentSteps, takeBackReassignment } from './reassignment.ts';
+import { noneShunned, type Shunned } from './successor.ts';
 
 type Intent = 'serve' | 'drain' | 'remove';
 
@@ -41,6 +42,7 @@ export function decideIntent(
   image: MetadataImage,
   nodeId: NodeId,
   intent: Intent,
+  shunned: Shunned = noneShunned,
 ): Outcome<IntentAnswer> {
   const broker = image.brokers.get(nodeId);
   if (broker === undefined) {
@@ -62,13 +64,14 @@ export function decideIntent(
   const records = [record('brokerIntentChanged', { nodeId, intent })];
   const events: EventDraft[] = [event];
   const after = { ...image, brokers: image.brokers.set(nodeId, { ...broker, intent }) };
+  const unwanted = { successor: nodeId, reason: 'the successor is to lead nothing' };
   for (const hosted of partitionsOn(image, nodeId)) {
     // A move may have waited for this one to lead, and no proposal need come that takes it further.
     // A hand-over to a broker that goes would make it lead after it was told to lead nothing.
     const steps =
       intent === 'serve'
-        ? reassignmentSteps(after, hosted)
-        : takeBackHandOver(after, hosted, nodeId, 'the successor is to lead nothing');
+        ? reassignmentSteps(after, hosted, { shunned })
+        : takeBackHandOver(after, hosted, unwanted, shunned);
     records.push(...steps.records);
     events.push(...steps.events);
   }
@@ -86,7 +89,7 @@ function leftOn(image: MetadataImage, nodeId: NodeId): IntentAnswer {
 export function decideRemovals(
   image: MetadataImage,
   roomMax: number,
-  full: ReadonlySet<NodeId>,
+  shunned: Shunned,
 ): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
@@ -115,8 +118,8 @@ export function decideRemovals(
         continue;
       }
       const move = isTarget
-        ? takeBackReassignment(image, hosted, 'its new replica is to go')
-        : moveAway(image, hosted, nodeId, { extra, full });
+        ? takeBackReassignment(image, hosted, 'its new replica is to go', { shunned })
+        : moveAway(image, hosted, nodeId, { extra, shunned });
       if (move === undefined) continue;
       started.add(partition);
       records.push(...move[0]);
@@ -148,19 +151,19 @@ function moveAway(
   image: MetadataImage,
   hosted: HostedPartition,
   nodeId: NodeId,
-  { extra, full }: { readonly extra: Map<NodeId, number>; readonly full: ReadonlySet<NodeId> },
+  { extra, shunned }: { readonly extra: Map<NodeId, number>; readonly shunned: Shunned },
 ): ReturnType<typeof beginReassignment> | undefined {
   const { topic, partition } = hosted;
   const staying = stayingReplicas(partition);
-  const replacement = replacementFor(image, partition, nodeId, { extra, full });
+  const replacement = replacementFor(image, partition, nodeId, { extra, full: shunned.full });
   if (replacement === undefined) {
     const isPossible = staying.length > 1 && lastingBrokers(image).length < staying.length;
     if (!topic.isInternal || !isPossible) return undefined;
-    return beginReassignment(image, hosted, without(staying, [nodeId]));
+    return beginReassignment(image, hosted, without(staying, [nodeId]), { shunned });
   }
   extra.set(replacement, (extra.get(replacement) ?? 0) + 1);
   const target = staying.map((node) => (node === nodeId ? replacement : node));
-  return beginReassignment(image, hosted, target);
+  return beginReassignment(image, hosted, target, { shunned });
 }
 
 /**

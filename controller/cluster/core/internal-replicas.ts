@@ -9,12 +9,10 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from './decision.ts';
 import { replacementFor, replicasDefault } from './placement.ts';
 import { beginReassignment } from './reassignment.ts';
+import type { Shunned } from './successor.ts';
 
 /** Begins to give each partition of such a topic the replicas that it lacks and that can be had. */
-export function decideInternalReplicas(
-  image: MetadataImage,
-  full: ReadonlySet<NodeId>,
-): Decided<undefined> {
+export function decideInternalReplicas(image: MetadataImage, shunned: Shunned): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   const extra = new Map<NodeId, number>();
@@ -24,9 +22,9 @@ export function decideInternalReplicas(
       const hosted = { topic, partition };
       const isMoving = partition.adding.length + partition.removing.length > 0;
       if (isMoving || partition.leader === undefined) continue;
-      const target = grown(image, hosted, extra, full);
+      const target = turned(grown(image, hosted, extra, shunned.full), partition.partition);
       if (target.length === partition.replicas.length) continue;
-      const [changes, told] = beginReassignment(image, hosted, turned(target, partition.partition));
+      const [changes, told] = beginReassignment(image, hosted, target, { shunned });
       records.push(...changes);
       events.push(...told.map((event) => ({ ...event, reason: 'there are brokers for it now' })));
     }

@@ -19,7 +19,6 @@ import { isKeptFromLead } from './gave-way.ts';
 import { type Move, type MovesState, pairOf, type Undone } from './moves-state.ts';
 import { changed, stepped, subjectOf } from './partition-step.ts';
 import { reassignmentSteps } from './reassignment.ts';
-import { everyClusterRule } from './rules.ts';
 import { type Shunned, successorAtStop, successorFor } from './successor.ts';
 
 /**
@@ -69,7 +68,7 @@ export function decideDrains(
     const reason = whyDrained(image, broker.nodeId);
     for (const hosted of partitionsOn(image, broker.nodeId)) {
       if (hosted.partition.leader !== broker.nodeId) continue;
-      const planned = successorFor(image, hosted.partition, plan.added, moves);
+      const planned = successorFor(image, hosted.partition, moves, plan.added);
       const successor =
         broker.state === 'stopping'
           ? successorAtStop(image, hosted.partition, planned, moves.missed)
@@ -176,14 +175,14 @@ export function askHandOver(
 export function takeBackHandOver(
   image: MetadataImage,
   hosted: HostedPartition,
-  successor: NodeId,
-  reason: string,
+  { successor, reason }: { readonly successor: NodeId; readonly reason: string },
+  shunned: Shunned,
 ): ReturnType<typeof reassignmentSteps> {
   const { topic, partition } = hosted;
   if (partition.leader === undefined || partition.successor !== successor)
     return { records: [], events: [] };
   const { state, event } = cancelHandOver(hosted, reason, { successor });
-  const steps = reassignmentSteps(image, { topic, partition: state });
+  const steps = reassignmentSteps(image, { topic, partition: state }, { shunned });
   return {
     records: [changed(topic.topicId, state), ...steps.records],
     events: [event, ...steps.events],
@@ -230,7 +229,7 @@ class MovePlan {
 
   /** False: the reassignment has no step to take. */
   goOn(image: MetadataImage, hosted: HostedPartition): boolean {
-    const { records, events } = reassignmentSteps(image, hosted, everyClusterRule, this.#shunned);
+    const { records, events } = reassignmentSteps(image, hosted, { shunned: this.#shunned });
     this.#records.push(...records);
     this.#events.push(...events);
     return records.length > 0;

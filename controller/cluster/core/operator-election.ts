@@ -19,6 +19,7 @@ import { findPartition } from './lookup.ts';
 import { askHandOver, takeBackHandOver } from './moves.ts';
 import { subjectOf, without } from './partition-step.ts';
 import { electionOf, type OpenRound, type RoundsState, roundOf } from './rounds.ts';
+import type { Shunned } from './successor.ts';
 
 export interface ElectLeader {
   readonly topic: string;
@@ -69,7 +70,7 @@ export function decideElectLeader(
       `${subjectOf(hosted)} has no replica on broker ${leader}; it has them on ${replicas}`,
     );
   }
-  if (partition.leader !== undefined) return planned(image, hosted, request);
+  if (partition.leader !== undefined) return planned(image, hosted, request, rounds.shunned);
   const round = roundOf(rounds, topic.topicId, partition.partition);
   const election = round === undefined ? undefined : electionOf(rounds, image, round, hosted);
   const answers = election?.answers.map(withCopiedEpochs) ?? [];
@@ -123,6 +124,7 @@ function planned(
   image: MetadataImage,
   hosted: HostedPartition,
   request: ElectLeader,
+  shunned: Shunned,
 ): Outcome<ElectionAnswer> {
   const { partition } = hosted;
   const { leader, successor } = partition;
@@ -146,7 +148,7 @@ function planned(
   if (successor === wanted) return decided(noLoss);
   if (wanted === leader && successor !== undefined) {
     const reason = 'an operator wants the leader to stay';
-    const { records, events } = takeBackHandOver(image, hosted, successor, reason);
+    const { records, events } = takeBackHandOver(image, hosted, { successor, reason }, shunned);
     return decided(noLoss, records, events);
   }
   const { record: asked, event } = askHandOver(hosted, wanted, 'asked for by an operator');

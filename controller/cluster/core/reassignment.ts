@@ -20,7 +20,7 @@ import { findPartition } from './lookup.ts';
 import { changed, stepped, subjectOf, union, withIsr, without } from './partition-step.ts';
 import { continuedByRack } from './placement.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
-import { type Shunned, successorFor } from './successor.ts';
+import { noneShunned, type Shunned, successorFor } from './successor.ts';
 import { roomFault } from './topic-checks.ts';
 
 export interface Reassignment {
@@ -32,17 +32,17 @@ export interface Reassignment {
   readonly expectedReplicas?: readonly NodeId[];
 }
 
-/** What the steps that follow at once go by. */
+/** What the steps go by. Any of them may ask for a new leader, whichever decision it follows on. */
 interface StepTerms {
+  readonly shunned: Shunned;
   readonly rules?: ClusterRules;
-  readonly shunned?: Shunned | undefined;
 }
 
 /** Begins or cancels a reassignment of one partition. */
 export function decideReassignment(
   image: MetadataImage,
   request: Reassignment,
-  terms: StepTerms = {},
+  terms: StepTerms = { shunned: noneShunned },
 ): Outcome<undefined> {
   const hosted = findPartition(image, request.topic, request.partition);
   if ('code' in hosted) return hosted;
@@ -65,7 +65,7 @@ export function beginReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   target: readonly NodeId[],
-  { rules, shunned }: StepTerms = {},
+  terms: StepTerms,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const adding = without(target, standing(partition));
@@ -80,7 +80,7 @@ export function beginReassignment(
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
   const event = eventOf(hosted, state, 'reassignment-started', 'asked for');
-  const steps = reassignmentSteps(image, { topic, partition: state }, rules, shunned);
+  const steps = reassignmentSteps(image, { topic, partition: state }, terms);
   return [
     [changed(topic.topicId, state), ...steps.records],
     [event, ...steps.events],
@@ -94,14 +94,13 @@ export function beginReassignment(
 export function reassignmentSteps(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   { topic, partition }: HostedPartition,
-  rules: ClusterRules = everyClusterRule,
-  shunned?: Shunned,
+  terms: StepTerms,
 ): { readonly records: MetadataRecord[]; readonly events: EventDraft[] } {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   let state = partition;
   for (;;) {
-    const next = nextStep(image, { topic, partition: state }, rules, shunned);
+    const next = nextStep(image, { topic, partition: state }, terms);
     if (next === undefined) return { records, events };
     events.push(
       eventOf({ topic, partition: state }, next, 'reassignment-advanced', phaseOf(state, next)),
@@ -114,8 +113,7 @@ export function reassignmentSteps(
 function nextStep(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   hosted: HostedPartition,
-  rules: ClusterRules,
-  shunned: Shunned | undefined,
+  { shunned, rules = everyClusterRule }: StepTerms,
 ): PartitionState | undefined {
   const { topic, partition: state } = hosted;
   const { adding, removing, isr, leader, successor } = state;
@@ -127,7 +125,7 @@ function nextStep(
   }
   if (removing.length === 0) return undefined;
   if (rules.handsOverFirst && removing.includes(leader)) {
-    const wanted = successorFor(image, state, undefined, shunned);
+    const wanted = successorFor(image, state, shunned);
     const isAsked = successor !== undefined && !removing.includes(successor);
     return isAsked || wanted === undefined
       ? undefined
@@ -171,7 +169,7 @@ export function takeBackReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   reason: string,
-  { rules, shunned }: StepTerms = {},
+  terms: StepTerms,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const { adding, formerReplicas: former } = partition;
@@ -189,7 +187,7 @@ export function takeBackReassignment(
     removing: [...surplus, ...adding],
   });
   const event = eventOf(hosted, state, 'reassignment-cancelled', reason);
-  const steps = reassignmentSteps(image, { topic, partition: state }, rules, shunned);
+  const steps = reassignmentSteps(image, { topic, partition: state }, terms);
   return [
     [changed(topic.topicId, state), ...steps.records],
     [event, ...steps.events],

@@ -21,7 +21,7 @@ import {
   type RoundVerdict,
 } from './election-round.ts';
 import { recoveryTerms } from './recovery-round.ts';
-import { awaitsHolder, hasHeir, preference, type Shunned } from './successor.ts';
+import { awaitsHolder, hasHeir, noneShunned, preference, type Shunned } from './successor.ts';
 
 /** All rounds are judged this often. */
 const judgeEveryMs = 1_000;
@@ -91,7 +91,7 @@ export interface PromiseAnswer {
 export function createRounds(
   graceMs: number,
   rules: RoundRules = everyRoundRule,
-  shunned: Shunned = { missed: new Set(), full: new Set() },
+  shunned: Shunned = noneShunned,
 ): RoundsState {
   return {
     graceMs,

@@ -11,6 +11,8 @@ export interface Shunned {
   readonly missed: ReadonlySet<NodeId>;
 }
 
+export const noneShunned: Shunned = { full: new Set(), missed: new Set() };
+
 const tiers = { fit: 0, full: 1, last: 2 } as const;
 
 /**
@@ -21,8 +23,8 @@ const tiers = { fit: 0, full: 1, last: 2 } as const;
 export function successorFor(
   image: Pick<MetadataImage, 'brokers' | 'hosting'>,
   state: PartitionState,
+  shunned: Shunned,
   extraLeaders?: ReadonlyMap<NodeId, number>,
-  shunned?: Shunned,
 ): NodeId | undefined {
   let best: { readonly node: NodeId; readonly tier: number; readonly leaders: number } | undefined;
   for (const [rank, node] of state.replicas.entries()) {
@@ -118,10 +120,10 @@ export function hasHeir(
 function tierOf(
   image: Pick<MetadataImage, 'brokers'>,
   { removing }: PartitionState,
-  shunned: Shunned | undefined,
+  shunned: Shunned,
   node: NodeId,
 ): (typeof tiers)[keyof typeof tiers] {
-  if (shunned?.missed.has(node) || removing.includes(node) || !isStaying(image, node))
+  if (shunned.missed.has(node) || removing.includes(node) || !isStaying(image, node))
     return tiers.last;
-  return shunned?.full.has(node) ? tiers.full : tiers.fit;
+  return shunned.full.has(node) ? tiers.full : tiers.fit;
 }

@@ -14,6 +14,7 @@ import { decided, type EventDraft, type Outcome, refused } from './decision.ts';
 import { findAlterableTopic } from './lookup.ts';
 import { changed, stepped, withIsr } from './partition-step.ts';
 import { reassignmentSteps } from './reassignment.ts';
+import { noneShunned, type Shunned } from './successor.ts';
 import { configFault } from './topic-checks.ts';
 
 export interface AlterTopic {
@@ -24,7 +25,11 @@ export interface AlterTopic {
 }
 
 /** Decides a change of settings. Nothing is committed if nothing would change. */
-export function decideAlterTopic(image: MetadataImage, request: AlterTopic): Outcome<undefined> {
+export function decideAlterTopic(
+  image: MetadataImage,
+  request: AlterTopic,
+  shunned: Shunned = noneShunned,
+): Outcome<undefined> {
   const topic = findAlterableTopic(image, request.name);
   if ('code' in topic) return topic;
   for (const name of request.reset) {
@@ -60,7 +65,7 @@ export function decideAlterTopic(image: MetadataImage, request: AlterTopic): Out
   const altered = { ...topic, settings };
   for (const partition of minimumSteps(topic, altered)) {
     // A move may have waited for the earlier minimum, and no proposal need come that takes it further.
-    const steps = reassignmentSteps(image, { topic: altered, partition });
+    const steps = reassignmentSteps(image, { topic: altered, partition }, { shunned });
     records.push(changed(topicId, partition), ...steps.records);
     events.push(...steps.events);
   }

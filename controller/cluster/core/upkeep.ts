@@ -113,7 +113,7 @@ export function decideUpkeep(
     () => decideElections(upkeep.rounds, image, dueRounds(upkeep.rounds, nowMs), nowMs),
     () => decideMoveTimeouts(upkeep.moves, image, nowMs),
     () => decideDrains(upkeep.moves, image, nowMs),
-    () => decideRemovals(image, upkeep.options.reassignmentsMax, upkeep.moves.full),
+    () => decideRemovals(image, upkeep.options.reassignmentsMax, upkeep.moves),
     () => {
       upkeep.waitsOn = image;
       upkeep.waitsUntilMs = pauseEndsMs(upkeep.moves, nowMs);
@@ -150,7 +150,7 @@ function maybeBalance(
   nowMs: number,
 ): Decided<undefined> {
   if (nowMs < upkeep.balancedMs + upkeep.options.balanceMs) return decided(undefined);
-  const growth = decideInternalReplicas(image, upkeep.moves.full);
+  const growth = decideInternalReplicas(image, upkeep.moves);
   // The rest is judged on the image that this leaves.
   if (growth.records.length > 0) return growth;
   const balance = decideBalance(upkeep.moves, image, nowMs);

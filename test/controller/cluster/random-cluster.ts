@@ -121,7 +121,7 @@ export function decideDraw(
       return decideReassignment(
         image,
         { topic: name, partition: number, replicas: draw.nodes.map(nodeId) },
-        { rules },
+        { shunned: world.upkeep.moves, rules },
       );
     case 8: {
       const intent = (['serve', 'drain', 'remove', 'serve'] as const)[b % 4] ?? 'serve';
