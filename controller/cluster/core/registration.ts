@@ -205,7 +205,7 @@ function duplicateFault(
   const storage = judgeStorage(before, request);
   const isElsewhere = before.peerHost !== request.peerHost || before.peerPort !== request.peerPort;
   if (storage === 'known' && !(isElsewhere && presence === 'heard'))
-    return lateFault(before, request, presence);
+    return lateFault(before, request);
   const address = hostPort(before);
   // Either may be the original: nobody is told to empty this one.
   const why =
@@ -227,9 +227,8 @@ function duplicateFault(
 function lateFault(
   { nodeId, brokerEpoch }: BrokerImage,
   { lastBrokerEpoch }: Registration,
-  presence: Presence,
 ): Refused | undefined {
-  if (presence !== 'heard' || (lastBrokerEpoch ?? 0) >= brokerEpoch) return undefined;
+  if ((lastBrokerEpoch ?? 0) >= brokerEpoch) return undefined;
   return refused(
     'DUPLICATE_BROKER',
     `node id ${nodeId} belongs to a process that has just registered: if that has died, this one is taken once its session is over`,

@@ -107,13 +107,13 @@ export function expiredSessions(
 ): ExpiredSession[] {
   const expired: ExpiredSession[] = [];
   for (const broker of image.brokers.values()) {
-    if (broker.state === 'fenced') continue;
     const { nodeId, brokerEpoch } = broker;
     let contact = sessions.contacts.get(nodeId);
     if (contact === undefined || contact.brokerEpoch < brokerEpoch) {
-      // Not heard of by this controller: its session begins with the first look.
+      // Not heard of by this controller: its session begins with the first look. One that is fenced may be starting.
       contact = begin(sessions, nodeId, brokerEpoch);
     }
+    if (broker.state === 'fenced') continue;
     const reason = endOf(sessions, contact);
     const silentMs = sessions.listenedMs - contact.heardMs;
     if (reason !== undefined) expired.push({ broker, reason, silentMs });

@@ -4,7 +4,7 @@ import {
   decideRegistration,
   type Registration,
 } from '../../../controller/cluster/core/registration.ts';
-import type { Presence } from '../../../controller/cluster/core/sessions.ts';
+import { listen, type Presence, presenceOf } from '../../../controller/cluster/core/sessions.ts';
 import { storageId } from '../../../proto/model/ids.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import { DecisionWorld, refusal } from './decision-world.ts';
@@ -46,8 +46,20 @@ describe('a registration', () => {
     world.commit(world.register(2, 3));
     expect(refusal(decideRegistration(world.image, late, 'heard')).code).toBe('DUPLICATE_BROKER');
     // So looks a start after a crash between the grant of an epoch and its write.
-    for (const presence of ['presumed', 'gone'] as const)
-      expect(decideRegistration(world.image, late, presence).kind).toBe('decided');
+    expect(decideRegistration(world.image, late, 'gone').kind).toBe('decided');
+  });
+
+  it('nor at a new controller that has not heard the next one yet, until the session of that is over', () => {
+    const world = new DecisionWorld();
+    const { sessions } = world.upkeep;
+    const late = world.registration(2, 2);
+    const decide = () =>
+      decideRegistration(world.image, late, presenceOf(sessions, world.broker(2)));
+    world.commit(world.register(2, 3));
+    world.settle();
+    expect(refusal(decide()).code).toBe('DUPLICATE_BROKER');
+    listen(sessions, 2 * sessions.sessionMs);
+    expect(decide().kind).toBe('decided');
   });
 
   it('is refused where two nodes of one id start at once, and not after the first has stopped', () => {
