@@ -93,6 +93,7 @@ export function decideRemovals(
 ): Decided<undefined> {
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
+  const { full } = shunned;
   const extra = new Map<NodeId, number>();
   // Two brokers that go may hold the same partition: one step of it at a time.
   const started = new Set<PartitionState>();
@@ -104,30 +105,38 @@ export function decideRemovals(
       events.push({ kind: 'broker-removed', subject: `broker ${nodeId}`, reason, evidence: {} });
       continue;
     }
-    // Without a leader nothing is copied, perhaps never again: such moves keep only each other waiting.
-    const room = { led: roomMax, leaderless: roomMax };
+    // Without a leader, or to a full disk, nothing is copied, perhaps never again: such moves keep only each other waiting.
+    const room = { copying: roomMax, leaderless: roomMax, full: roomMax };
     for (const hosted of partitionsOn(image, nodeId)) {
       const { partition } = hosted;
-      const kind = partition.leader === undefined ? 'leaderless' : 'led';
-      if (room[kind] <= 0) continue;
+      if (room[kindOf(partition, [], full)] <= 0) continue;
       const isGoing = partition.adding.length > 0 || partition.removing.includes(nodeId);
       // A move to this broker may never end, if it is dead. Without it the next one finds another place.
       const isTarget = partition.adding.includes(nodeId);
       if ((isGoing && !isTarget) || started.has(partition)) {
-        if (!waitsForFenced(image, hosted)) room[kind]--;
+        if (!waitsForFenced(image, hosted)) room[kindOf(partition, partition.adding, full)]--;
         continue;
       }
-      const move = isTarget
+      const target = isTarget ? [] : targetWithout(image, hosted, nodeId, { extra, full });
+      const added = without(target ?? [], stayingReplicas(partition));
+      const kind = kindOf(partition, added, full);
+      if (target === undefined || room[kind] <= 0) continue;
+      const [changes, told] = isTarget
         ? takeBackReassignment(image, hosted, 'its new replica is to go', { shunned })
-        : moveAway(image, hosted, nodeId, { extra, shunned });
-      if (move === undefined) continue;
+        : beginReassignment(image, hosted, target, { shunned });
+      for (const node of added) extra.set(node, (extra.get(node) ?? 0) + 1);
       started.add(partition);
-      records.push(...move[0]);
-      events.push(...move[1]);
+      records.push(...changes);
+      events.push(...told);
       room[kind]--;
     }
   }
   return decided(undefined, records, events);
+}
+
+function kindOf({ leader }: PartitionState, added: readonly NodeId[], full: Shunned['full']) {
+  if (leader === undefined) return 'leaderless';
+  return added.some((node) => full.has(node)) ? 'full' : 'copying';
 }
 
 /** Such a move copies nothing, perhaps never again, and must not keep the others waiting. */
@@ -143,27 +152,22 @@ function waitsForFenced(
 }
 
 /**
- * Begins to move one replica; undefined while no broker can take it. `extra`: given out before. Where there
+ * The replicas with this one moved; undefined while no broker can take it. Where there
  * are not as many brokers any more, a topic of the system's own does with fewer replicas; one that is drained
  * stays, and is waited for.
  */
-function moveAway(
+function targetWithout(
   image: MetadataImage,
-  hosted: HostedPartition,
+  { topic, partition }: HostedPartition,
   nodeId: NodeId,
-  { extra, shunned }: { readonly extra: Map<NodeId, number>; readonly shunned: Shunned },
-): ReturnType<typeof beginReassignment> | undefined {
-  const { topic, partition } = hosted;
+  load: Parameters<typeof replacementFor>[3],
+): readonly NodeId[] | undefined {
   const staying = stayingReplicas(partition);
-  const replacement = replacementFor(image, partition, nodeId, { extra, full: shunned.full });
-  if (replacement === undefined) {
-    const isPossible = staying.length > 1 && lastingBrokers(image).length < staying.length;
-    if (!topic.isInternal || !isPossible) return undefined;
-    return beginReassignment(image, hosted, without(staying, [nodeId]), { shunned });
-  }
-  extra.set(replacement, (extra.get(replacement) ?? 0) + 1);
-  const target = staying.map((node) => (node === nodeId ? replacement : node));
-  return beginReassignment(image, hosted, target, { shunned });
+  const replacement = replacementFor(image, partition, nodeId, load);
+  if (replacement !== undefined)
+    return staying.map((node) => (node === nodeId ? replacement : node));
+  const isPossible = staying.length > 1 && lastingBrokers(image).length < staying.length;
+  return topic.isInternal && isPossible ? without(staying, [nodeId]) : undefined;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** As many moves off a broker that is removed wait for a dead one as are made at a time. */
 import { expect, it } from 'vitest';
 import { decideIntent } from '../../../controller/cluster/core/intents.ts';
+import { noteDisk } from '../../../controller/cluster/core/moves-state.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { DecisionWorld } from './decision-world.ts';
 
@@ -54,4 +55,19 @@ it('those to a broker that died leave room for those to another one', () => {
   world.commit(decideIntent(world.image, nodeId(4), 'serve'));
   catchUp(world, names);
   expect(leftOn(world, 1)).toHaveLength(2);
+});
+
+it('those to a full broker leave room for those to another one, and are no more themselves', () => {
+  const world = new DecisionWorld([1, 2, 3], { reassignmentsMax: 2 });
+  for (const name of names) {
+    world.createTopic(`to-full-${name}`, { assignment: [[2, 1].map(nodeId)] });
+    world.createTopic(name, { assignment: [[3, 1].map(nodeId)] });
+  }
+  noteDisk(world.upkeep.moves, nodeId(3), true);
+  world.commit(decideIntent(world.image, nodeId(1), 'remove'));
+  catchUp(world, names);
+  expect(leftOn(world, 1)).toEqual([]);
+  expect(names.filter((name) => world.partition(`to-full-${name}`).adding.length > 0)).toHaveLength(
+    2,
+  );
 });
