@@ -5,9 +5,11 @@
  * own last contact and need not wait a whole session.
  *
  * Time here is the time in which this process was able to listen: its own stalls are nobody's silence.
- * A session that silence ends does so no earlier than the broker's lease, which runs from the sending (rule
- * 6.7). One that ends with its connection may be ahead of it: until then a leader that its clients still
- * reach acknowledges at `none` and `leader`, which no failover promises to keep.
+ * A session that silence ends does so no earlier than a lease that this controller has granted, which runs from
+ * the sending (rule 6.7). It may be ahead of one from the controller before, where the broker reached only that, and
+ * so may a session that ends with its connection: until the lease ends a leader that its clients still reach
+ * acknowledges at `none` and `leader`, which no failover promises to keep. To wait that out would add a session to
+ * the election wherever a node is lost that was both the active controller and a leader.
  */
 import type { BrokerImage, MetadataImage } from '../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
