@@ -73,7 +73,7 @@ export class FollowerFeed implements SlotFeed {
   /** The replica's answer to an opening. After `start`, batches follow. */
   answerOpen(replica: Replica, answer: AnswerOpen): void {
     const slot = this.#byReplica.get(replica);
-    if (slot === undefined || slot.stream !== answer.stream) return;
+    if (slot?.stream !== answer.stream || slot.brokerEpoch !== answer.brokerEpoch) return;
     this.#answers.push(encodeOpenAnswer(slot.number, answer));
     if (answer.answer.kind === 'start') {
       const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;

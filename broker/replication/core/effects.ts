@@ -107,6 +107,8 @@ export interface Receipt {
 export interface AnswerOpen {
   readonly kind: 'answer-open';
   readonly follower: NodeId;
+  /** The incarnation that asked: each counts its streams from one. */
+  readonly brokerEpoch: BrokerEpoch;
   readonly stream: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly answer: OpenAnswer;

@@ -25,7 +25,7 @@ export function onFollowerOpened(
   const code = refusal(state, opened);
   if (code !== undefined || role.kind !== 'leader') {
     const answer = { kind: 'refused', code: code ?? 'NOT_LEADER' } as const;
-    effects.push({ kind: 'answer-open', follower, stream, leaderEpoch, answer });
+    effects.push({ kind: 'answer-open', follower, brokerEpoch, stream, leaderEpoch, answer });
     return;
   }
   const before = role.followers.get(follower);
@@ -50,7 +50,7 @@ export function onFollowerOpened(
     chase: undefined,
   });
   role.unheard = role.unheard.filter((node) => node !== follower);
-  effects.push({ kind: 'answer-open', follower, stream, leaderEpoch, answer });
+  effects.push({ kind: 'answer-open', follower, brokerEpoch, stream, leaderEpoch, answer });
 }
 
 /** Undefined unless the same incarnation comes again after a break, with all that it had and short of this log. */
@@ -133,10 +133,11 @@ export function forgetFormer(
   const stayed = hasMissed ? isr : replicas.map(({ nodeId }) => nodeId);
   if (hasMissed || before.replicas.some(({ nodeId }) => !stayed.includes(nodeId)))
     leader.droppedUntil = partitionEpoch;
-  for (const [follower, { stream }] of leader.followers) {
+  const leaderEpoch = leader.epoch;
+  for (const [follower, { brokerEpoch, stream }] of leader.followers) {
     if (stayed.includes(follower)) continue;
     leader.followers.delete(follower);
-    effects.push({ kind: 'answer-open', follower, stream, leaderEpoch: leader.epoch, answer });
+    effects.push({ kind: 'answer-open', follower, brokerEpoch, stream, leaderEpoch, answer });
   }
 }
 

@@ -63,7 +63,8 @@ export async function dialledLeader(limits: Partial<LogLimits> = {}) {
       };
       return { payloads: () => waiting.flatMap(({ payload }) => payload), goOn };
     };
-    return { frames, say, open, stall, handlers, lose: () => handlers.onClose('silent') };
+    const answers = () => frames.flatMap(({ opened }) => opened.map((one) => one.answer?.kind));
+    return { frames, answers, say, open, stall, handlers, lose: () => handlers.onClose('silent') };
   };
   return { ...leader, dial };
 }

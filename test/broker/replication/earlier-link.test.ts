@@ -21,7 +21,7 @@ async function twoLinks() {
     return role.kind === 'leader' ? role.followers.get(nodeId(follower))?.storedEnd : undefined;
   };
   const earlier = await opened(13);
-  return { earlier, present: await opened(23), storedBy3 };
+  return { world, dial, earlier, present: await opened(23), storedBy3 };
 }
 
 const ends = { logEnd: offset(1), storedEnd: offset(1) };
@@ -40,4 +40,12 @@ it('what the old link still brings is not stored by the follower that has come b
   const { earlier, storedBy3 } = await twoLinks();
   earlier.say(report);
   expect(storedBy3()).toBeUndefined();
+});
+
+it('the refusal of a late opening on an old link ends no stream of the follower that has come back', async () => {
+  const { world, dial, present } = await twoLinks();
+  const late = dial(follower);
+  late.open({ incarnation: 13, stream: 1, logEnd: 0, epoch: 0 });
+  await world.settle();
+  expect([late.answers(), present.answers()]).toEqual([['refused'], ['start']]);
 });

@@ -21,8 +21,7 @@ async function openedInRound(epoch: number) {
   const link = dial(3);
   link.open({ incarnation: 3, stream: 2, logEnd: 1, epoch });
   await world.settle();
-  const answers = () => link.frames.flatMap(({ opened }) => opened.map((one) => one.answer?.kind));
-  return { world, driver, link, tell, answers };
+  return { world, driver, dial, link, tell, answers: link.answers };
 }
 
 it('its stream starts as soon as the leader has heard too', async () => {
@@ -70,4 +69,12 @@ it('an opening whose link was lost meanwhile makes no follower', async () => {
   link.lose();
   await tell(1);
   expect(driver.state.role).toMatchObject({ kind: 'leader', followers: new Map() });
+});
+
+it('a follower that has come back meanwhile with another log is not told that the earlier one agrees', async () => {
+  const { dial, tell } = await openedInRound(2);
+  const present = dial(3);
+  present.open({ incarnation: 13, stream: 2, logEnd: 5, epoch: 2 });
+  await tell(1);
+  expect(present.answers()).toEqual(['diverging']);
 });

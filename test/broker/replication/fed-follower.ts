@@ -79,7 +79,7 @@ export function fed(
       kind: 'answer-open',
       follower,
       stream: 1,
-      leaderEpoch: leaderEpoch(1),
+      ...epoch,
       answer: start as never,
     });
   }
