@@ -163,8 +163,13 @@ class LinkTransport implements QuorumTransport {
   #accepted(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
     const id = voterId(peer.nodeId, peer.storageId);
     this.#incoming.set(id, stream);
+    const { onFrame } = this.#reading(() => stream, id);
     return {
-      ...this.#reading(() => stream, id),
+      onFrame: (header, payload) => {
+        // The stream that came last may be that of a dead process, whose bytes were late.
+        this.#incoming.set(id, stream);
+        onFrame(header, payload);
+      },
       onClose: () => {
         if (this.#incoming.get(id) === stream) this.#incoming.delete(id);
       },

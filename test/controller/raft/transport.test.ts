@@ -1,10 +1,11 @@
 /** Voters that do not take what the quorum sends them. */
 import { expect, it } from 'vitest';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
+import { encodeMessage } from '../../../controller/raft/message-codec.ts';
 import { createLinkTransport } from '../../../controller/raft/transport.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
-import { acceptAll } from '../../proto/link/link-world.ts';
+import { acceptAll, recorder } from '../../proto/link/link-world.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { voterAt } from './linked-member.ts';
 
@@ -59,6 +60,34 @@ it('what a voter without credit misses is dropped, and the core is told once it 
   expect([accepted[0]?.seen.frames.length, lost]).toEqual([4, [to]]);
   transport.send(chunk);
   await world.until(() => accepted[0]?.seen.frames.length === 5);
+  transport.close();
+  await world.close();
+});
+
+it('a leader that is not reached is answered where it spoke, though a stream of its dead process came and went', async () => {
+  const world = createMemoryWorld();
+  const [node, leader] = [await world.node(1), await world.node(2)];
+  const [from, to] = [voterAt(leader).id, voterAt(node).id];
+  const transport = createLinkTransport({
+    endpoint: node.endpoint,
+    clock: world.time.clock,
+    self: to,
+  });
+  transport.start({
+    onMessage: ({ term, body }) => transport.send({ from: to, to: from, term, body }),
+    onPeerLost() {},
+    onPeerGone() {},
+  });
+  const seen = recorder();
+  const present = leader.endpoint.open(node.address, 'raft', seen);
+  await world.settle();
+  leader.endpoint.open(node.address, 'raft', recorder()).close();
+  await world.settle();
+
+  const { header } = encodeMessage({ from, to, term: term(1), body: { kind: 'timeout-now' } });
+  present.send(header);
+  await world.settle();
+  expect(seen.frames).toHaveLength(1);
   transport.close();
   await world.close();
 });
