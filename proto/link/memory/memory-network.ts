@@ -115,10 +115,13 @@ export class MemoryNetwork {
     for (const end of this.#endsOf(node)) end.fallSilent();
   }
 
-  /** The machine is there again: connections that peers still believe in are closed. */
+  /**
+   * The machine is there again: connections that peers still believe in are closed. What a killed
+   * process had written is still under way, and may arrive after what the next one says.
+   */
   bringBack(node: NodeId): void {
     this.#vanished.delete(node);
-    for (const end of this.#endsOf(node)) if (end.isClosed) end.die(0);
+    for (const end of this.#endsOf(node)) if (end.isClosed) end.hangUp('closed');
     this.#pump();
   }
 

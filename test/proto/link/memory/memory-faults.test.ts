@@ -119,6 +119,25 @@ describe('faults of the simulated network', () => {
     await world.until(() => again.opened.length === 1);
   });
 
+  test('what a killed process had written may arrive after what its successor says', async () => {
+    const { b, stream, far } = await connected(world);
+    world.network.setDelay(one, two, { latencyMs: 500, jitterMs: 0 });
+    for (let count = 0; count < 20; count++) {
+      stream.send(Buffer.from('late'));
+      await world.time.advance(1);
+    }
+    world.network.kill(one);
+    world.clocks.get(1)?.stop();
+    world.network.setDelay(one, two, { latencyMs: 1, jitterMs: 0 });
+    world.network.bringBack(one);
+    const again = recorder();
+    (await world.node(1)).endpoint.open(b.address, 'raft', again);
+    await world.until(() => again.opened.length === 1);
+    expect(far.seen.frames).toEqual([]);
+    await world.until(() => far.seen.closed.length === 1);
+    expect(far.seen.frames).not.toEqual([]);
+  });
+
   test('a vanished machine is silent, then unreachable, and there again when brought back', async () => {
     const { a, b, seen } = await connected(world);
     world.network.vanish(two);
