@@ -52,7 +52,8 @@ export class PartitionHolder {
   /** The same by the name of the topic: the last, where it was deleted and made again. */
   readonly #named = new Map<string, OwnedPartition>();
   readonly #releasing = new Set<string>();
-  readonly #taking = new Map<string, number>();
+  /** The very entry that is being opened: one that is taken back and given again bears the same generation. */
+  readonly #taking = new Map<string, Given>();
   /** What this member is to hold, as it was told last. */
   #assigned = new Map<string, Given>();
   /** Counts losses: what was begun before one is void. */
@@ -174,10 +175,10 @@ export class PartitionHolder {
   }
 
   #reconcile(): void {
-    for (const [key, given] of this.#taking)
+    for (const [key, { given }] of this.#taking)
       if (this.#assigned.get(key)?.given !== given) this.#taking.delete(key);
-    const held = new Map<string, number>(this.#taking);
-    for (const [key, { given }] of this.#owned) held.set(key, given);
+    const held = new Map<string, number>();
+    for (const [key, { given }] of [...this.#taking, ...this.#owned]) held.set(key, given);
     const assigned = new Map(Array.from(this.#assigned, ([key, { given }]) => [key, given]));
     const { release, take } = assignmentChange(held, assigned);
     const leaving = release.flatMap((key) => {
@@ -240,10 +241,9 @@ export class PartitionHolder {
 
   async #take(coming: readonly Given[]): Promise<void> {
     const life = this.#life;
-    for (const { topicId, partition, given } of coming)
-      this.#taking.set(partitionKeyOf(topicId, partition), given);
-    const isWanted = ({ topicId, partition, given }: Given): boolean =>
-      life === this.#life && this.#taking.get(partitionKeyOf(topicId, partition)) === given;
+    for (const one of coming) this.#taking.set(partitionKeyOf(one.topicId, one.partition), one);
+    const isWanted = (one: Given): boolean =>
+      this.#taking.get(partitionKeyOf(one.topicId, one.partition)) === one;
     try {
       const { taken, failure } = await openPartitions(this.#options, coming, isWanted);
       for (const owned of taken) {

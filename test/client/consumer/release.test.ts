@@ -103,3 +103,19 @@ it('a partition that is taken away while its beginning is looked for is neither 
   await cluster.time.advance(2_000);
   expect({ events, commits: cluster.commits }).toEqual({ events: [], commits: [] });
 });
+
+it('a partition that is given back while its beginning is looked for is taken once', async () => {
+  cluster = new FakeCluster();
+  const topic = cluster.createTopic('orders');
+  cluster.elect(topic, 0, undefined);
+  const hw = await cluster.connect();
+  const events: string[] = [];
+  hw.consumer({ group: 'billing', topics: ['orders'], onEvent: ({ kind }) => events.push(kind) });
+  await cluster.time.advance(100);
+  cluster.leave(0);
+  cluster.leave(1);
+  await cluster.time.advance(100);
+  cluster.elect(topic, 0, 1);
+  await cluster.time.advance(2_000);
+  expect({ events, commits: cluster.commits }).toEqual({ events: ['assigned'], commits: [0] });
+});
