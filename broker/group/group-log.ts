@@ -4,6 +4,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import { nextBatch } from '../../proto/wire/batch-scan.ts';
 import { openBatch } from '../../proto/wire/open-batch.ts';
@@ -35,7 +36,8 @@ export interface GroupLog {
 export type LogRefusal = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
 
 const appendMsMax = 10_000;
-const readBytes = 1024 * 1024;
+/** Of one turn: some thousand commits, and a node may begin to lead all logs of groups at once. */
+const readBytes = 256 * 1024;
 /** Room that is asked for: writers stop at the brink of a full disk, where a few bytes would still fit. */
 const changeBytes = 64 * 1024;
 
@@ -96,6 +98,8 @@ export function replicaGroupLog(
         if (buffers.length === 0) break;
         for (const buffer of buffers) readRecords(buffer, onRecord);
         at = endOffsetOf(buffers);
+        // What a follower has in memory is there at once, and may take longer to read than the node's lease lasts.
+        if (at < end) await afterTurn(clock);
       }
       if (!isLed()) throw new HighwaterError('NOT_COORDINATOR', 'the leadership ended meanwhile');
     },

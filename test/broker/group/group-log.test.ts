@@ -141,3 +141,19 @@ it('commits at the tail of the log keep little more memory than their bytes', as
   expect(batches).toHaveLength(20);
   expect(memoryOf(batches)).toBeLessThanOrEqual(2 * lengthOf(batches));
 });
+
+it('a long log that is in memory is read over several turns: the node has a lease to keep', async () => {
+  const { world, driver, coordinate } = await replica();
+  const shard = await coordinate(1, [1]);
+  const commit = commitOf('', 0, 7);
+  const offsets = commit.offsets.map((one) => ({ ...one, note: 'x'.repeat(200_000) }));
+  for (const _ of 'ab') await world.run(shard.commit('g', { ...commit, offsets }));
+  expect(driver.log.isInMemory(offset(0))).toBe(true);
+  const order: string[] = [];
+  const loaded = replicaGroupLog(driver, leaderEpoch(1), world.clock).load(() => {
+    order.push('record');
+    world.clock.soon(() => order.push('other work'));
+  });
+  await world.run(loaded);
+  expect(order.slice(0, 3)).toEqual(['record', 'other work', 'record']);
+});
