@@ -69,7 +69,7 @@ export class ClientStream<Request, Response>
     if (this.#isOver()) return true;
     const parts = this.#method.request.encode(message);
     try {
-      return this.#outgoing.send(parts, measured(parts), sent);
+      return this.#outgoing.send(parts, measured(parts, 'maybe-written'), sent);
     } catch (error) {
       this.cancel(HighwaterError.from(error));
       return true;

@@ -135,8 +135,8 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
           Buffer.alloc(limits.rpcMessageBytesMax + 1),
         );
         const error = await bed.settled(client.closed);
-        expect(error).toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
-        if (who === 'server') expect(error).toMatchObject({ outcome: 'maybe-written' });
+        // It is said of the whole stream, whose earlier messages may have been applied.
+        expect(error).toMatchObject({ code: 'MESSAGE_TOO_LARGE', outcome: 'maybe-written' });
         expect(await bed.settled(probe.closed)).toBeDefined();
       },
     );
