@@ -10,9 +10,9 @@ import { AsyncResource } from 'node:async_hooks';
 import { Queue } from '../../proto/model/queue.ts';
 import { ViewWatch } from '../../proto/model/view-watch.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
+import type { Turns } from '../reader/turns.ts';
 import { laneOfKey } from './core/key-lane.ts';
 import type { Delivery } from './record-source.ts';
-import type { Turns } from './turns.ts';
 import { bytesOf, keepOwnBytes, keepTogether, viewsOf } from './waiting-record.ts';
 
 type Waiting = Delivery<ReadRecord>;

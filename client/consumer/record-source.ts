@@ -12,10 +12,10 @@ import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { PartitionReads } from '../reader/partition-reads.ts';
 import type { ReadChunk } from '../reader/read-chunk.ts';
 import { nextRecord, ReadBatch, type ReadRecord } from '../reader/read-record.ts';
+import { Turns } from '../reader/turns.ts';
 import type { OffsetTracker } from './core/offset-tracker.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import type { PartitionHolder } from './partition-holder.ts';
-import { Turns } from './turns.ts';
 
 /** One record or batch that was handed out: to be finished or abandoned. */
 export interface Delivery<Item> {

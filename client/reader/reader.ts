@@ -29,6 +29,7 @@ import { type ReaderOptions, readerSettings } from './reader-options.ts';
 import { RecordIterator } from './record-iterator.ts';
 import { leaderless } from './replica-candidates.ts';
 import { numbersOf, type ReadStart, resolveStart, type StartPlace } from './start-offsets.ts';
+import { Turns } from './turns.ts';
 
 /**
  * Nothing is read for so long while it is not known where every partition begins: in a healthy cluster what
@@ -43,6 +44,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   readonly #readFrom: ReadFrom;
   readonly #session: Session;
   readonly #reads: PartitionReads;
+  readonly #turns: Turns;
   readonly #stop = new AbortController();
   readonly #onClosed: () => void;
   #starting: Promise<void> | undefined;
@@ -64,6 +66,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#readFrom = readFrom;
     this.#onClosed = onClosed;
     this.#session = options.session ?? parts.session;
+    this.#turns = new Turns(parts.machine.clock);
     this.#reads = new PartitionReads({
       parts,
       session: this.#session,
@@ -104,7 +107,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   [Symbol.asyncIterator](): AsyncIterator<ReadRecord> {
     const batches = this.batches()[Symbol.asyncIterator]();
-    return new RecordIterator(batches, () => this.#stop.signal.aborted);
+    return new RecordIterator(batches, this.#turns, () => this.#stop.signal.aborted);
   }
 
   /** The same records, a batch at a time. Leaving the loop closes the reader. */
@@ -145,6 +148,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#options.signal?.removeEventListener('abort', this.#onAbort);
     this.#stopWatching();
     this.#reads.close();
+    this.#turns.close();
     this.#catchUp.fail(new HighwaterError('CLOSED', 'the reader is closed'));
     // One that is given up from the start is closed before the client has listed it.
     await Promise.resolve();
@@ -258,6 +262,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { cursor, place, headers } = chunk;
     if (headers.length > 0) this.#behind.add(cursor);
     for (const header of headers) {
+      for (let turn = this.#turns.owed(); turn !== undefined; turn = this.#turns.owed()) await turn;
       if (this.#stop.signal.aborted) return;
       const batch = new ReadBatch(place, chunk.bytes, header);
       if (batch.isControl || header.lastOffset < place.from) continue;

@@ -4,24 +4,28 @@
  */
 import type { RecordCursor } from '../../proto/wire/record-cursor.ts';
 import { nextRecord, type ReadBatch, type ReadRecord } from './read-record.ts';
+import type { Turns } from './turns.ts';
 
 export class RecordIterator implements AsyncIterator<ReadRecord> {
   readonly #batches: AsyncIterator<ReadBatch>;
+  readonly #turns: Turns;
   readonly #isOver: () => boolean;
   #batch: ReadBatch | undefined;
   #cursor: RecordCursor | undefined;
   /** The question for the next batch that is under way: who asks meanwhile comes after it. */
   #asked: Promise<unknown> | undefined;
 
-  constructor(batches: AsyncIterator<ReadBatch>, isOver: () => boolean) {
+  constructor(batches: AsyncIterator<ReadBatch>, turns: Turns, isOver: () => boolean) {
     this.#batches = batches;
+    this.#turns = turns;
     this.#isOver = isOver;
   }
 
   next(): Promise<IteratorResult<ReadRecord>> {
-    if (this.#asked !== undefined) {
+    const before = this.#asked ?? this.#turns.owed();
+    if (before !== undefined) {
       const again = (): Promise<IteratorResult<ReadRecord>> => this.next();
-      return this.#asked.then(again, again);
+      return before.then(again, again);
     }
     const record = this.#inBatch();
     if (record !== undefined) return Promise.resolve({ value: record, done: false });

@@ -2,6 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import type { Consumer } from '../../../client/consumer/consumer.ts';
+import type { Reader } from '../../../client/reader/reader.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
 import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
@@ -134,4 +135,17 @@ it('a batch that comes when the session is over is handed out only once the memb
   await write(1);
   await cluster.time.advance(5_000);
   expect(events).toEqual(['assigned', 'lost', 'assigned', 'batch']);
+});
+
+it.each([
+  ['records of one batch', 1, (reader: Reader) => reader],
+  ['batches', 60, (reader: Reader) => reader.batches()],
+])('a member stays while a reader in its process computes over %s', async (_, batches, itemsOf) => {
+  const { consumer, events, compute, write } = await busyMember();
+  void consumer.run(() => undefined);
+  for (let at = 0; at < batches; at++) await write(60 / batches);
+  const reader = hw.reader({ topic: 'orders', follow: false });
+  await cluster.run(loopOver(itemsOf(reader), () => compute(50)));
+  await cluster.time.advance(5_000);
+  expect(events).toEqual(['assigned']);
 });

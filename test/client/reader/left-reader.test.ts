@@ -1,6 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
+import { openClient } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Clock } from '../../../proto/ports/clock.ts';
 import { batch } from '../../broker/log/batches.ts';
 import { collect } from '../../support/live-heap.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
@@ -175,4 +177,30 @@ it('a reader that has failed leaves the brokers, however long its loop takes', a
   await cluster.run(iterator.next());
   const error = await cluster.run(rejection(iterator.next()));
   expect(error.code).toBe('POSITION_LOST');
+});
+
+it('a reader that is closed leaves no timer that would keep its process', async () => {
+  await open(1);
+  const machine = cluster.clientMachine();
+  const world = machine.clock;
+  let fired = 0;
+  const clock: Clock = {
+    now: () => world.now(),
+    wall: () => world.wall(),
+    soon: (then) => world.soon(then),
+    after: (ms, then) =>
+      world.after(ms, () => {
+        fired++;
+        then();
+      }),
+  };
+  const hw = await cluster.run(openClient({ ...machine, clock }, { brokers: cluster.addresses }));
+  const reader = hw.reader({ topic: 'orders' });
+  const records = reader[Symbol.asyncIterator]();
+  await cluster.run(records.next());
+  await cluster.run(hw.close());
+  expect(await cluster.run(records.next())).toMatchObject({ done: true });
+  fired = 0;
+  await cluster.time.advance(1_000);
+  expect(fired).toBe(0);
 });
