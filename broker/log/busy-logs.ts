@@ -6,6 +6,7 @@
  */
 import type { Timer } from '../../proto/ports/clock.ts';
 import { FewAtOnce } from '../../proto/ports/few-at-once.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import { mayRest } from './core/rest-policy.ts';
 import { bytesAbove, type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogContext } from './log-context.ts';
@@ -76,6 +77,8 @@ export class BusyLogs {
     }
     await sideBySide(large, checkpointsAtOnce, checkpoint);
     for (let at = 0; at < others.length; at += recordsAtOnce) {
+      // Those that were only read need no commit, and would all be let go in one turn.
+      if (at > 0) await afterTurn(this.#context.clock);
       const some = others.slice(at, at + recordsAtOnce);
       // Flushed by their checkpoints they would end one by one, each with a commit of its own.
       const leaving = some.filter((life) => resting.has(life));

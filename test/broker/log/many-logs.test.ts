@@ -128,3 +128,13 @@ test('a flush of the journal that hangs ends the node', async () => {
   await world.settle(2 * restMs);
   expect(world.fatal).toMatchObject({ code: 'STORAGE_ERROR' });
 });
+
+test('logs that were only read come to rest over several turns, though no commit is waited for', async () => {
+  const world = await written(1);
+  await world.settle(restMs);
+  await world.run(Promise.all(keys.map(({ partition }) => world.log(partition).findTimestamp(0))));
+  const order: string[] = [];
+  world.clock.soon(() => order.push('other work'));
+  await world.run(world.directory.checkpoint().then(() => order.push('at rest')));
+  expect(order).toEqual(['other work', 'at rest']);
+});
