@@ -15,7 +15,9 @@
  * | 4 | CRC-32C of all before |
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { Clock } from '../../proto/ports/clock.ts';
 import type { KeyValueChange, KeyValueOpener, KeyValueStore } from '../../proto/ports/key-value.ts';
+import { afterTurn } from '../../proto/ports/once-per-turn.ts';
 import { crc32c } from '../../proto/wire/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { type IndexSnapshot, SparseIndex } from './core/sparse-index.ts';
@@ -27,6 +29,9 @@ export const indexTables = ['segment-index'] as const;
 
 const table = indexTables[0];
 const headBytes = 24;
+const entryBytes = 24;
+/** The store answers at once, and who looks at all segments of a large node must not cost it its lease. */
+const headsPerTurn = 256;
 
 /** What can be made anew keeps nobody from starting: a damaged store is replaced by an empty one. */
 export async function openIndex(keyValue: KeyValueOpener, path: string): Promise<KeyValueStore> {
@@ -46,10 +51,13 @@ export type IndexedSegment = Pick<Segment, 'baseOffset' | 'bytes'>;
 /** One per data directory; without a store every index is rebuilt when it is needed. */
 export class IndexStore {
   readonly #store: KeyValueStore;
+  readonly #clock: Clock;
   readonly #onFatal: (caught: unknown) => void;
+  #headsRead = 0;
 
-  constructor(store: KeyValueStore, onFatal: (caught: unknown) => void) {
+  constructor(store: KeyValueStore, clock: Clock, onFatal: (caught: unknown) => void) {
     this.#store = store;
+    this.#clock = clock;
     this.#onFatal = onFatal;
   }
 
@@ -62,9 +70,17 @@ export class IndexStore {
 
   /** The stored index, if it ends where the segment does. */
   load(log: LogKey, segment: IndexedSegment): SparseIndex | undefined {
-    const value = this.#store.get(table, encodeLogKeyAt(log, segment.baseOffset));
-    const snapshot = value === undefined ? undefined : decodeIndex(value);
-    return snapshot?.indexedTo === segment.bytes ? new SparseIndex(snapshot) : undefined;
+    const value = this.#fitting(log, segment);
+    return value === undefined ? undefined : new SparseIndex(decodeIndex(value));
+  }
+
+  /** By a stored index of all of the segment. Its entries stay where they are: they take 50 KB, and a millisecond. */
+  async largestTimestamp(log: LogKey, segment: IndexedSegment): Promise<number | undefined> {
+    if (++this.#headsRead % headsPerTurn === 0) await afterTurn(this.#clock);
+    const value = this.#fitting(log, segment);
+    if (value === undefined) return undefined;
+    const head = new SparseIndex(decodeIndex(value, 1));
+    return head.indexedFrom === 0 ? head.largestTimestamp : undefined;
   }
 
   /** Forgets the indexes of a log from a base offset on, or up to one. */
@@ -74,6 +90,13 @@ export class IndexStore {
       key: encodeLogKeyAt(log, from),
       removeTo: encodeLogKeyAt(log, to),
     });
+  }
+
+  #fitting(log: LogKey, { baseOffset, bytes }: IndexedSegment): Buffer | undefined {
+    const value = this.#store.get(table, encodeLogKeyAt(log, baseOffset));
+    return value !== undefined && isGood(value) && readInt64(value, 0) === bytes
+      ? value
+      : undefined;
   }
 
   #commit(change: KeyValueChange): Promise<void> {
@@ -95,10 +118,14 @@ function encodeIndex(snapshot: IndexSnapshot): Buffer {
   return bytes;
 }
 
-function decodeIndex(bytes: Buffer): IndexSnapshot | undefined {
+function isGood(bytes: Buffer): boolean {
   const end = bytes.length - 4;
-  if (end < headBytes || (end - headBytes) % 24 !== 0) return undefined;
-  if (crc32c(bytes.subarray(0, end)) !== bytes.readUInt32BE(end)) return undefined;
+  if (end < headBytes || (end - headBytes) % entryBytes !== 0) return false;
+  return crc32c(bytes.subarray(0, end)) === bytes.readUInt32BE(end);
+}
+
+function decodeIndex(bytes: Buffer, entriesMax = Infinity): IndexSnapshot {
+  const end = Math.min(bytes.length - 4, headBytes + entriesMax * entryBytes);
   const entries: number[] = [];
   for (let at = headBytes; at < end; at += 8) entries.push(readInt64(bytes, at) ?? 0);
   return {

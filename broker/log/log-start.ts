@@ -274,7 +274,7 @@ async function buildContext(
     buffers: new ReadBuffers(limits.readBuffersBytesMax),
     byteCounts: new FewAtOnce(byteCountsAtOnce),
     store: parts.store,
-    indexes: new IndexStore(options.index, onFatal),
+    indexes: new IndexStore(options.index, options.clock, onFatal),
     indexScans: new FewAtOnce(indexScansAtOnce),
     tails: new TailCache(limits.tailCacheBytes),
     space,

@@ -45,11 +45,10 @@ async function findWritten(
 ): Promise<TimestampPlace | undefined> {
   for (const segment of segments.all()) {
     if (segment.endOffset <= wanted.from || segment.bytes === 0) continue;
-    const index = await segments.indexOf(segment);
-    // Where it ends before the segment does, bad bytes have ended it: they may hide what is wanted.
-    const isWhole = index.indexedTo >= segment.bytes;
-    if (isWhole && index.largestTimestamp < wanted.timestamp) continue;
-    const entry = isWhole ? index.floorByTimestamp(wanted.timestamp) : undefined;
+    const largest = await segments.largestTimestampOf(segment);
+    if (largest !== undefined && largest < wanted.timestamp) continue;
+    const index = largest === undefined ? undefined : await segments.indexOf(segment);
+    const entry = index?.floorByTimestamp(wanted.timestamp);
     let found: TimestampPlace | undefined;
     const range = {
       from: entry?.position ?? 0,
@@ -83,8 +82,7 @@ export async function youngestOf(
   segments: SegmentSet,
   { segment, nowMs }: { readonly segment: Segment; readonly nowMs: number },
 ): Promise<number> {
-  const index = await segments.indexOf(segment).catch(unreadable);
-  const isWhole = index !== undefined && index.indexedTo >= segment.bytes;
-  if (isWhole && index.largestTimestamp >= 0) return index.largestTimestamp;
+  const largest = await segments.largestTimestampOf(segment).catch(unreadable);
+  if (largest !== undefined && largest >= 0) return largest;
   return (await fs.stat(segment.path))?.modifiedMs ?? nowMs;
 }

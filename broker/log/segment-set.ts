@@ -187,6 +187,15 @@ export class SegmentSet {
     return knownIndex(this.#place, segment);
   }
 
+  /** Undefined where the index ends before the segment does: bad bytes have ended it, and may hide any time. */
+  async largestTimestampOf(segment: Segment): Promise<number | undefined> {
+    const { indexes, key } = this.#place;
+    const kept = segment.index ? undefined : await indexes.largestTimestamp(key, segment);
+    if (kept !== undefined) return kept;
+    const index = await this.indexOf(segment);
+    return index.indexedTo >= segment.bytes ? index.largestTimestamp : undefined;
+  }
+
   /** Where to begin looking for the batch that holds an offset. */
   async entryFor(segment: Segment, at: number): Promise<IndexEntry> {
     if (at <= segment.baseOffset) return startOf(segment);

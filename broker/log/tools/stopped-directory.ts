@@ -63,7 +63,7 @@ export async function withStoppedDirectory<Result>(
   const files = new RedoneFiles(fs);
   const handles = new HandlePool(files, filesOpenMax);
   const store = new LogStore(meta, watch);
-  const indexes = new IndexStore(index, () => undefined);
+  const indexes = new IndexStore(index, options.clock, () => undefined);
   try {
     const redo =
       mark === undefined

@@ -147,3 +147,27 @@ test('an index that was read on a full disk is not written to it', async () => {
   await world.settle(restMs);
   expect(world.fatal).toBeUndefined();
 });
+
+test('a search by time passes over very many segments unread, and leaves turns to the lease', async () => {
+  const world = await rested();
+  world.log().configure({ ...world.config, segmentBytes: 100 });
+  await append(world, new Array<number>(300).fill(100));
+  await world.settle(restMs);
+  await world.run(readSecond(world));
+  const reads = world.disk.countOf('read');
+  const order: string[] = [];
+  const search = world.log().findTimestamp(2);
+  world.clock.soon(() => order.push('other work'));
+  expect(await world.run(search.finally(() => order.push('searched')))).toBeUndefined();
+  expect([order, world.disk.countOf('read')]).toEqual([['other work', 'searched'], reads]);
+});
+
+test('a kept index that begins in the middle of its segment hides no younger record before that', async () => {
+  const world = await rested(50);
+  await world.stop();
+  await world.run(world.stores.mount(world.clock).wipe('/data/index'));
+  await world.start();
+  await append(world, [100, 200_000]);
+  await world.settle(restMs);
+  expect(await world.run(world.log().findTimestamp(50))).toMatchObject({ baseOffset: 0 });
+});
