@@ -180,12 +180,14 @@ function isHandingOver(
   { moves, rounds }: HeartbeatTerms,
   node: NodeId,
 ): boolean {
-  return [...moves.inFlight.values()].some(({ leader: formerLeader, topicId, partition }) => {
+  return [...moves.inFlight.values()].some(({ leader, topicId, partition }) => {
     const state = partitionOf(image, topicId, partition);
     if (state?.successor === undefined || state.leader !== undefined) return false;
     if (roundOf(rounds, topicId, partition)?.isOverdue) return false;
     const isNeeded = !electsFromInSync({ ...state, isr: without(state.isr, [node]) });
-    const takesPart = node === formerLeader || node === state.successor || isNeeded;
+    // A snapshot that shows the move in its round does not tell who led: it may be any of those in sync.
+    const mayHaveLed = leader === undefined || leader === node;
+    const takesPart = mayHaveLed || node === state.successor || isNeeded;
     return takesPart && state.isr.includes(node) && electsFromInSync(state);
   });
 }

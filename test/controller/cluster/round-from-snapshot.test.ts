@@ -34,3 +34,15 @@ describe.each([
     expect(leaderAfter(world, 0)).toBe(3);
   });
 });
+
+it('one that knew the leader, and not its move, loses none where that stops', () => {
+  const [active, standby] = [fourBrokers(), fourBrokers()];
+  handOver(active, 2);
+  restore(standby, active);
+  standby.answer('orders', 3, 0, 9);
+  standby.heartbeat(1, { wantsShutdown: true });
+  expect(leaderAfter(standby, slowGraceMs)).toBeUndefined();
+  standby.answer('orders', 2, 0, 10);
+  expect(leaderAfter(standby, slowGraceMs)).toBe(2);
+  expect(standby.heartbeat(1, { wantsShutdown: true }).mayShutDown).toBe(true);
+});
