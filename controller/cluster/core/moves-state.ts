@@ -81,17 +81,15 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
       const move = moves.inFlight.get(key);
       if (move !== undefined) noteOutcome(moves, move, after, nowMs);
       const { partition, leader, successor } = after;
-      // An election may ask the same successor again in the change that ends a move, and a snapshot may show that.
-      const askedIn = after.leaderEpoch - (leader === undefined ? 1 : 0);
       if (successor === undefined) moves.inFlight.delete(key);
-      else if (successor !== move?.successor || askedIn !== move.askedIn) {
+      else if (move === undefined || !isUnderWay(move, after)) {
         const { topicId } = topic;
         moves.inFlight.set(key, {
           topicId,
           partition,
           leader,
           successor,
-          askedIn,
+          askedIn: askedInOf(after),
           sinceMs: nowMs,
           isOverdue: false,
         });
@@ -107,6 +105,15 @@ export function followMoves(moves: MovesState, delta: ImageDelta, nowMs: number)
     for (const [pair, { leader, successor }] of moves.undone)
       if (leader === nodeId || successor === nodeId) moves.undone.delete(pair);
   }
+}
+
+/** False also where it is another move to the same successor: an election may ask again in the change that ends one. */
+export function isUnderWay({ successor, askedIn }: Move, state: PartitionState): boolean {
+  return state.successor === successor && askedInOf(state) === askedIn;
+}
+
+function askedInOf({ leader, leaderEpoch }: PartitionState): number {
+  return leaderEpoch - (leader === undefined ? 1 : 0);
 }
 
 function noteOutcome(moves: MovesState, move: Move, after: PartitionState, nowMs: number): void {

@@ -16,7 +16,7 @@ import type { MetadataRecord, PartitionState } from '../../../proto/metadata/rec
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from './decision.ts';
 import { isKeptFromLead } from './gave-way.ts';
-import { type Move, type MovesState, pairOf, type Undone } from './moves-state.ts';
+import { isUnderWay, type Move, type MovesState, pairOf, type Undone } from './moves-state.ts';
 import { changed, stepped, subjectOf } from './partition-step.ts';
 import { reassignmentSteps } from './reassignment.ts';
 import { type Shunned, successorAtStop, successorFor } from './successor.ts';
@@ -37,13 +37,14 @@ export function decideMoveTimeouts(
     if (nowMs < sinceMs + moves.timeoutMs) continue;
     const topic = image.topics.get(topicId);
     const partition = topic?.partitions.get(number);
-    if (topic === undefined || partition?.successor === undefined) continue;
+    // An earlier decision of this change may have ended it and asked for the next, which has its own time.
+    if (topic === undefined || partition === undefined || !isUnderWay(move, partition)) continue;
     if (partition.leader === undefined) {
       // Its round may wait for dead brokers for ever, and drains and stops need the room.
       move.isOverdue = true;
       continue;
     }
-    const evidence = { successor: partition.successor, afterMs: nowMs - sinceMs };
+    const evidence = { successor: move.successor, afterMs: nowMs - sinceMs };
     const { state, event } = cancelHandOver({ topic, partition }, 'not done in time', evidence);
     records.push(changed(topicId, state));
     events.push(event);
