@@ -6,6 +6,7 @@
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { cutBridged } from './bridged.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
+import { slowCommits } from './delayed.ts';
 import { copyStorage, type MachineStorage } from './machine-storage.ts';
 import type { Reduction } from './reduction.ts';
 import type { SimCluster } from './sim-cluster.ts';
@@ -147,11 +148,14 @@ export class ClusterFaults {
   /** While all others are well. Each way has a delay of its own, mostly one that a hand-over can bear. */
   #restartAmidDelays(node: SimNode): void {
     const { nodes } = this.#cluster;
-    for (const from of nodes)
-      for (const to of nodes)
-        if (this.#random.below(3) === 0) this.#delay([[from, to]], this.#upTo(600));
+    const isWell = () => this.#cluster.isWhole && nodes.every(({ state }) => state === 'up');
+    if (isWell() && this.#random.below(2) === 0) slowCommits(this.#cluster, node, this.#random);
+    else
+      for (const from of nodes)
+        for (const to of nodes)
+          if (this.#random.below(3) === 0) this.#delay([[from, to]], this.#upTo(600));
     this.#later(200, () => {
-      if (this.#cluster.isWhole && nodes.every(({ state }) => state === 'up')) node.restart();
+      if (isWell()) node.restart();
     });
   }
 

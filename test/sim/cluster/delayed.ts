@@ -6,6 +6,8 @@
  */
 import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
+import type { SimCluster } from './sim-cluster.ts';
+import type { SimNode } from './sim-node.ts';
 
 export function delayedMessages(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
   const controllers = Array<'controller'>(random.below(4) === 0 ? 3 : 1).fill('controller');
@@ -39,4 +41,30 @@ export function delayedMessages(swarm: ClusterSwarm, random: SeededRandom): Clus
     voters: undefined,
     reshaping: undefined,
   };
+}
+
+/**
+ * For the time of a hand-over, requests wait behind commits and are decided together. So that a wrong decision shows,
+ * the follower that is least likely to be asked lacks the last records of this leader, and is the first to answer.
+ */
+export function slowCommits(cluster: SimCluster, leader: SimNode, random: SeededRandom): void {
+  const { world, swarm, nodes } = cluster;
+  const led = cluster.partitions().find(({ state }) => state.leader === leader.id);
+  const [successor, lacking] = led?.state.replicas.filter((node) => node !== leader.id) ?? [];
+  if (successor === undefined || lacking === undefined) return;
+  const voters = nodes.filter(({ isVoter }) => isVoter);
+  const commitMs = 150 + random.below(150);
+  const ways = [
+    // Else its word and its heartbeats take turns, and are never in one change.
+    [leader.id, successor, random.below(3 * commitMs)],
+    [leader.id, lacking, 1_800],
+    ...voters.map(({ id }) => [id, successor, 900] as const),
+  ] as const;
+  for (const voter of voters) voter.slowDown(commitMs);
+  for (const [from, to, latencyMs] of ways)
+    world.network.setDelay(from, to, { ...swarm, latencyMs });
+  world.time.clock.after(3_000, () => {
+    for (const voter of voters) voter.slowDown(0);
+    for (const [from, to] of ways) world.network.setDelay(from, to, swarm);
+  });
 }

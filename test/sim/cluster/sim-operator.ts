@@ -102,8 +102,16 @@ export class SimOperator {
   async #urge(target: Target): Promise<unknown> {
     const state = this.#find(target)?.state;
     const leader = state?.replicas.find((node) => node !== state.leader);
-    if (leader === undefined || state?.successor !== undefined) return undefined;
+    if (leader === undefined || state?.successor !== undefined) return this.#keepBusy(target);
     return this.#ask('urge', () => this.#client?.admin.elect(target, { leader, timeoutMs: 100 }));
+  }
+
+  /** Changes nothing that matters: only behind a change are several requests decided together. */
+  #keepBusy({ topic }: Target): Promise<unknown> {
+    const config = { 'delete.retention.ms': 1e9 + this.#random.below(1e9) };
+    return this.#ask('keep busy', () =>
+      this.#client?.admin.alterTopic(topic, config, { timeoutMs: 100 }),
+    );
   }
 
   /** To any other that is in sync, and waits for no end: the next move is soon asked for. */
