@@ -4,6 +4,9 @@
  *
  * Invariant: an index is removed before other batches take the place of those that it knows.
  *
+ * A busy log never rests, and its indexes take 400 MB for each TB. So of those that can be loaded again only the
+ * last few of all logs stay with their segments.
+ *
  * Key: log key (20 bytes), base offset (8). Value:
  *
  * | bytes | field |
@@ -22,7 +25,7 @@ import { crc32c } from '../../proto/wire/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { type IndexSnapshot, SparseIndex } from './core/sparse-index.ts';
 import { encodeLogKeyAt, type LogKey } from './log-key.ts';
-import type { Segment } from './segment.ts';
+import type { SealedSegment, Segment } from './segment.ts';
 
 /** Tables of the `index` store. */
 export const indexTables = ['segment-index'] as const;
@@ -32,6 +35,8 @@ const headBytes = 24;
 const entryBytes = 24;
 /** The store answers at once, and who looks at all segments of a large node must not cost it its lease. */
 const headsPerTurn = 256;
+/** 3 MB with segments of the default size. Who reads on from where he was needs none. */
+const heldMax = 64;
 
 /** What can be made anew keeps nobody from starting: a damaged store is replaced by an empty one. */
 export async function openIndex(keyValue: KeyValueOpener, path: string): Promise<KeyValueStore> {
@@ -53,6 +58,8 @@ export class IndexStore {
   readonly #store: KeyValueStore;
   readonly #clock: Clock;
   readonly #onFatal: (caught: unknown) => void;
+  /** Those whose index is in memory and in the store; oldest first. */
+  readonly #held = new Set<SealedSegment>();
   #headsRead = 0;
 
   constructor(store: KeyValueStore, clock: Clock, onFatal: (caught: unknown) => void) {
@@ -65,7 +72,21 @@ export class IndexStore {
   save(log: LogKey, segment: Segment): void {
     if (segment.index === undefined) return;
     const key = encodeLogKeyAt(log, segment.baseOffset);
-    void this.#commit({ table, key, value: encodeIndex(segment.index.snapshot()) });
+    const value = encodeIndex(segment.index.snapshot());
+    // Until then the store may answer with nothing, or with the index of what was there before.
+    void this.#commit({ table, key, value }).then(() => this.hold(segment));
+  }
+
+  /** The segment's index is the stored one: it is let go when enough others have come behind it. */
+  hold(segment: Segment): void {
+    // A part may be being extended, and one that bad bytes have ended would not be loaded again.
+    const isWhole = segment.index?.indexedFrom === 0 && segment.index.indexedTo === segment.bytes;
+    if (segment.kind === 'active' || !isWhole) return;
+    this.#held.add(segment);
+    if (this.#held.size <= heldMax) return;
+    const [oldest = segment] = this.#held;
+    this.#held.delete(oldest);
+    oldest.index = undefined;
   }
 
   /** The stored index, if it ends where the segment does. */
@@ -75,12 +96,17 @@ export class IndexStore {
   }
 
   /** By a stored index of all of the segment. Its entries stay where they are: they take 50 KB, and a millisecond. */
-  async largestTimestamp(log: LogKey, segment: IndexedSegment): Promise<number | undefined> {
-    if (++this.#headsRead % headsPerTurn === 0) await afterTurn(this.#clock);
+  largestTimestamp(log: LogKey, segment: IndexedSegment): number | undefined {
     const value = this.#fitting(log, segment);
     if (value === undefined) return undefined;
     const head = new SparseIndex(decodeIndex(value, 1));
     return head.indexedFrom === 0 ? head.largestTimestamp : undefined;
+  }
+
+  /** The same for whoever goes through all segments. */
+  async largestTimestampInTurn(log: LogKey, segment: IndexedSegment): Promise<number | undefined> {
+    if (++this.#headsRead % headsPerTurn === 0) await afterTurn(this.#clock);
+    return this.largestTimestamp(log, segment);
   }
 
   /** Forgets the indexes of a log from a base offset on, or up to one. */

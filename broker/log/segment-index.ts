@@ -22,7 +22,10 @@ export type IndexPlace = Pick<LogContext, 'handles' | 'indexes' | 'indexScans'> 
 /** As much of the index as is there without reading the segment. */
 export function knownIndex({ indexes, key }: IndexPlace, segment: Segment): SparseIndex {
   if (segment.kind === 'active') return segment.index;
-  segment.index ??= indexes.load(key, segment) ?? SparseIndex.behind(segment.bytes);
+  if (segment.index === undefined) {
+    segment.index = indexes.load(key, segment) ?? SparseIndex.behind(segment.bytes);
+    indexes.hold(segment);
+  }
   return segment.index;
 }
 

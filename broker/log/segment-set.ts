@@ -190,7 +190,7 @@ export class SegmentSet {
   /** Undefined where the index ends before the segment does: bad bytes have ended it, and may hide any time. */
   async largestTimestampOf(segment: Segment): Promise<number | undefined> {
     const { indexes, key } = this.#place;
-    const kept = segment.index ? undefined : await indexes.largestTimestamp(key, segment);
+    const kept = segment.index ? undefined : await indexes.largestTimestampInTurn(key, segment);
     if (kept !== undefined) return kept;
     const index = await this.indexOf(segment);
     return index.indexedTo >= segment.bytes ? index.largestTimestamp : undefined;
@@ -216,8 +216,9 @@ export class SegmentSet {
 
   /** The largest timestamp in the oldest segment, if that is known without reading it. */
   get oldestTimestamp(): number | undefined {
-    const index = knownIndex(this.#place, this.#sealed[0] ?? this.#active);
-    return index.indexedFrom === 0 ? index.largestTimestamp : undefined;
+    const oldest = this.#sealed[0] ?? this.#active;
+    if (!oldest.index) return this.#place.indexes.largestTimestamp(this.#place.key, oldest);
+    return oldest.index.indexedFrom === 0 ? oldest.index.largestTimestamp : undefined;
   }
 
   /** Before the set is let go. */

@@ -18,7 +18,7 @@ export interface SealedSegment {
   readonly endOffset: Offset;
   readonly bytes: number;
   readonly path: string;
-  /** Undefined until somebody looks something up in it. */
+  /** Undefined until somebody looks something up in it, and again when the store of indexes lets go of it. */
   index: SparseIndex | undefined;
 }
 

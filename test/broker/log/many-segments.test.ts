@@ -1,0 +1,36 @@
+/** What a log of very many segments costs. Method: segments of one batch on a memory disk. */
+import { expect, test } from 'vitest';
+import { SparseIndex } from '../../../broker/log/core/sparse-index.ts';
+import { defaultLogConfig } from '../../../broker/log/log-config.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { liveCount } from '../../support/live-heap.ts';
+import { batch } from './batches.ts';
+import { LogWorld } from './log-world.ts';
+
+const segmentCount = 300;
+
+/** Two offsets in each segment. No checkpoint comes, so the log does not rest. */
+async function longLog(): Promise<LogWorld> {
+  const world = new LogWorld();
+  world.limits = { tailCacheBytes: 0, checkpointMs: 1_000_000 };
+  world.config = { ...defaultLogConfig, segmentBytes: 100 };
+  await world.start();
+  const log = await world.create();
+  for (let at = 0; at < segmentCount; at++) {
+    log.append([batch({ baseOffset: 2 * at, count: 2 })]);
+    await world.settle();
+  }
+  return world;
+}
+
+test('a log that never rests holds few indexes, and reads no segment for the others', async () => {
+  const world = await longLog();
+  const reads = world.disk.countOf('read');
+  for (let at = 0; at < segmentCount; at++) {
+    const request = { from: offset(2 * at + 1), upTo: world.log().logEndOffset, maxBytes: 1 };
+    const found = await world.run(Promise.resolve(world.log().read(request)));
+    expect(found.endOffset).toBe(2 * at + 2);
+  }
+  expect(world.disk.countOf('read') - reads).toBeLessThanOrEqual(segmentCount);
+  expect(liveCount(SparseIndex)).toBeLessThan(100);
+});
