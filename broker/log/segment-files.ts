@@ -3,6 +3,14 @@ import type { Offset } from '../../proto/model/offset.ts';
 import { type FileSystem, FileSystemError } from '../../proto/ports/file-system.ts';
 import { parseSwapFileName } from './compaction/swap-names.ts';
 import { parseSegmentFileName } from './segment.ts';
+import { sideBySide } from './side-by-side.ts';
+
+/**
+ * Each size waits for a turn of the event loop, so thousands in a row take seconds on a busy node. Short logs ask
+ * for one at a time: many of them wake together, and the threads for files are needed for commits too.
+ */
+const statsInARow = 64;
+const statsAtOnceMax = 32;
 
 /** A segment file as it lies in the folder. */
 export interface SegmentFile {
@@ -33,17 +41,17 @@ export async function listSegmentFiles(
     const swap = parseSwapFileName(name);
     return swap?.kind === 'swap' ? [{ ...swap, name }] : [];
   });
+  const found = names.flatMap((name) => {
+    const base = parseSegmentFileName(name);
+    if (base === undefined) return [];
+    const isReplaced = swaps.some((swap) => base >= swap.baseOffset && base < swap.endOffset);
+    return isReplaced ? [] : [{ name, baseOffset: base }];
+  });
   const files: SegmentFile[] = [];
-  const add = async (name: string, baseOffset: Offset): Promise<void> => {
+  const atOnce = Math.min(statsAtOnceMax, Math.ceil(names.length / statsInARow));
+  await sideBySide([...found, ...swaps], atOnce, async ({ name, baseOffset }) => {
     const path = `${folder}/${name}`;
     files.push({ baseOffset, path, bytes: (await fs.stat(path))?.bytes ?? 0 });
-  };
-  for (const name of names) {
-    const base = parseSegmentFileName(name);
-    if (base === undefined) continue;
-    const isReplaced = swaps.some((swap) => base >= swap.baseOffset && base < swap.endOffset);
-    if (!isReplaced) await add(name, base);
-  }
-  for (const swap of swaps) await add(swap.name, swap.baseOffset);
+  });
   return files.sort((one, other) => one.baseOffset - other.baseOffset);
 }

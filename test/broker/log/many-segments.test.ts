@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { SparseIndex } from '../../../broker/log/core/sparse-index.ts';
 import { defaultLogConfig } from '../../../broker/log/log-config.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import { liveCount } from '../../support/live-heap.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';
@@ -33,4 +34,16 @@ test('a log that never rests holds few indexes, and reads no segment for the oth
   }
   expect(world.disk.countOf('read') - reads).toBeLessThanOrEqual(segmentCount);
   expect(liveCount(SparseIndex)).toBeLessThan(100);
+});
+
+test('a log that wakes does not wait for the sizes of its files one by one', async () => {
+  const world = await longLog();
+  await world.stop();
+  await world.start();
+  // As where the event loop is busy: each answer waits for a turn.
+  const turnMs = 2;
+  world.disk.faults.add(onOperation('stat'), { kind: 'slow', ms: turnMs });
+  world.log().append([batch({ baseOffset: 2 * segmentCount })]);
+  await world.settle((segmentCount * turnMs) / 2);
+  expect(world.log().storedEnd).toBe(2 * segmentCount + 1);
 });
