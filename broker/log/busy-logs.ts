@@ -70,6 +70,8 @@ export class BusyLogs {
     const large: LogLifecycle[] = [];
     const others: LogLifecycle[] = [];
     for (const life of this.#quietRounds.keys()) {
+      // Each reader that leaves, or reaches the tail, leaves a piece. The room for these is that of all logs.
+      life.forgetAhead();
       if (unflushedBytes(life) >= share) large.push(life);
       else if (resting.has(life) || !isQuiet(life)) others.push(life);
       // What only the journal has would stay in memory.

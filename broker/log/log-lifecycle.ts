@@ -181,6 +181,11 @@ export class LogLifecycle {
     return this.#reader.read({ ...request, upTo });
   }
 
+  /** Gives back what was read ahead: who still wants it reads it again. */
+  forgetAhead(): void {
+    this.#reader?.forgetAhead();
+  }
+
   truncateTo(to: Offset, options: { readonly keepAside: boolean }): Promise<Offset> {
     return this.operation(() => this.#cutting(() => cutLog(this, to, options)));
   }

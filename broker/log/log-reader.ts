@@ -89,6 +89,10 @@ export class LogReader {
     this.#generation++;
   }
 
+  forgetAhead(): void {
+    this.#ahead.clear();
+  }
+
   /** From one segment: what comes behind it is for the next read. */
   read(request: ReadRequest): Promise<LogRead> {
     return this.segments.consistently(() => this.#readOn(request));

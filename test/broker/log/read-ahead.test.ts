@@ -25,9 +25,9 @@ async function logOf(count: number): Promise<LogWorld> {
   return world;
 }
 
-async function read(world: LogWorld, from: number): Promise<LogRead> {
+async function read(world: LogWorld, from: number, bytes = maxBytes): Promise<LogRead> {
   const log = world.log();
-  const found = log.read({ from: offset(from), maxBytes, upTo: log.logEndOffset });
+  const found = log.read({ from: offset(from), maxBytes: bytes, upTo: log.logEndOffset });
   const done = await world.run(Promise.resolve(found));
   await world.settle();
   return done;
@@ -84,4 +84,18 @@ test('a bad batch that was read ahead is damage to whoever asks for it, as any o
   await world.run(file.close());
   for (const from of [0, 2]) (await read(world, from)).giveBack();
   await expect(read(world, 4)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+});
+
+test('readers that have left a log that never rests do not keep the room for reading ahead', async () => {
+  const world = await logOf(72);
+  // Four pieces of 4 MiB are all that a node reads ahead.
+  for (const from of [0, 2, 4, 6]) {
+    await read(world, from, 1);
+    await read(world, from + 1, 4 * 2 ** 20);
+  }
+  world.log().append([batchAt(72)]);
+  await world.settle(100_000);
+  for (const from of [50, 52]) await read(world, from);
+  world.disk.faults.add(onOperation('read'), failWith('EIO'));
+  expect((await read(world, 54)).endOffset).toBe(56);
 });
