@@ -15,6 +15,7 @@ import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { replicaGroupLog } from './group-log.ts';
 import { GroupShard } from './group-shard.ts';
 import { groupPartitionOf, groupsTopicOf } from './internal-topic.ts';
+import { LoadNews } from './load-news.ts';
 
 export interface GroupCoordinatorOptions {
   readonly nodeId: NodeId;
@@ -57,6 +58,7 @@ export class GroupCoordinator {
   readonly #options: GroupCoordinatorOptions;
   readonly #led = new Map<PartitionDriver, Led>();
   readonly #watched = new Set<PartitionDriver>();
+  readonly #news: LoadNews;
   readonly #stopWatching: () => void;
   /** The last one whose topics were looked at. */
   #seen: MetadataImage | undefined;
@@ -67,6 +69,7 @@ export class GroupCoordinator {
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options;
+    this.#news = new LoadNews(options.logger);
     this.#stopWatching = options.watchImage(() => this.#onImage());
   }
 
@@ -238,12 +241,7 @@ export class GroupCoordinator {
     this.#led.set(replica, { epoch, shard });
     shard.load().then(
       () => {
-        const { partition } = replica;
-        if (shard.isReady)
-          logger.info('groups-loaded', 'This node coordinates the groups of a partition.', {
-            partition,
-            epoch,
-          });
+        if (shard.isReady) this.#news.loaded(replica, epoch);
       },
       (error: unknown) => this.#restart(replica, shard, HighwaterError.from(error).code),
     );
@@ -252,12 +250,10 @@ export class GroupCoordinator {
 
   /** The shard is over and the node may still lead: what is in the log is read again. */
   #restart(replica: PartitionDriver, shard: GroupShard, code: string): void {
-    const { clock, logger } = this.#options;
     shard.close();
-    const { partition } = replica;
     if (this.#led.get(replica)?.shard !== shard) return;
-    logger.warn('groups-reload', 'The groups of a partition are read again.', { partition, code });
-    clock.after(reloadMs, () => {
+    this.#news.failed(replica, code);
+    this.#options.clock.after(reloadMs, () => {
       if (this.#led.get(replica)?.shard !== shard) return;
       this.#led.delete(replica);
       this.#look(replica);

@@ -7,6 +7,7 @@ import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/ports/logger.ts';
+import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import { after, clusterOf, state, theTopic } from '../../proto/metadata/metadata-builders.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
@@ -85,16 +86,17 @@ it('a coordinator that has still to open its log is waited for; another broker i
 });
 
 /** A broker that leads the one log of groups, and has committed offset 7 of group `g`. */
-async function leading(offsetsRetentionMs = -1) {
+async function leading(offsetsRetentionMs = -1, logger = silentLogger) {
   const { world, driver } = await loneReplica(
     1,
     scriptedLeader(() => {}),
+    { tailCacheBytes: 0 },
   );
   const image = ledBy(1);
   const table = { find: () => driver, settled: () => Promise.resolve() };
   let onImage = (): void => {};
   const coordinator = new GroupCoordinator({
-    ...{ nodeId: nodeId(1), clock: world.clock, logger: silentLogger, offsetsRetentionMs },
+    ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
     expiryTime: () => world.clock.wall(),
     image: () => image,
     table: () => table as unknown as PartitionTable,
@@ -151,6 +153,23 @@ it('groups whose change has failed are read anew by who still leads', async () =
   const offsets = commit.offsets.map((one) => ({ ...one, note: 'x'.repeat(9 * 2 ** 20) }));
   const failed = coordinator.shardOf('g').commit('g', { ...commit, offsets });
   await expect(world.run(failed)).rejects.toMatchObject({ code: 'NOT_COORDINATOR' });
+  await world.settle(1_000);
+  expect(await committed()).toBe(7);
+});
+
+it('bad bytes in the log of groups are told once, with what to do, however often it is read again', async () => {
+  const told: string[] = [];
+  const tell = (event: string, message: string) => void told.push(`${event}: ${message}`);
+  const { world, lead, committed } = await leading(-1, {
+    ...silentLogger,
+    warn: tell,
+    error: tell,
+  });
+  const fault = world.disk.faults.add(onOperation('read'), failWith('EIO'));
+  await lead(1, 2);
+  await world.settle(2_000);
+  expect(told).toEqual([expect.stringMatching(/^groups-damaged: .*--unclean/)]);
+  fault.remove();
   await world.settle(1_000);
   expect(await committed()).toBe(7);
 });
