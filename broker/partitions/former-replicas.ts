@@ -6,10 +6,13 @@
  * which the next would take for durable (rule 6.5). And what one has led the next does not lead on, however late it
  * comes: followers may have been pushed what the log never took (rule 6.3).
  */
+import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
 import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionState } from '../replication/core/state.ts';
 import type { ReplicaLog } from '../replication/replica-log.ts';
+import { keyOfHosted } from './partition-facts.ts';
 
 interface EndedReplica extends LogKey {
   readonly state: Pick<PartitionState, 'streams' | 'forfeitedEpoch'>;
@@ -38,7 +41,8 @@ export class FormerReplicas {
   add({ topicId, partition, state, log }: EndedReplica): void {
     const key = { topicId, partition };
     this.#streams = Math.max(this.#streams, state.streams);
-    if (state.forfeitedEpoch >= 0) this.forfeit(key, leaderEpoch(state.forfeitedEpoch));
+    if (state.forfeitedEpoch >= 0)
+      this.#forfeited.set(logName(key), leaderEpoch(state.forfeitedEpoch));
     if (log.cutting === undefined && log.verifying === undefined) return;
     this.#changing.add(logName(key));
     // A failure is told by the replica that asked for the change.
@@ -48,9 +52,12 @@ export class FormerReplicas {
     });
   }
 
-  /** This epoch is not led by whoever comes. */
-  forfeit(key: LogKey, epoch: LeaderEpoch): void {
-    this.#forfeited.set(logName(key), epoch);
+  /** By the first image since the registration: what that has this node lead, an earlier process may have led. */
+  addEarlierProcess(image: MetadataImage, self: NodeId): void {
+    for (const hosted of partitionsOn(image, self)) {
+      const { leader, leaderEpoch: epoch } = hosted.partition;
+      if (leader === self) this.#forfeited.set(logName(keyOfHosted(hosted)), epoch);
+    }
   }
 
   /** The log goes. A replica that comes back is elected in a later epoch. */

@@ -81,11 +81,8 @@ export class PartitionTable {
   /** The image at or after this broker's registration: what the start has left is sorted out. */
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
-    const { nodeId } = this.#options;
-    const hosted = [...partitionsOn(image, nodeId)];
-    for (const led of hosted.filter(({ partition }) => partition.leader === nodeId))
-      this.#former.forfeit(keyOfHosted(led), led.partition.leaderEpoch);
-    const wanted = hosted.map(keyOfHosted);
+    this.#former.addEarlierProcess(image, this.#options.nodeId);
+    const wanted = Array.from(partitionsOn(image, this.#options.nodeId), keyOfHosted);
     const sorted = this.#leaving.sortOut(wanted, () => this.#image === undefined);
     const opened = sorted.then(() => this.#open(wanted));
     // A stop waits for this as for other work: the logs are closed behind it.

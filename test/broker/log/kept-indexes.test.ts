@@ -151,7 +151,7 @@ test('an index that was read on a full disk is not written to it', async () => {
 test('a search by time passes over very many segments unread, and leaves turns to the lease', async () => {
   const world = await rested();
   world.log().configure({ ...world.config, segmentBytes: 100 });
-  await append(world, new Array<number>(300).fill(100));
+  await append(world, Array<number>(300).fill(100));
   await world.settle(restMs);
   await world.run(readSecond(world));
   const reads = world.disk.countOf('read');
