@@ -13,6 +13,7 @@ import { silentLogger } from '../../proto/ports/logger.ts';
 import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
+import { nodeRandom } from '../../proto/ports/node/node-random.ts';
 import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
 import { readBatchHeader } from '../../proto/wire/batch-header.ts';
 import { serveWorker } from '../harness/worker.ts';
@@ -45,6 +46,7 @@ async function openLogs(
   const logs = await LogDirectory.open({
     directory,
     clock: nodeClock,
+    random: nodeRandom,
     logger: silentLogger,
     meta,
     index,

@@ -105,6 +105,12 @@ export class FlushJournal {
     return this.#nextSequence;
   }
 
+  /** Before the first block, and once the floor is there: no fence may name a sequence that a crash takes back. */
+  beginAt(sequence: number): void {
+    invariant(sequence >= this.#nextSequence, 'sequences never go back');
+    this.#nextSequence = sequence;
+  }
+
   /** True if a round of `count` entries with so many bytes can be written at once. */
   hasRoom(bytes: number, count: number): boolean {
     if (this.#isClosed || this.#isBroken) return false;

@@ -17,6 +17,7 @@ import {
   paddedBytes,
   readBlockHead,
 } from './journal-format.ts';
+import { isLaterSequence } from './journal-sequence.ts';
 import { logName } from './log-key.ts';
 import type { LogPlace, LogRecord } from './log-record.ts';
 import { RedoneWrites } from './redone-writes.ts';
@@ -219,7 +220,7 @@ async function hasLaterBlock({ file, from }: Rest, last: number): Promise<boolea
     const count = await readFully(file, piece, start);
     for (let at = 0; at < count; at += blockAlignment) {
       const head = readBlockHead(piece.subarray(at, count));
-      if (head === undefined || head.sequence <= last + 1) continue;
+      if (head === undefined || !isLaterSequence(head.sequence, last)) continue;
       if (start + at + head.bytes > fileBytes) continue;
       const block = Buffer.allocUnsafeSlow(head.bytes);
       if ((await readFully(file, block, start + at)) < head.bytes) continue;

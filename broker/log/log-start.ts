@@ -10,6 +10,7 @@ import { FileSystemError } from '../../proto/ports/file-system.ts';
 import type { KeyValueStore } from '../../proto/ports/key-value.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
 import { eachAfterTurn } from '../../proto/ports/once-per-turn.ts';
+import type { Random } from '../../proto/ports/random.ts';
 import { readInt64, writeInt64 } from '../../proto/wire/int64.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
@@ -21,6 +22,7 @@ import { HandlePool } from './handle-pool.ts';
 import { IndexStore } from './index-store.ts';
 import { IoWatch } from './io-watch.ts';
 import { nothingRedone, type RedoPlace, type RedoResult, redoJournal } from './journal-redo.ts';
+import { secretSequence } from './journal-sequence.ts';
 import { loadsAtOnce } from './load-segments.ts';
 import { byteCountsAtOnce } from './log-bytes.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
@@ -43,6 +45,7 @@ import { WaitingViews } from './waiting-views.ts';
 export interface LogDirectoryOptions {
   readonly directory: DataDirectory;
   readonly clock: Clock;
+  readonly random: Random;
   /** The time by which records expire; the clock's if absent. */
   readonly expiryTime?: () => number;
   readonly logger: Logger;
@@ -107,10 +110,12 @@ async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<S
   await finishRemovals(context);
   const recovered = await recoverAll(context, redo, [...missing, ...short]);
   // All that the journal held is in the segments: its files are written over from here on.
-  const emptied = journalFloor(redo.nextSequence);
+  const floor = secretSequence(redo.nextSequence, options.random);
+  const emptied = journalFloor(floor);
   // What is missing of them has been missed now, or was not needed: no later start is to miss it.
   if (redo.isDamaged || cleanStop !== undefined) emptied.nodeValue(fileCountName, numberBytes(0));
   await parts.store.commit(emptied);
+  context.journal.beginAt(floor);
   for (const file of redo.unreadable) await fs.remove(file);
   if (redo.unreadable.length > 0) await fs.syncDirectory(`${path}/journal`);
   return { context, recovered, strays: await findStrays(context) };

@@ -75,6 +75,8 @@ export interface Machine {
   readonly rules?: NodeRules;
   /** Bounds of the logs that depend on the machine, or that a simulation makes so small that they are reached. */
   readonly logLimits?: Partial<LogLimits>;
+  /** What the logs draw from, where a simulation keeps that apart so that its seeds keep their meaning. */
+  readonly logRandom?: Random;
   /** Of the controllers' metadata, where a simulation makes them so small that they are reached. */
   readonly snapshots?: SnapshotSizes;
   /** Of changes that a controller keeps for brokers, where a simulation makes them so few that snapshots are sent. */

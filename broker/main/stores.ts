@@ -46,6 +46,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   const logs = await LogDirectory.open({
     directory,
     clock,
+    random: machine.logRandom ?? machine.random,
     expiryTime: () => options.time.confirmed(),
     logger,
     meta,

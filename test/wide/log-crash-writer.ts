@@ -17,6 +17,7 @@ import { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
 import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
+import { nodeRandom } from '../../proto/ports/node/node-random.ts';
 import { batch } from '../broker/log/batches.ts';
 
 const [path = '', mode = 'kill', seed = '0'] = process.argv.slice(2);
@@ -39,6 +40,7 @@ async function openLogs(): Promise<PartitionLog[]> {
   const logs = await LogDirectory.open({
     directory,
     clock: nodeClock,
+    random: nodeRandom,
     logger: silentLogger,
     meta: await opener.open(`${path}/meta`, { durability: 'synced', tables: logTables }),
     index: await opener.open(`${path}/index`, { durability: 'unsynced', tables: indexTables }),

@@ -17,6 +17,7 @@ import { silentLogger } from '../../proto/ports/logger.ts';
 import { MemoryKeyValueStorage } from '../../proto/ports/memory/memory-key-value.ts';
 import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
+import { nodeRandom } from '../../proto/ports/node/node-random.ts';
 import { batch } from '../broker/log/batches.ts';
 import { keyOf } from '../broker/log/log-world.ts';
 
@@ -51,6 +52,7 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
   return LogDirectory.open({
     directory: data,
     clock: nodeClock,
+    random: nodeRandom,
     logger: silentLogger,
     meta: await opener.open('/meta', { durability: 'synced', tables: logTables }),
     index: await opener.open('/index', { durability: 'unsynced', tables: indexTables }),

@@ -90,6 +90,12 @@ test('a bad block at the beginning of a file is damage if a good one stands behi
   expect((await redo(first, Buffer.concat([bad(3), block(4)]))).result.isDamaged).toBe(true);
 });
 
+test('a good block is a sign of damage as far ahead as the ring reaches, and no further', async () => {
+  const before = [block(1), bad(2)];
+  expect((await redo(Buffer.concat([...before, block(65_537)]))).result.isDamaged).toBe(true);
+  expect((await redo(Buffer.concat([...before, block(65_538)]))).result.isDamaged).toBe(false);
+});
+
 test('after damage no sequence is given again that a block in the ring or a fence may have', async () => {
   const { result } = await redo(Buffer.concat([block(1), bad(2), block(90)]));
   expect(result.isDamaged).toBe(true);

@@ -25,7 +25,7 @@ import { findNode } from '../../../proto/ports/memory/directory-tree.ts';
 import { MemoryDisk } from '../../../proto/ports/memory/memory-disk.ts';
 import type { CrashMode } from '../../../proto/ports/memory/memory-file.ts';
 import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
 import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import { batch } from './batches.ts';
@@ -51,6 +51,7 @@ export class LogWorld {
   rules: LogRules = everyRule;
   fatal: unknown;
   stalledMs = 0;
+  readonly #random = new SeededRandom('logs');
   #clock: VirtualClock | undefined;
   #directory: LogDirectory | undefined;
   #isDead = false;
@@ -109,6 +110,7 @@ export class LogWorld {
     return LogDirectory.open({
       directory,
       clock,
+      random: this.#random,
       logger: {
         ...silentLogger,
         warn: (event, _message, fields) => {

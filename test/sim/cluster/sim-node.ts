@@ -128,7 +128,7 @@ export class SimNode {
       wallSkewMs: this.#options.wallSkewMs,
     });
     this.#clock = clock;
-    const machine = this.#machine(clock, random);
+    const machine = { ...this.#machine(clock, random), logRandom: random.fork('logs') };
     clock.soon(() => void this.#run(machine, clock));
   }
 
