@@ -10,6 +10,7 @@ import { nextBatch } from '../../proto/wire/batch-scan.ts';
 import { openBatch } from '../../proto/wire/open-batch.ts';
 import type { RecordCursor } from '../../proto/wire/record-cursor.ts';
 import { endOffsetOf } from '../replication/batch-ends.ts';
+import { isCoveredByLease } from '../replication/core/lease-cover.ts';
 import { isBelowMinimum } from '../replication/core/produce.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
@@ -62,7 +63,7 @@ export function replicaGroupLog(
       return isLed();
     },
     get isLeaseHeld() {
-      return replica.judgedState.isLeaseHeld;
+      return isCoveredByLease(replica.judgedState);
     },
     get refusal() {
       const { role } = replica.state;

@@ -13,6 +13,7 @@ import { checkReplicated } from './batch-intake.ts';
 import type { AppendProduced, Effect, ProduceResult } from './core/effects.ts';
 import type { Input } from './core/inputs.ts';
 import { needsTicks } from './core/leader.ts';
+import { isCoveredByLease } from './core/lease-cover.ts';
 import { step } from './core/partition.ts';
 import type { PartitionState } from './core/state.ts';
 import { DeletionPause } from './deletion-pause.ts';
@@ -157,15 +158,9 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     const run = checkReplicated(batches);
     if (run === undefined) return false;
     this.#replicated = run.batches;
-    this.step({
-      kind: 'replicated',
-      stream,
-      leaderEpoch,
-      baseOffset,
-      endOffset: run.endOffset,
-      epochs: run.epochs,
-      watermark,
-    });
+    const { endOffset, epochs } = run;
+    const kind = 'replicated';
+    this.step({ kind, stream, leaderEpoch, baseOffset, endOffset, epochs, watermark });
     return true;
   }
 
@@ -175,11 +170,12 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     this.#isStepping = true;
     try {
       for (let next: Input | undefined = input; next !== undefined; next = this.#inputs?.shift()) {
-        const { role, isLeaseHeld } = this.state;
+        const { role } = this.state;
+        const wasCovered = isCoveredByLease(this.state);
         const effects: Effect[] = [];
         step(this.state, next, effects);
         for (const effect of effects) this.#run(effect);
-        const isSame = role === this.state.role && isLeaseHeld === this.state.isLeaseHeld;
+        const isSame = role === this.state.role && wasCovered === isCoveredByLease(this.state);
         if (!isSame || next.kind === 'stream-answered') this.#wakeReaders();
       }
     } catch (error) {

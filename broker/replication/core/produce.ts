@@ -11,6 +11,7 @@ import { type Offset, offsetAfter } from '../../../proto/model/offset.ts';
 import { lastEpoch } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { Produce } from './inputs.ts';
+import { mayBeReplaced } from './lease-cover.ts';
 import { maybePropose } from './proposals.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
 import { acknowledge, completeWaiters, enqueue } from './waiters.ts';
@@ -140,11 +141,6 @@ function awaitLevel(state: PartitionState, produce: Produce, at: Place, effects:
       return enqueue(leader.waiting.semiSync, withLevelTime(state, waiter, nowMs));
     }
   }
-}
-
-/** It has asked for a round, which may be decided before it hears: what it took alone meanwhile would be cut. */
-function mayBeReplaced({ hasHandedOver, pending }: Leader): boolean {
-  return hasHandedOver || pending?.mayGiveWay === true;
 }
 
 /** Whether the ack may come though no follower has the batch. */

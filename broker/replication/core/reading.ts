@@ -8,6 +8,7 @@
  */
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { epochEnd } from './divergence.ts';
+import { isCoveredByLease } from './lease-cover.ts';
 import type { PartitionState } from './state.ts';
 
 /** A place in a history: everything below `offset`, the last of it in `epoch`; 0, which no leader has: not known. */
@@ -68,11 +69,11 @@ export function decideRead(state: PartitionState, request: ReadRequest): ReadVer
 
 /**
  * Only a leader whose watermark has passed its epoch's start knows that nothing lies further on, and not one
- * whose lease is over, or that is told of an epoch after its own: its place is taken.
+ * whose lease is over, that has handed over, or that is told of an epoch after its own: its place may be taken.
  */
 function knowsEnd(state: PartitionState, { position, token, end }: ReadRequest): boolean {
   const { role } = state;
-  if (role.kind !== 'leader' || !isSettled(state) || !state.isLeaseHeld) return false;
+  if (role.kind !== 'leader' || !isSettled(state) || !isCoveredByLease(state)) return false;
   return [position, token, end].every((place) => place === undefined || place.epoch <= role.epoch);
 }
 

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { replicaGroupLog } from '../../../broker/group/group-log.ts';
 import { GroupShard } from '../../../broker/group/group-shard.ts';
 import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
@@ -6,13 +6,15 @@ import { leadingNode2 } from '../partitions/table-of-node2.ts';
 
 type Ask = (shard: GroupShard, answered: () => void) => void;
 
-it.each<[string, Ask]>([
-  ['a heartbeat', (shard, answered) => shard.heard('g', 'm1', answered)],
-  ['a question', (shard, answered) => void shard.read('g', () => 0).then(answered, () => {})],
-])(
-  '%s that waited while the coordinator stood still is not answered on its lease',
-  async (_, ask) => {
-    const { world, table, driver, leaderEpoch, stall } = await leadingNode2();
+describe.each([
+  ['stood still', 'stall'],
+  ['has handed over', 'handOver'],
+] as const)('a coordinator that %s', (_how, doubt) => {
+  it.each<[string, Ask]>([
+    ['a heartbeat', (shard, answered) => shard.heard('g', 'm1', answered)],
+    ['a question', (shard, answered) => void shard.read('g', () => 0).then(answered, () => {})],
+  ])('does not answer %s on its lease', async (_, ask) => {
+    const { world, table, driver, leaderEpoch, ...doubts } = await leadingNode2();
     const shard = new GroupShard({
       log: replicaGroupLog(driver, leaderEpoch, world.clock),
       clock: world.clock,
@@ -26,10 +28,10 @@ it.each<[string, Ask]>([
     await world.settle();
     expect(answers).toBe(1);
 
-    stall();
+    await doubts[doubt]();
     ask(shard, () => answers++);
     await world.settle();
     expect(answers).toBe(1);
     table.stop();
-  },
-);
+  });
+});

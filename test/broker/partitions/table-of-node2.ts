@@ -76,5 +76,17 @@ export async function leadingNode2() {
       table.leaseChanged(false);
     };
   };
-  return { world, table, driver, leaderEpoch: led.leaderEpoch, stall };
+  const { leaderEpoch } = led;
+  /** It has told the controller that its follower has everything. */
+  const handOver = async (): Promise<void> => {
+    await world.settle();
+    const follower = nodeId(3);
+    const incarnation = empty.brokers.get(follower)?.brokerEpoch ?? brokerEpoch(0);
+    const logEnd = driver.log.endOffset;
+    const stream = { follower, brokerEpoch: incarnation, stream: 1, leaderEpoch, logEnd };
+    driver.step({ kind: 'follower-opened', ...stream, lastEpoch: undefined });
+    driver.step({ kind: 'follower-reported', ...stream, storedEnd: logEnd });
+    driver.step({ kind: 'hand-over', successor: follower, deadlineMs: driver.nowMs + 1_000 });
+  };
+  return { world, table, driver, leaderEpoch, stall, handOver };
 }

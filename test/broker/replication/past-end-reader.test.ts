@@ -25,3 +25,14 @@ it('is not told so by a leader that stood still: another one may have written th
   stall();
   expect(step()).toEqual({ kind: 'wait', isBehind: true });
 });
+
+it('is not told so by a leader that has handed over, until that is taken back', async () => {
+  const { driver, handOver } = await leadingNode2();
+  const step = () => readerOf(driver, { offset: offset(5) }).step(room);
+  await handOver();
+  expect(step()).toEqual({ kind: 'wait', isBehind: true });
+  const woken: unknown[] = [];
+  driver.onceMoved(() => woken.push(step()));
+  driver.step({ kind: 'hand-over-cancelled' });
+  expect(woken).toMatchObject([{ part: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } }]);
+});
