@@ -146,6 +146,7 @@ async function heartbeat(
       isActive: false,
       renewsLease: false,
       fenced: false,
+      wasFenced: false,
       mayShutDown: false,
       nextStorageStamp: 0,
     };
@@ -160,8 +161,7 @@ async function heartbeat(
   const heardAt = quorum.status.quorumHeardAt;
   const renewsLease =
     quorum.status.isActive && heardAt !== undefined && clock.now() - heardAt <= electionMs;
-  const { fenced, mayShutDown, nextStorageStamp } = response;
-  return { ...head, revision, isActive: true, renewsLease, fenced, mayShutDown, nextStorageStamp };
+  return { ...head, ...response, revision, isActive: true, renewsLease };
 }
 
 async function alter({ queue, watch }: ControlServiceOptions, request: AlterPartitionsRequest) {

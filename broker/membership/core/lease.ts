@@ -67,6 +67,11 @@ export function hearSession(
   if (grant !== undefined || untilMs < state.leaseUntilMs) state.leaseUntilMs = untilMs;
 }
 
+/** A broken connection has ended the session ahead of the lease, until that revision: it is a gap like any other. */
+export function hearMissedFence(state: LeaseState, endedAt: Revision): void {
+  if (endedAt > state.grantedAt) state.grantedAt = endedAt;
+}
+
 export function holdsLease(state: LeaseState, nowMs: number): boolean {
   const isAbreast = state.applied >= state.grantedAt || !state.rules.leaseAwaitsMetadata;
   return nowMs < state.leaseUntilMs && isAbreast;

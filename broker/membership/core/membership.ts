@@ -15,6 +15,7 @@ import { type BrokerEpoch, type Revision, type Term, term } from '../../../proto
 import {
   forgetSessions,
   hasRunOut,
+  hearMissedFence,
   hearSession,
   heartbeatMsMax,
   holdsLease,
@@ -75,6 +76,7 @@ export interface HeartbeatAnswer {
   readonly revision: Revision;
   readonly renewsLease: boolean;
   readonly fenced: boolean;
+  readonly wasFenced: boolean;
   readonly mayShutDown: boolean;
 }
 
@@ -237,6 +239,7 @@ function heartbeatAnswered(
   state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + heartbeatMsMax(state));
   if (!isActive) return state.active === from ? learnActive(state, undefined) : [];
   state.term = answer.term;
+  if (answer.wasFenced && !state.isFenced) hearMissedFence(state, answer.revision);
   const effects = learnActive(state, from);
   effects.push(...judgeLease(state, input.nowMs));
   if (answer.fenced !== state.isFenced) {

@@ -35,6 +35,8 @@ export interface Heartbeat {
 
 export interface HeartbeatAnswer {
   readonly fenced: boolean;
+  /** Until this heartbeat, wholly or in part. */
+  readonly wasFenced: boolean;
   /** No leadership is left here that could be moved. */
   readonly mayShutDown: boolean;
   /** The stamp to store next; the reported one if it is not time yet. */
@@ -67,13 +69,14 @@ export function decideHeartbeat(
   const nextStorageStamp = broker.storageStamp + (renewsStamp ? 1 : 0);
   const answer = (fenced: boolean, mayShutDown = false): HeartbeatAnswer => ({
     fenced,
+    wasFenced: false,
     mayShutDown,
     nextStorageStamp,
   });
   const letServe = (reason: string): Outcome<HeartbeatAnswer> => {
     const evidence = { brokerEpoch, revision: request.revision };
     return decided(
-      answer(false),
+      { ...answer(false), wasFenced: true },
       [record('brokerUnfenced', named)],
       [{ kind: 'broker-unfenced', subject, reason, evidence }, ...sharedAddress(image, broker)],
     );

@@ -150,6 +150,7 @@ class LeaseWalk {
       revision: revision(this.#fences),
       renewsLease: one.hasMajority,
       fenced: false,
+      wasFenced: false,
       mayShutDown: false,
     };
     const from = nodeId(one.id);

@@ -18,6 +18,7 @@ const fine: HeartbeatAnswer = {
   revision: revision(0),
   renewsLease: true,
   fenced: false,
+  wasFenced: false,
   mayShutDown: false,
 };
 

@@ -245,6 +245,8 @@ export interface HeartbeatResponse {
   readonly term: Term;
   /** This controller's clock, in milliseconds since 1970; absent from earlier versions. */
   readonly wallMs?: number | undefined;
+  /** True: this heartbeat has ended a fence, of which the broker may not have heard. Never from earlier versions. */
+  readonly wasFenced: boolean;
 }
 
 export const HeartbeatResponse = {
@@ -258,6 +260,7 @@ export const HeartbeatResponse = {
     if (message.revision !== 0) writeWhole(writer.uint32(64), 'uint64', message.revision);
     if (message.term !== 0) writeWhole(writer.uint32(72), 'uint64', message.term);
     if (message.wallMs !== undefined) writeWhole(writer.uint32(80), 'uint64', message.wallMs);
+    if (message.wasFenced) writer.uint32(88).bool(message.wasFenced);
     return writer;
   },
   encode(message: HeartbeatResponse): readonly Uint8Array[] {
@@ -273,6 +276,7 @@ export const HeartbeatResponse = {
     let revision_: Revision = 0 as Revision;
     let term_: Term = 0 as Term;
     let wallMs_: number | undefined = undefined;
+    let wasFenced_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -285,11 +289,12 @@ export const HeartbeatResponse = {
         case 64: revision_ = branded(makeRevision, whole(reader, 'uint64', 'revision'), 'revision'); break;
         case 72: term_ = branded(makeTerm, whole(reader, 'uint64', 'term'), 'term'); break;
         case 80: wallMs_ = whole(reader, 'uint64', 'wall_ms'); break;
+        case 88: wasFenced_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_, wallMs: wallMs_ };
+    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_, wallMs: wallMs_, wasFenced: wasFenced_ };
   },
   decode(bytes: Uint8Array): HeartbeatResponse {
     return guarded('HeartbeatResponse', bytes, (reader) => HeartbeatResponse.read(reader, reader.len));
