@@ -12,6 +12,15 @@ import {
   producerIdAt,
 } from './packed-producers.ts';
 
+/**
+ * Ids in rising order, and where each lies in the bytes. No table by hashes: senders choose their ids, and with
+ * those of one hash it takes minutes to fill.
+ */
+interface SortedIds {
+  readonly ids: Float64Array;
+  readonly positions: Uint32Array;
+}
+
 /** Owned by one producer state. */
 export class EarlierProducers {
   readonly #bytes: Buffer;
@@ -19,8 +28,8 @@ export class EarlierProducers {
   /** All before this position are gone, and so are those at the positions in the set. */
   #first = 0;
   readonly #gone = new Set<number>();
-  /** Positions plus one by the hash of their ids, at most half full. A `Map` takes several times as long to fill. */
-  #slots: Uint32Array | undefined;
+  /** Made at the first search, so before any is in the set. */
+  #sorted: SortedIds | undefined;
 
   constructor({ count, bytes }: PackedProducers) {
     // A few producers lie in Node's pool, and each of thousands of logs would keep a whole piece of it.
@@ -69,26 +78,34 @@ export class EarlierProducers {
 
   #positionOf(producerId: number): number | undefined {
     if (this.#count === 0) return undefined;
-    this.#slots ??= this.#index();
-    const at = (this.#slots[this.#slotOf(this.#slots, producerId)] ?? 0) - 1;
-    return at < this.#first || this.#gone.has(at) ? undefined : at;
+    this.#sorted ??= this.#sort();
+    const { ids, positions } = this.#sorted;
+    const rank = rankOf(ids, producerId);
+    const at = ids[rank] === producerId ? positions[rank] : undefined;
+    return at === undefined || at < this.#first || this.#gone.has(at) ? undefined : at;
   }
 
-  #index(): Uint32Array {
+  #sort(): SortedIds {
     const bytes = this.#bytes;
-    const slots = new Uint32Array(2 ** Math.ceil(Math.log2(2 * this.#count)));
+    const ids = new Float64Array(this.#count);
+    for (let at = this.#first, next = 0; at < bytes.length; at = entryEnd(bytes, at))
+      ids[next++] = producerIdAt(bytes, at);
+    ids.sort();
+    const positions = new Uint32Array(ids.length);
     for (let at = this.#first; at < bytes.length; at = entryEnd(bytes, at))
-      slots[this.#slotOf(slots, producerIdAt(bytes, at))] = at + 1;
-    return slots;
+      positions[rankOf(ids, producerIdAt(bytes, at))] = at;
+    return { ids, positions };
   }
+}
 
-  /** The slot that has the producer, or else the free one that would. */
-  #slotOf(slots: Uint32Array, producerId: number): number {
-    const mask = slots.length - 1;
-    const hash = Math.imul(producerId ^ (producerId / 2 ** 32), 0x9e3779b1) >>> Math.clz32(mask);
-    for (let slot = hash; ; slot = (slot + 1) & mask) {
-      const at = (slots[slot] ?? 0) - 1;
-      if (at < 0 || producerIdAt(this.#bytes, at) === producerId) return slot;
-    }
+/** How many of the rising ids are below this one. */
+function rankOf(ids: Float64Array, producerId: number): number {
+  let low = 0;
+  let high = ids.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((ids[middle] ?? 0) < producerId) low = middle + 1;
+    else high = middle;
   }
+  return low;
 }
