@@ -1,5 +1,5 @@
 /** What the end of a log means that a scan has found: a write that the crash interrupted, or damage. */
-import { findGoodBatch } from './batch-search.ts';
+import { mayHoldBatch } from './batch-search.ts';
 import type { EpochHistory } from './core/epoch-history.ts';
 import { judgeTail, type TailVerdict } from './core/tail-verdict.ts';
 import type { LogContext } from './log-context.ts';
@@ -76,7 +76,7 @@ export async function mayHaveGoodBatch(
   const lease = await context.handles.lease(file.path, 'write');
   try {
     const range = { from: search.from, to: file.bytes, offsetAbove: search.above };
-    return (await findGoodBatch(lease.handle, range)) !== undefined;
+    return await mayHoldBatch(lease.handle, range);
   } catch (caught) {
     unreadable(caught);
     return true;
