@@ -164,11 +164,14 @@ export class ReadBatch implements Iterable<ReadRecord> {
 
 /** The next record that was asked for. */
 export function nextRecord(place: BatchPlace, cursor: RecordCursor): ReadRecord | undefined {
+  return moveToAsked(place, cursor) ? new ReadRecord(place, cursor) : undefined;
+}
+
+/** Moves the cursor to the next record that was asked for; false if there is none. */
+export function moveToAsked(place: BatchPlace, cursor: RecordCursor): boolean {
   while (cursor.next()) {
     const { offset } = cursor;
-    if (offset < place.from) continue;
-    if (place.to !== undefined && offset >= place.to) return undefined;
-    return new ReadRecord(place, cursor);
+    if (offset >= place.from) return place.to === undefined || offset < place.to;
   }
-  return undefined;
+  return false;
 }

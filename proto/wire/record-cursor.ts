@@ -89,11 +89,19 @@ export class RecordCursor {
     return viewOf(this.memory, this.memoryAt + this.valueAt, this.valueLength);
   }
 
-  headers(): readonly RecordHeader[] {
+  /** How many headers the record has, without an object for any: a small compressed batch can hold millions. */
+  headerCount(): number {
     const reader = this.reader;
     reader.at = this.valueAt + (this.valueLength === absent ? 0 : this.valueLength);
-    const count = reader.varint();
-    if (count === 0) return noHeaders;
+    return reader.varint();
+  }
+
+  /** All headers, or the first `countMax`. */
+  headers(countMax?: number): readonly RecordHeader[] {
+    // Leaves the reader at the first of them.
+    const all = this.headerCount();
+    const count = Math.min(all, countMax ?? all);
+    if (count <= 0) return noHeaders;
     const first = this.readHeader();
     if (count === 1) return [first];
     const headers = [first];

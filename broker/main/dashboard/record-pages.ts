@@ -3,12 +3,13 @@
  * long values are cut and say so.
  */
 import type { Client } from '../../../client/client.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import { moveToAsked } from '../../../client/reader/read-record.ts';
 import type { ReadStart } from '../../../client/reader/start-offsets.ts';
 import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/dashboard/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/ports/clock.ts';
 import { FewPerSource } from '../../../proto/ports/few-per-source.ts';
+import type { RecordCursor } from '../../../proto/wire/record-cursor.ts';
 
 export interface RecordsQuestion {
   readonly topic: string;
@@ -98,12 +99,16 @@ async function readPage(
   });
   const records: RecordView[] = [];
   let bytes = 0;
-  for await (const record of reader) {
-    // Only the next one shows that there are more.
-    if (records.length >= count || bytes > answerBytesMax) return { records, isCut: true };
-    const view = viewOf(record);
-    records.push(view);
-    bytes += JSON.stringify(view).length;
+  // By cursors: a whole record has an object for each header, and those of one can take gigabytes.
+  for await (const batch of reader.batches()) {
+    const cursor = batch.cursor();
+    while (moveToAsked(batch.place, cursor)) {
+      // Only the next one shows that there are more.
+      if (records.length >= count || bytes > answerBytesMax) return { records, isCut: true };
+      const view = viewOf(cursor);
+      records.push(view);
+      bytes += JSON.stringify(view).length;
+    }
   }
   return { records, isCut: false };
 }
@@ -114,17 +119,17 @@ function numberOf(text: string, name: string): number {
   return Number(text);
 }
 
-function viewOf(record: ReadRecord): RecordView {
+function viewOf(record: RecordCursor): RecordView {
   return {
     offset: String(record.offset),
     timestamp: record.timestamp,
-    leaderEpoch: record.leaderEpoch,
-    key: fieldView(record.key),
-    value: fieldView(record.value),
-    headers: record.headers
-      .slice(0, headersMax)
+    leaderEpoch: record.header.leaderEpoch,
+    key: fieldView(record.key()),
+    value: fieldView(record.value()),
+    headers: record
+      .headers(headersMax)
       .map(({ key, value }) => [headerName(key), fieldView(value)] as const),
-    headerCount: record.headers.length,
+    headerCount: record.headerCount(),
   };
 }
 

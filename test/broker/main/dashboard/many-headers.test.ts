@@ -1,0 +1,41 @@
+/** An empty header takes two bytes of a record, next to nothing once compressed, and over a hundred as an object. */
+import { gzipSync } from 'node:zlib';
+import { expect, it } from 'vitest';
+import { recordPages, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
+import { layout } from '../../../../proto/wire/batch-layout.ts';
+import { compressionId } from '../../../../proto/wire/compression-id.ts';
+import { crc32c } from '../../../../proto/wire/crc32c.ts';
+import { sizeOfVarint, writeVarint } from '../../../../proto/wire/varint.ts';
+import { FakeCluster } from '../../../client/support/fake-cluster.ts';
+import { liveHeapBytes } from '../../../support/live-heap.ts';
+import { batch } from '../../log/batches.ts';
+
+const count = 2_000_000;
+
+/** One record that is all zeros but for its length and the count of its headers. */
+function mostlyHeaders(): Buffer {
+  const fieldsBefore = 5;
+  const length = fieldsBefore + sizeOfVarint(count) + 2 * count;
+  const record = Buffer.alloc(sizeOfVarint(length) + length);
+  writeVarint(record, count, writeVarint(record, length, 0) + fieldsBefore);
+  const packed = gzipSync(record);
+  const bytes = batch({ baseOffset: 0, payload: packed.length });
+  bytes.set(packed, layout.records);
+  bytes.writeInt16BE(compressionId('gzip'), layout.attributes);
+  bytes.writeUInt32BE(crc32c(bytes.subarray(layout.attributes)), layout.crc);
+  return bytes;
+}
+
+it('takes no memory for the headers that a page does not show', async () => {
+  const cluster = new FakeCluster();
+  cluster.createTopic('orders').partitions[0]?.append(mostlyHeaders());
+  const client = await cluster.connect();
+  const question = recordsQuestion(new URLSearchParams('topic=orders'));
+  const before = liveHeapBytes();
+  const page = recordPages(cluster.clientClock)(client, question, new AbortController().signal);
+  const { records } = await cluster.run(page);
+  // With the garbage: what matters is what was there at once.
+  expect((process.memoryUsage().heapUsed - before) / count).toBeLessThan(30);
+  expect(records.map((one) => [one.headers.length, one.headerCount])).toEqual([[20, count]]);
+  await cluster.close();
+});
