@@ -19,10 +19,11 @@ function claimsOf(row: string): { file: string; claims: string[] }[] {
 }
 
 describe('the table of bad input', () => {
-  it('has the rows F1 to F21 and F29 to F35, in order', () => {
+  it('has the rows F1 to F21 and F29 to F37, in order', () => {
     const numbers = rows.map((row) => row.slice(2, row.indexOf(' ', 2)));
     const first = Array.from({ length: 21 }, (_, index) => `F${index + 1}`);
-    expect(numbers).toEqual([...first, 'F29', 'F30', 'F31', 'F32', 'F33', 'F34', 'F35', 'F36']);
+    const later = Array.from({ length: 9 }, (_, index) => `F${index + 29}`);
+    expect(numbers).toEqual([...first, ...later]);
   });
 
   it.each(rows)('names tests that exist: %s', (row) => {
