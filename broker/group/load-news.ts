@@ -1,6 +1,7 @@
 /** What the node's log is told of reading the logs of groups. */
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { Logger } from '../../proto/ports/logger.ts';
+import { logName } from '../log/log-key.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 /** Owned by the coordinator. */
@@ -27,10 +28,11 @@ export class LoadNews {
     }
     if (this.#damaged.has(replica)) return;
     this.#damaged.add(replica);
+    const name = logName(replica);
     this.#logger.error(
       'groups-damaged',
       'A log of groups has bad bytes: its groups wait until another replica leads. Where there is none, their commits ' +
-        `have to be given up: stop this node, move logs/${topicId}-${partition} out of its data directory, start it, ` +
+        `have to be given up: stop this node, move logs/${name} to quarantine/${name}-damaged in its data directory, start it, ` +
         `and run highwater cluster elect __groups/${partition} --unclean (docs/operations.md).`,
       { topicId, partition },
     );

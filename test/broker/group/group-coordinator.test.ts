@@ -169,6 +169,7 @@ it('bad bytes in the log of groups are told once, with what to do, however often
   await lead(1, 2);
   await world.settle(2_000);
   expect(told).toEqual([expect.stringMatching(/^groups-damaged: .*--unclean/)]);
+  expect(told[0]).toMatch(/move logs\/(\S+) to quarantine\/\1-damaged /);
   fault.remove();
   await world.settle(1_000);
   expect(await committed()).toBe(7);

@@ -60,6 +60,17 @@ test('a log that was being set aside when the process ended keeps no node from s
   await expect(world.start()).rejects.toMatchObject({ facts: { logs: '1' } });
 });
 
+test('a node starts whose operator has set all its logs aside', async () => {
+  const world = await stopped();
+  const fs = world.disk.mount(world.time.clockFor('hand'));
+  await world.run(fs.makeDirectory('/data/quarantine'));
+  const keys = [keyOf(0), keyOf(1)];
+  for (const name of keys.map(logName))
+    await world.run(fs.rename(`/data/logs/${name}`, `/data/quarantine/${name}-damaged`));
+  await world.start();
+  expect(world.directory.damaged()).toEqual(keys);
+});
+
 test('a log does not pass for whole since a folder of its name was once set aside', async () => {
   const world = await stopped();
   await world.start();
