@@ -128,7 +128,7 @@ async function bytesBetween(
   }
 }
 
-/** When the batch of the first waiting record was made; undefined if it cannot be read here. */
+/** When the batch of the first waiting record was made; undefined if it does not say, or cannot be read here. */
 async function timestampAt(
   replica: PartitionDriver,
   from: Offset,
@@ -140,7 +140,8 @@ async function timestampAt(
     if (header?.kind !== 'batch') return undefined;
     // Compaction makes the base the time at which marks of deleted keys may go; a batch that it empties keeps that.
     const isRewritten = horizonOf(header) !== undefined || header.recordCount === 0;
-    return isRewritten ? header.maxTimestamp : header.baseTimestamp;
+    const timestamp = isRewritten ? header.maxTimestamp : header.baseTimestamp;
+    return timestamp < 0 ? undefined : timestamp;
   } catch {
     // A damaged or removed place says nothing of the time; the other figures still hold.
     return undefined;

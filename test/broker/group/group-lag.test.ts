@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest';
 import { emptyGroup, type GroupState } from '../../../broker/group/core/group-state.ts';
-import { lagFacts } from '../../../broker/group/group-lag.ts';
+import { lagFacts, lagsOf } from '../../../broker/group/group-lag.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { callsOf } from '../../support/calls-of.ts';
+import { leaderOfOne } from '../replication/one-leader.ts';
 
 const partitions = Array.from({ length: 2_000 }, (_, at) =>
   state([1, 2], { partition: partitionNumber(at) }),
@@ -30,3 +32,20 @@ it('what a group is behind costs as much as it has partitions, however many memb
     callsOf(Set.prototype, 'add', () => lagFacts(group, image));
   expect(adds(many)).toBeLessThan(2 * adds(one));
 });
+
+it.each<[number, unknown]>([
+  [1, expect.any(Number)],
+  [-1, undefined],
+])(
+  'a record of the timestamp %i has waited for a time only if that is one',
+  async (timestamp, lagMs) => {
+    const { world, driver, produce, commit } = await leaderOfOne();
+    await produce(1, 10, 0, timestamp);
+    await commit();
+    await world.run(driver.deleteRecords(offset(1)));
+    const facts = lagFacts(groupOf(1), image).slice(0, 1);
+    const time = { clock: world.clock, endMs: Infinity };
+    const lags = await world.run(lagsOf(facts, image, () => driver, time));
+    expect(lags).toMatchObject([{ lagRecords: 1, lagMs }]);
+  },
+);

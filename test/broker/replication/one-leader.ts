@@ -24,8 +24,8 @@ export async function leaderOfOne(
   driver.step({ kind: 'metadata', metadata: { ...facts, replicas } });
   openFollowers(driver);
   /** One more batch, of records with so many bytes, in a message with so many more. */
-  const produce = async (count = 1, payload = 10, beside = 0): Promise<void> => {
-    const made = batch({ baseOffset: 0, count, payload });
+  const produce = async (count = 1, payload = 10, beside = 0, timestamp = 1): Promise<void> => {
+    const made = batch({ baseOffset: 0, count, payload, timestamp });
     const message = Buffer.alloc(made.length + beside);
     const bytes = message.subarray(0, made.copy(message));
     const span = { at: 0, end: bytes.length };
