@@ -161,6 +161,7 @@ export class PartitionTable {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.followMoves(partition);
+    this.#repair.told(driver, { topic, partition });
     if (this.#cutEnds.awaits(driver)) return;
     if (!this.#repair.isWhole(driver, partition) || !driver.log.isDamaged) return;
     // The mark goes at once: the next change must not find a healthy replica with it.

@@ -14,7 +14,7 @@ import type { PartitionState } from '../../proto/generated/highwater/metadata/v1
 import { isFromBeforeLoss } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { logName } from '../log/log-key.ts';
+import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import { agreedEpoch } from '../replication/core/verified-epoch.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
@@ -40,6 +40,8 @@ export class ReplicaRepair {
   readonly #self: NodeId;
   /** Cut by this process or left to its follower for that, and not in the in-sync set since. */
   readonly #refilling = new Set<string>();
+  /** Suspects that have taken part with their records, in a topic that was not compacted then. */
+  readonly #kept = new Set<string>();
 
   constructor(self: NodeId) {
     this.#self = self;
@@ -48,6 +50,7 @@ export class ReplicaRepair {
   judge(replica: RepairedReplica): RepairVerdict {
     const { log, partition } = replica;
     if (this.#refilling.has(logName(log.key))) return 'host';
+    if (log.damage === undefined && this.#kept.has(logName(log.key))) return 'host';
     const hasBadBytes = holdsDamage(log);
     const hasOldRecords = replica.isCompacted && this.#isSuspect(replica) && !isEmpty(log);
     if (!hasBadBytes && !hasOldRecords) return 'host';
@@ -80,6 +83,16 @@ export class ReplicaRepair {
   /** Bad bytes were found in it, or it goes: what was copied before does not count. */
   forget(log: Pick<PartitionLog, 'key'>): void {
     this.#refilling.delete(logName(log.key));
+    this.#kept.delete(logName(log.key));
+  }
+
+  /**
+   * A replica goes by this from now on. A suspect may be let into the in-sync set for the records that it keeps:
+   * emptied when its topic becomes compacted, it would be believed with nothing.
+   */
+  told(key: LogKey, { topic, partition }: HostedPartition): void {
+    if (!topic.settings.compacts && partition.suspects.includes(this.#self))
+      this.#kept.add(logName(key));
   }
 
   /**
