@@ -56,3 +56,32 @@ it('a suspect whose topic becomes compacted while it catches up keeps what it is
   await time.advance(5_000);
   expect(bed.ends()).toEqual([records, records]);
 });
+
+it('one that was elected uncleanly, and died before its disk knew, does not lead with nothing', async () => {
+  const bed = await written({
+    flush: 'os',
+    'cleanup.policy': 'compact',
+    'min.insync.replicas': '2',
+  });
+  const { time, admin, run, until, first, second, state, ends } = bed;
+  await time.advance(15_000);
+  for (const node of [first, second]) node.losePower();
+  await time.advance(3_000);
+  for (const node of [first, second]) node.start();
+  await time.advance(3_000);
+  await run(admin.alterTopic('t', { flush: 'ack' }));
+  first.storage.flushMs = 2_000;
+  await run(admin.elect({ topic: 't', partition: 0 }, { leader: first.id, unclean: true }));
+  await until(() => state()?.isr.length === 2);
+  first.losePower();
+  first.storage.flushMs = 1;
+  await until(() => state()?.leader === second.id);
+
+  first.start();
+  await until(() => ends()[0] === 0 || state()?.isr.length === 2);
+  second.kill();
+  await until(() => state()?.leader === first.id);
+  second.start();
+  await time.advance(5_000);
+  expect(ends()).toEqual([records, records]);
+});
