@@ -28,6 +28,7 @@ import { checkProducedBatch } from '../../proto/wire/produce-check.ts';
 import type { Authorizer, Principal } from '../access/authorizer.ts';
 import type { Traffic } from '../metrics/traffic.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
+import type { ProducerVerdict } from '../replication/core/inputs.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
@@ -211,8 +212,7 @@ function append(one: OneWrite, decide: Decide): void {
 
 /** A duplicate would wait too, so it is refused too; but it never hears `not-written` (rule 6.9). */
 function tooMany({ replica }: Hosted, header: BatchHeader): Failure {
-  const isDuplicate = replica.log.judgeProducer(header)?.kind === 'duplicate';
-  const outcome = isDuplicate ? 'maybe-written' : 'not-written';
+  const outcome = isInLog(replica.log.judgeProducer(header)) ? 'maybe-written' : 'not-written';
   return failureOf('OVERLOADED', { message: 'too many writes wait', outcome });
 }
 
@@ -243,7 +243,13 @@ function check(batch: Buffer, { topic, replica }: Hosted, nowMs: number): BatchH
 /** Only a leader can tell, once it knows its producers: until then the replica itself says so. */
 function isNew({ state, log }: PartitionDriver, batch: BatchHeader): boolean {
   const verdict = state.role.kind === 'leader' ? log.judgeProducer(batch) : undefined;
-  return verdict !== undefined && verdict.kind !== 'duplicate';
+  return verdict !== undefined && !isInLog(verdict);
+}
+
+/** Also where its place there is forgotten. */
+function isInLog(verdict: ProducerVerdict | undefined): boolean {
+  if (verdict?.kind === 'refused') return verdict.code === 'DUPLICATE_SEQUENCE';
+  return verdict?.kind === 'duplicate';
 }
 
 function epochFailure(one: OneWrite, current: number | undefined): Failure | undefined {

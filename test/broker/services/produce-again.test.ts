@@ -69,11 +69,13 @@ it('is known also where the topic takes no batch of its size any more, and is co
 });
 
 it('is not denied where the log has it and has forgotten its place', async () => {
-  const { send } = await sending();
+  const { send, limit } = await sending();
   for (let sequence = 0; sequence < 6; sequence++) await send(sequence);
   const told = { code: 'DUPLICATE_SEQUENCE', maybeWritten: true };
   expect(await send(0)).toMatchObject({ value: told });
   expect(await send(9)).toMatchObject({ value: { maybeWritten: false } });
+  limit(1_000);
+  expect(await send(0)).toMatchObject({ value: told });
 });
 
 it('that wanted the log to end elsewhere is refused, and told where it ends', async () => {
