@@ -19,6 +19,7 @@ import {
   producerId,
   type TopicId,
 } from '../model/ids.ts';
+import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
 import type { TopicSettings } from '../model/topic-settings.ts';
 import { PersistentMap } from './persistent-map.ts';
@@ -126,6 +127,8 @@ export function topicNamed(image: MetadataImage, name: string): TopicImage | und
 
 /** The topic whose name is this one, or cannot be told from it in metrics. */
 export function topicLike(image: MetadataImage, name: string): TopicImage | undefined {
+  // A name may fill a request, and be asked for with each of its partitions (row F32).
+  if (name.length > limits.topicNameBytesMax) return undefined;
   const topicId = image.topicIds.get(topicNameFolded(name));
   return topicId === undefined ? undefined : image.topics.get(topicId);
 }

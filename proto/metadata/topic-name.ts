@@ -5,6 +5,8 @@
 import { limits } from '../model/limits.ts';
 
 const form = /^[a-zA-Z0-9._-]+$/;
+const dot = 0x2e;
+const underscore = 0x5f;
 
 /** What a topic name must be, in words. */
 export const topicNameExpected = `1 to ${limits.topicNameBytesMax} letters, digits, dots, underscores and dashes, and not . or ..`;
@@ -18,7 +20,11 @@ export function isTopicName(name: string): boolean {
 
 /** Metrics fold dots into underscores, so two names that differ in no more would collide. */
 export function topicNameFolded(name: string): string {
-  return name.replaceAll('.', '_');
+  if (!name.includes('.')) return name;
+  // `replaceAll` takes seconds for a request that is full of names of nothing but dots.
+  const bytes = Buffer.from(name);
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] === dot) bytes[at] = underscore;
+  return bytes.toString();
 }
 
 /** Names of the system's own topics begin so; no client creates, alters or deletes them. */
