@@ -84,7 +84,9 @@ function decodeField(field: Field): string {
     `bounded(${count}, '${field.name}'${max === undefined ? '' : `, ${max}`})`;
   if (field instanceof MapField) return decodeMap(field, field.keyType, check(`${at}.size`));
   if (field.repeated) {
-    const push = `${check(`${at}.length`)}; ${at}.push(${readValue(field)});`;
+    const isName = field.type === 'string' && notesOf(field).brand === undefined;
+    const value = isName ? `hashable(${readValue(field)})` : readValue(field);
+    const push = `${check(`${at}.length`)}; ${at}.push(${value});`;
     if (!isPackable(field)) return `        case ${tagOf(field)}: ${push} break;`;
     return [
       `        case ${((field.id << 3) | 2) >>> 0}: { const stop = packed(reader); while (reader.pos < stop) { ${push} } arrived(reader, stop); break; }`,
@@ -99,6 +101,7 @@ function decodeField(field: Field): string {
 function decodeMap(field: Field, keyType: string, check: string): string {
   const at = `${camelCase(field.name)}_`;
   const none = keyType === 'string' ? `''` : '0';
+  const key = keyType === 'string' ? 'hashable(key)' : 'key';
   const absent =
     field.resolvedType === null
       ? initialScalar(field)
@@ -112,7 +115,7 @@ function decodeMap(field: Field, keyType: string, check: string): string {
     `            else if (inner === ${(2 << 3) | valueWire(field)}) value = ${readValue(field)};`,
     '            else reader.skipType(inner & 7, 0, inner >>> 3);',
     '          }',
-    `          arrived(reader, stop); ${at}.set(key, value ?? ${absent}); break;`,
+    `          arrived(reader, stop); ${at}.set(${key}, value ?? ${absent}); break;`,
     '        }',
   ].join('\n');
 }

@@ -107,6 +107,7 @@ function imports(file: SchemaFile, body: string): string {
     'counted',
     'exact',
     'guarded',
+    'hashable',
     'nested',
     'noBytes',
     'packed',

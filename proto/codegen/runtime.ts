@@ -19,6 +19,7 @@ export type Writer = protobuf.Writer;
 let messagesRead = 0;
 /** Its values that take memory of their own, and so time: two bytes on the wire as well. */
 let valuesRead = 0;
+let longNamesRead = 0;
 
 /** Decodes with every failure turned into INVALID_REQUEST that names the message. */
 export function guarded<Message>(
@@ -29,6 +30,7 @@ export function guarded<Message>(
   try {
     messagesRead = 0;
     valuesRead = 0;
+    longNamesRead = 0;
     return decode(Reader.create(bytes));
   } catch (caught) {
     if (caught instanceof HighwaterError) throw caught;
@@ -107,6 +109,18 @@ export function counted<Value>(value: Value): Value {
   if (valuesRead > limits.messageValuesMax)
     throw new RangeError(`more than ${limits.messageValuesMax} values`);
   return value;
+}
+
+/** V8 hashes a longer text by its length alone: a set of a thousand takes seconds to make. */
+const hashedLengthMax = 16_383;
+
+/** Passes a text of a list or a key of a map on, unless the message has had too many that may share a hash. */
+export function hashable(name: string): string {
+  if (name.length > hashedLengthMax) longNamesRead += 1;
+  if (longNamesRead <= limits.messageLongNamesMax) return name;
+  throw new RangeError(
+    `more than ${limits.messageLongNamesMax} names of more than ${hashedLengthMax} characters`,
+  );
 }
 
 /** Refuses a value of a closed enum: the default in its place may be less than was asked for. */

@@ -114,6 +114,8 @@ export const limits = {
    * and again, and the last counts. Five for each nested message, or for each replica of a cluster.
    */
   messageValuesMax: 2_000_000,
+  /** Texts in lists and keys of maps inside one such message that are too long to be hashed; more is INVALID_REQUEST. */
+  messageLongNamesMax: 16,
   /** The id of a node. */
   nodeIdMax: 2_147_483_647,
   /** Ids chosen by clients: group, member, client and request ids. */
