@@ -10,6 +10,7 @@ const alone = [
 /** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */
 const searches = [
   'test/broker/group/group-shard.test.ts',
+  'test/broker/group/never-released.test.ts',
   'test/broker/group/shard-bounds.test.ts',
   'test/broker/log/compaction/exchange-crash.test.ts',
   'test/broker/log/core/many-producers.test.ts',

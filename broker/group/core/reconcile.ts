@@ -14,7 +14,7 @@ import type {
   Subscription,
 } from './group-state.ts';
 import { matchedTopics } from './matched-topics.ts';
-import { bounded } from './partition-bound.ts';
+import { bounded, partitionsMax } from './partition-bound.ts';
 import { everyGroupRule, type GroupRules } from './rules.ts';
 
 /** A group as a decision wants it: members before partitions are given and taken. */
@@ -51,6 +51,9 @@ export function handOn(
 ): GroupRecord[] {
   const generation = group.generation + 1;
   giveOut(draft, generation, new Set(), ({ target }) => released.filter((key) => target.has(key)));
+  // Others may have waited for the room.
+  if (roomIn(group) <= 0 && roomIn(draft) > 0)
+    giveOut(draft, generation, takenIn(draft), ({ target }) => target);
   return difference(group, draft);
 }
 
@@ -133,17 +136,27 @@ function takenIn(draft: Draft): Set<PartitionKey> {
   return taken;
 }
 
-/** Gives what nobody holds to the member that is to hold it. */
+/** What is not released counts, wanted or not: else a member's record could outgrow what is read again. */
+function roomIn({ members }: GroupState | Draft): number {
+  let room = partitionsMax;
+  for (const { held } of members.values()) room -= held.size;
+  return room;
+}
+
+/** Gives what nobody holds to the member that is to hold it, as far as the group has room. */
 function giveOut(
   draft: Draft,
   generation: number,
   taken: Set<PartitionKey>,
   wantedBy: (member: Member) => Iterable<PartitionKey>,
 ): void {
+  let room = roomIn(draft);
   for (const [name, member] of draft.members) {
     let held: Map<PartitionKey, Held> | undefined;
     for (const key of wantedBy(member)) {
+      if (room <= 0) break;
       if (taken.has(key) || member.held.has(key)) continue;
+      room--;
       taken.add(key);
       held ??= new Map(member.held);
       held.set(key, { given: generation, revoked: undefined });
