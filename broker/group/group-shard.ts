@@ -8,8 +8,7 @@
  * nothing is decided while the log takes nothing.
  */
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import type { ErrorCode } from '../../proto/model/errors.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { decideExpiry, type ExpiryClock } from './core/expiry.ts';
 import {
   emptyGroup,
@@ -31,6 +30,7 @@ import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
 import { concernedBy } from './core/reconcile.ts';
 import type { GroupEvent } from './group-event.ts';
 import { type Committed, GroupJournal, type GroupJournalOptions } from './group-journal.ts';
+import { tryPatterns } from './loaded-patterns.ts';
 import { type MemberLine, MemberSessions } from './member-sessions.ts';
 import { decodeGroupRecord } from './record-codec.ts';
 import { checkRoomFor, errorOf, recordsOf } from './refusals.ts';
@@ -70,6 +70,7 @@ export class GroupShard {
       const decoded = decodeGroupRecord(record.key(), record.value());
       if (decoded !== undefined) replay(this.#groups, decoded, record.timestamp);
     });
+    await tryPatterns(this.#groups, this.#options);
     if (this.#phase !== 'loading') return;
     this.#phase = 'ready';
     const nowMs = this.#options.clock.now();
