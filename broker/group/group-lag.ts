@@ -148,12 +148,19 @@ async function timestampAt(
   }
 }
 
-/** A place of a request: the topic by id, or by name where no id is given. */
+type NamedTopic = Pick<TopicPartitions, 'topicId' | 'topic'>;
+
+/** By id, or by name where no id is given. */
+function idOf(image: MetadataImage, { topicId, topic }: NamedTopic): TopicId | undefined {
+  return topicId === '' ? topicNamed(image, topic)?.topicId : topicId;
+}
+
+/** A place of a request. */
 export function keyNamed(
   image: MetadataImage,
-  place: { readonly topicId: TopicId; readonly topic: string; readonly partition: number },
+  place: NamedTopic & { readonly partition: number },
 ): PartitionKey | undefined {
-  const id = place.topicId === '' ? topicNamed(image, place.topic)?.topicId : place.topicId;
+  const id = idOf(image, place);
   return id === undefined ? undefined : partitionKey(id, partitionNumber(place.partition));
 }
 
@@ -169,8 +176,10 @@ export function keysNamed(
     throw new HighwaterError('INVALID_REQUEST', text);
   }
   return new Set(
-    places.flatMap(({ topicId, topic, partitions }) =>
-      partitions.flatMap((partition) => keyNamed(image, { topicId, topic, partition }) ?? []),
-    ),
+    places.flatMap((place) => {
+      const id = idOf(image, place);
+      if (id === undefined) return [];
+      return place.partitions.map((partition) => partitionKey(id, partitionNumber(partition)));
+    }),
   );
 }

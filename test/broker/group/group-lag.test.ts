@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { emptyGroup, type GroupState } from '../../../broker/group/core/group-state.ts';
-import { lagFacts, lagsOf } from '../../../broker/group/group-lag.ts';
-import { partitionNumber } from '../../../proto/model/ids.ts';
+import { keysNamed, lagFacts, lagsOf } from '../../../broker/group/group-lag.ts';
+import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { callsOf } from '../../support/calls-of.ts';
@@ -49,3 +49,18 @@ it.each<[number, unknown]>([
     expect(lags).toMatchObject([{ lagRecords: 1, lagMs }]);
   },
 );
+
+it('a topic is looked for once, however many of its partitions are named', () => {
+  let looks = 0;
+  const counting = {
+    ...image,
+    get topicIds() {
+      looks++;
+      return image.topicIds;
+    },
+  };
+  const [topic = ''] = Array.from(image.topics.values(), ({ name }) => name);
+  const place = { topicId: '' as TopicId, topic, partitions: [0, 1, 2].map(partitionNumber) };
+  expect(keysNamed(counting, [place]).size).toBe(3);
+  expect(looks).toBe(1);
+});

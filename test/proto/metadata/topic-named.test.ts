@@ -1,4 +1,4 @@
-/** A request names a topic once and may have it looked up for each of 100,000 partitions. */
+/** The name of a topic in a request may be megabytes long. */
 import { expect, it } from 'vitest';
 import { emptyImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { topicNameFolded } from '../../../proto/metadata/topic-name.ts';
