@@ -25,7 +25,7 @@ const searches = [
   'test/broker/services/waiting-writes.test.ts',
   'test/client/admin/core/spread-plan.test.ts',
   'test/controller/cluster/properties.test.ts',
-  'test/exhaustive/partition.test.ts',
+  'test/exhaustive/*.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/proto/codegen/bad-input.test.ts',
   'test/proto/wire/compression.test.ts',

@@ -52,6 +52,8 @@ export interface LogLimits {
   readonly journalFileBytes: number;
   /** Journal files; when all are in use a round flushes in place. */
   readonly journalFilesMax: number;
+  /** Total size of the copies of batches that were truncated after an unclean start. */
+  readonly truncatedBytesMax: number;
   /** Bytes of one log that may be in the journal and not in their segment; beyond it they are written. */
   readonly behindBytesMax: number;
   /** How often changed logs are checkpointed. */
@@ -83,6 +85,7 @@ export const defaultLogLimits: LogLimits = {
   producersPerLogMax: 100_000,
   writeBytesMax: 2 * MiB,
   journalFileBytes: 64 * MiB,
+  truncatedBytesMax: 64 * 1024 * 1024,
   journalFilesMax: 4,
   behindBytesMax: MiB / 8,
   checkpointMs: 5_000,

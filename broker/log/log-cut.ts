@@ -53,6 +53,8 @@ export async function cutLog(
         throw new FileSystemError('ENOSPC', 'write', keptPath);
       const name = `${logName(life.key)}-${context.clock.wall()}`;
       await space.keepFor(bytes, () => keepAside(filesOf(life), end, { keptPath, name }));
+    } else if (end.offset < state.recoveredEnd && !isDamaged) {
+      await context.tailQuarantine?.keep(life.key, life.folder, end);
     }
     await prepareCut(life);
     if (context.rules.cutsEpochs) state.epochs = truncateEpochs(state.epochs, end.offset);
@@ -116,6 +118,8 @@ async function carryOut(life: LogLifecycle, left: LogBounds, changes: LogChanges
   const { state, context } = life;
   const { end } = left;
   state.recoveryPoint = end;
+  state.verifiedEnd = offset(0);
+  if (state.recoveredEnd > end.offset) state.recoveredEnd = end.offset;
   state.oldestTimestamp = -1; // It may have been that of a batch that goes.
   state.compactedBeyond = undefined;
   if (state.highWatermark > end.offset) state.highWatermark = end.offset;

@@ -5,7 +5,8 @@
  * A round of the controllers, begun after the question, tells how far was committed. If the metadata up
  * to there still names this replica as leader of its epoch, nobody had led a later one by then, so nobody
  * had acknowledged anything that this replica does not have. Its watermark must have reached the start of
- * its epoch, since what earlier leaders acknowledged lies below that.
+ * its epoch, since what earlier leaders acknowledged lies below that. It must also have reached the
+ * log end as of the request, because `semi-sync` and `leader` writes are acknowledged above it.
  *
  * All questions that come while a round is under way share the next one.
  *
@@ -15,7 +16,7 @@
 import { partitionOf } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { Revision } from '../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/ports/clock.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import { latestOffset } from '../replication/core/reading.ts';
@@ -49,6 +50,9 @@ export type Prover = Pick<LeadershipProof, 'ask'>;
 
 interface Question {
   readonly replica: ProvedReplica;
+  /** The log end offset and leader epoch when the request arrived. */
+  readonly logEnd: Offset;
+  readonly leaderEpoch: LeaderEpoch | undefined;
   readonly giveUpMs: number;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
@@ -76,7 +80,16 @@ export class LeadershipProof {
     const giveUpMs = this.#options.clock.now() + proofMsMax;
     let question: Question;
     const done = new Promise<void>((resolve, reject) => {
-      question = { replica, giveUpMs, resolve, reject, stopWaiting: () => round.delete(question) };
+      const { log, metadata } = replica.state;
+      question = {
+        replica,
+        logEnd: log.end,
+        leaderEpoch: metadata?.leaderEpoch,
+        giveUpMs,
+        resolve,
+        reject,
+        stopWaiting: () => round.delete(question),
+      };
       round.add(question);
     });
     const withdraw = (): void => {
@@ -127,10 +140,17 @@ export class LeadershipProof {
     // Deposed while it waited, it has a watermark and does not know any more where the log ends.
     if (replica.state.role !== proved)
       return reject(new HighwaterError('NOT_LEADER', 'the replica leads no more'));
-    if (latestOffset(replica.state) !== undefined) return resolve();
+    const latest = latestOffset(replica.state);
+    // After a re-election, everything acknowledged before the request is below the new epoch's start.
+    const required = proved.epoch === question.leaderEpoch ? question.logEnd : proved.epochStart;
+    if (latest !== undefined && (latest >= required || !replica.state.rules.awaitsRequestEnd))
+      return resolve();
     if (clock.now() >= giveUpMs)
       return reject(
-        new HighwaterError('NOT_CAUGHT_UP', 'the leader does not know yet where its log ends'),
+        new HighwaterError(
+          'NOT_CAUGHT_UP',
+          `the high watermark did not reach offset ${required} within ${proofMsMax} ms; a follower may be down or lagging`,
+        ),
       );
     const watch = watchMoves([replica], clock, giveUpMs - clock.now());
     let isWanted = true;
