@@ -43,7 +43,7 @@ describe('a proof of leadership', () => {
   });
 
   async function asked(): Promise<void> {
-    const state = replica;
+    const state = Object.assign(replica, { log: { end: 10 } });
     const asks = {
       topicId: theTopic,
       partition: partitionNumber(0),

@@ -87,7 +87,7 @@ describe('an election round', () => {
       reason: 'too many semi-sync members are missing',
       evidence: { waitingFor: '1,2' },
     });
-    world.restart(2, 2);
+    world.restart(2, 2, { cleanStop: true });
     world.answer('orders', 2, 1, 99);
     expect(world.partition('orders')).toMatchObject({
       leader: 2,
