@@ -62,7 +62,7 @@ module.exports = {
     {
       name: 'core-sees-only-cores-and-the-model',
       comment:
-        'A core imports its own core/ folder, proto/model, proto/wire, proto/metadata and proto/dashboard. Let the shell translate the rest.',
+        'A core imports its own core/ folder, proto/model, proto/records, proto/metadata and proto/console. Let the shell translate the rest.',
       severity: 'error',
       from: { path: ['^broker/.*core/', '^controller/.*core/', '^client/.*core/'] },
       to: {
@@ -81,9 +81,9 @@ module.exports = {
     {
       name: 'ports-name-no-implementation',
       comment:
-        'A port is an interface. Implementations live in proto/ports/node and proto/ports/memory.',
+        'A port is an interface. Implementations live in proto/runtime/node and test/support/runtime.',
       severity: 'error',
-      from: { path: '^proto/ports/[^/]+\\.ts$' },
+      from: { path: '^proto/runtime/[^/]+\\.ts$' },
       to: { pathNot: '^proto/(ports/[^/]+\\.ts$|model/|generated/)' },
     },
     {
@@ -113,9 +113,9 @@ module.exports = {
     {
       name: 'http-has-one-owner',
       comment:
-        'node:http belongs to the HTTP side of a node (broker/http); composition roots may ask /readyz.',
+        'node:http belongs to the HTTP side of a node (broker/listeners/http); composition roots may ask /readyz.',
       severity: 'error',
-      from: { path: outside('broker/http/', 'broker/main/', 'test/', 'bench/') },
+      from: { path: outside('broker/listeners/http/', 'broker/main/', 'test/', 'bench/') },
       to: { path: '^(node:)?(http|https|http2)$' },
     },
     {
@@ -125,7 +125,7 @@ module.exports = {
       severity: 'error',
       from: {
         path: outside(
-          'proto/ports/node/',
+          'proto/runtime/node/',
           'proto/codegen/',
           'broker/main/',
           'client/cli/',
@@ -139,14 +139,14 @@ module.exports = {
       name: 'lmdb-has-one-owner',
       comment: 'Only the key-value port knows lmdb: take a KeyValueStore.',
       severity: 'error',
-      from: { path: outside('proto/ports/node/', 'test/', 'bench/') },
+      from: { path: outside('proto/runtime/node/', 'test/', 'bench/') },
       to: { path: 'node_modules/lmdb' },
     },
     {
       name: 'pino-has-one-owner',
       comment: 'Only the logger port knows pino: take a Logger.',
       severity: 'error',
-      from: { path: outside('proto/ports/node/') },
+      from: { path: outside('proto/runtime/node/') },
       to: { path: 'node_modules/pino' },
     },
     {
@@ -159,18 +159,17 @@ module.exports = {
     {
       name: 'dashboard-runs-in-a-browser',
       comment:
-        'client/dashboard is loaded by a browser as it is: its own modules, the messages of proto/dashboard and uplot.',
+        'client/console is loaded by a browser as it is: its own modules, the messages of proto/console and uplot.',
       severity: 'error',
-      from: { path: '^client/dashboard/' },
-      to: { pathNot: '^(client/dashboard/|proto/dashboard/|node_modules/uplot/)' },
+      from: { path: '^client/console/' },
+      to: { pathNot: '^(client/console/|proto/console/|node_modules/uplot/)' },
     },
     {
       name: 'dashboard-is-no-library',
-      comment:
-        'client/dashboard belongs to the browser: put what others need into proto/dashboard.',
+      comment: 'client/console belongs to the browser: put what others need into proto/console.',
       severity: 'error',
-      from: { path: '^(proto|broker|controller|client)/', pathNot: '^client/dashboard/' },
-      to: { path: '^client/dashboard/' },
+      from: { path: '^(proto|broker|controller|client)/', pathNot: '^client/console/' },
+      to: { path: '^client/console/' },
     },
     {
       name: 'no-orphans',

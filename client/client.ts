@@ -3,7 +3,7 @@ import { stayingReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId } from '../proto/model/ids.ts';
-import type { RpcConnector, RpcHeaders } from '../proto/ports/rpc.ts';
+import type { RpcConnector, RpcHeaders } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
 import type { PartitionRef } from './admin/cluster-admin.ts';

@@ -1,15 +1,15 @@
 /** Opens a client over real connections. */
 import { X509Certificate } from 'node:crypto';
 import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
-import { nodeClock } from '../proto/ports/node/node-clock.ts';
-import { nodeRandom } from '../proto/ports/node/node-random.ts';
-import type { RpcConnector } from '../proto/ports/rpc.ts';
 import {
   type ClientTls,
   credentialsOf,
   GrpcConnector,
   isSameTls,
 } from '../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../proto/runtime/node/node-clock.ts';
+import { nodeRandom } from '../proto/runtime/node/node-random.ts';
+import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
 import type { ClientMachine } from './connection/broker-channels.ts';
 import { checkedOptions, checkNames, invalidRequest } from './connection/checked-input.ts';

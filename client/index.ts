@@ -2,8 +2,8 @@
 
 export type { Acks } from '../proto/model/acks.ts';
 export { type ErrorCode, type ErrorOutcome, HighwaterError } from '../proto/model/errors.ts';
-export type { CompressionName } from '../proto/wire/compression-id.ts';
-export type { RecordHeader } from '../proto/wire/record-cursor.ts';
+export type { CompressionName } from '../proto/records/compression-id.ts';
+export type { RecordHeader } from '../proto/records/record-cursor.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
 export type {

@@ -3,19 +3,15 @@ import { adminService } from '../proto/generated/highwater/v1/admin.ts';
 import { isSystemTopic } from '../proto/metadata/topic-name.ts';
 import { topicId } from '../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../proto/model/offset.ts';
-import type { Random } from '../proto/ports/random.ts';
-import { decideFeatureLevel, type SpokenLevel } from './cluster/core/cluster-facts.ts';
-import { decideIntent } from './cluster/core/intents.ts';
-import { decideElectLeader } from './cluster/core/operator-election.ts';
-import { decideReassignment } from './cluster/core/reassignment.ts';
-import type { RoundsState } from './cluster/core/rounds.ts';
-import { decideAlterTopic } from './cluster/core/topic-config.ts';
-import {
-  decideAddPartitions,
-  decideCreateTopic,
-  decideDeleteTopic,
-} from './cluster/core/topics.ts';
+import type { Random } from '../proto/runtime/random.ts';
 import { type AdminDecisions, type ForwardedChange, forwarded } from './forwarded-changes.ts';
+import { decideFeatureLevel, type SpokenLevel } from './state/core/cluster-facts.ts';
+import { decideIntent } from './state/core/intents.ts';
+import { decideElectLeader } from './state/core/operator-election.ts';
+import { decideReassignment } from './state/core/reassignment.ts';
+import type { RoundsState } from './state/core/rounds.ts';
+import { decideAlterTopic } from './state/core/topic-config.ts';
+import { decideAddPartitions, decideCreateTopic, decideDeleteTopic } from './state/core/topics.ts';
 
 export interface AdminDecisionsOptions {
   readonly rounds: RoundsState;

@@ -1,7 +1,7 @@
 /** One call to another controller, on a stream that lasts as long as the call. */
 import { type ControlMethod, callControl } from '../proto/link/control-methods.ts';
 import { type LinkRequestsOptions, openRequests } from '../proto/link/requests.ts';
-import type { LinkEndpoint, PeerAddress } from '../proto/ports/link.ts';
+import type { LinkEndpoint, PeerAddress } from '../proto/runtime/link.ts';
 
 export async function askController<Request, Response>(
   { endpoint, clock, logger }: LinkRequestsOptions & { readonly endpoint: LinkEndpoint },

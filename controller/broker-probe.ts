@@ -5,7 +5,7 @@
  * is left to decide.
  */
 import type { IncarnationId } from '../proto/model/ids.ts';
-import type { LinkEndpoint, PeerAddress } from '../proto/ports/link.ts';
+import type { LinkEndpoint, PeerAddress } from '../proto/runtime/link.ts';
 
 /** `there`: that very incarnation answered. `gone`: it cannot be. `unknown`: nothing was learned. */
 export type ProbeResult = 'there' | 'gone' | 'unknown';

@@ -6,7 +6,7 @@ import { ActiveNotice } from '../proto/generated/highwater/peer/v1/control.ts';
 import { controlNotices } from '../proto/link/control-methods.ts';
 import type { LinkRequests, LinkService } from '../proto/link/requests.ts';
 import type { NodeId } from '../proto/model/ids.ts';
-import type { PeerIdentity } from '../proto/ports/link.ts';
+import type { PeerIdentity } from '../proto/runtime/link.ts';
 import type { Quorum } from './raft/driver.ts';
 import { whenActive } from './when-active.ts';
 

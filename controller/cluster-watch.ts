@@ -11,17 +11,19 @@ import type { BrokerImage, MetadataImage } from '../proto/metadata/image.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import type { NodeId } from '../proto/model/ids.ts';
 import type { BrokerEpoch } from '../proto/model/offset.ts';
-import type { Clock } from '../proto/ports/clock.ts';
-import { DueTimer } from '../proto/ports/due-timer.ts';
-import type { PeerIdentity } from '../proto/ports/link.ts';
-import type { Logger } from '../proto/ports/logger.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
+import { DueTimer } from '../proto/runtime/due-timer.ts';
+import type { PeerIdentity } from '../proto/runtime/link.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
 import type { ProbeResult } from './broker-probe.ts';
-import type { RoundRules } from './cluster/core/election-round.ts';
-import { decideElections } from './cluster/core/elections.ts';
-import { noteDisk } from './cluster/core/moves-state.ts';
-import { hasEnded } from './cluster/core/registration.ts';
-import { type PromiseAnswer, takeAnswers } from './cluster/core/rounds.ts';
-import { heard, linkBroke, listen, soonestEndMs } from './cluster/core/sessions.ts';
+import type { Decision, DecisionQueue } from './decision-queue.ts';
+import type { AppliedChange, MetadataMachine, MetadataWatcher } from './metadata-machine.ts';
+import type { RoundRules } from './state/core/election-round.ts';
+import { decideElections } from './state/core/elections.ts';
+import { noteDisk } from './state/core/moves-state.ts';
+import { hasEnded } from './state/core/registration.ts';
+import { type PromiseAnswer, takeAnswers } from './state/core/rounds.ts';
+import { heard, linkBroke, listen, soonestEndMs } from './state/core/sessions.ts';
 import {
   createUpkeep,
   decideUpkeep,
@@ -29,9 +31,7 @@ import {
   followImage,
   isUpkeepDue,
   type UpkeepState,
-} from './cluster/core/upkeep.ts';
-import type { Decision, DecisionQueue } from './decision-queue.ts';
-import type { AppliedChange, MetadataMachine, MetadataWatcher } from './metadata-machine.ts';
+} from './state/core/upkeep.ts';
 
 export interface ClusterWatchOptions {
   readonly machine: MetadataMachine;

@@ -18,9 +18,9 @@ import { replay } from '../proto/metadata/replay.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { limits } from '../proto/model/limits.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
-import type { Clock } from '../proto/ports/clock.ts';
-import { afterTurn } from '../proto/ports/once-per-turn.ts';
-import type { Decided, EventDraft, Outcome, Refused } from './cluster/core/decision.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
+import { afterTurn } from '../proto/runtime/once-per-turn.ts';
+import type { Decided, EventDraft, Outcome, Refused } from './state/core/decision.ts';
 
 /** What the queue stands on: the committed image and a way to commit more. */
 export interface DecisionGround {

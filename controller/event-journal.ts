@@ -1,16 +1,16 @@
 /** The flight recorder of the active controller, with a line of the log for each event. */
 
 import type { Revision } from '../proto/model/offset.ts';
-import type { Clock } from '../proto/ports/clock.ts';
-import type { Logger } from '../proto/ports/logger.ts';
-import type { EventDraft } from './cluster/core/decision.ts';
-import { gatheredEvents } from './cluster/core/gathered-events.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
+import type { EventDraft } from './state/core/decision.ts';
+import { gatheredEvents } from './state/core/gathered-events.ts';
 import {
   Journal,
   type JournalEvent,
   type JournalPage,
   type JournalQuery,
-} from './cluster/core/journal.ts';
+} from './state/core/journal.ts';
 
 export class EventJournal {
   readonly #journal = new Journal();

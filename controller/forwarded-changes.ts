@@ -9,12 +9,12 @@ import type {
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
-import type { UnaryMethod } from '../proto/ports/rpc.ts';
 import { weightOf } from '../proto/rpc/call/request-weight.ts';
-import { decided, type Outcome } from './cluster/core/decision.ts';
-import { rememberedAnswer, remembering } from './cluster/core/requests.ts';
+import type { UnaryMethod } from '../proto/runtime/rpc.ts';
 import type { Decision } from './decision-queue.ts';
 import type { HeldChanges } from './held-changes.ts';
+import { decided, type Outcome } from './state/core/decision.ts';
+import { rememberedAnswer, remembering } from './state/core/requests.ts';
 import type { UnappliedRequests } from './unapplied-requests.ts';
 
 /** One change by its path: how it is read, decided and answered. */

@@ -1,6 +1,6 @@
 /** Handing the lead of the quorum over before this controller ends, so that nobody waits for an election. */
 import { HighwaterError } from '../proto/model/errors.ts';
-import type { Clock } from '../proto/ports/clock.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
 import type { Quorum } from './raft/driver.ts';
 
 /** Between two looks at a hand-over that an operator has asked for. */

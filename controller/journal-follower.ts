@@ -8,12 +8,12 @@ import { callControl, controlMethods } from '../proto/link/control-methods.ts';
 import { type LinkRequests, openRequests } from '../proto/link/requests.ts';
 import type { EventKind } from '../proto/model/event-kinds.ts';
 import type { NodeId } from '../proto/model/ids.ts';
-import type { Clock, Timer } from '../proto/ports/clock.ts';
-import type { LinkEndpoint } from '../proto/ports/link.ts';
-import type { Logger } from '../proto/ports/logger.ts';
-import type { JournalEvent } from './cluster/core/journal.ts';
+import type { Clock, Timer } from '../proto/runtime/clock.ts';
+import type { LinkEndpoint } from '../proto/runtime/link.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
 import type { EventJournal } from './event-journal.ts';
 import type { Quorum } from './raft/driver.ts';
+import type { JournalEvent } from './state/core/journal.ts';
 
 export interface JournalFollowerOptions {
   readonly nodeId: NodeId;

@@ -36,9 +36,9 @@ import {
   type Term,
   term,
 } from '../proto/model/offset.ts';
-import type { KeyValueStore } from '../proto/ports/key-value.ts';
-import { silentLogger } from '../proto/ports/logger.ts';
-import { crc32c } from '../proto/wire/crc32c.ts';
+import { crc32c } from '../proto/records/crc32c.ts';
+import type { KeyValueStore } from '../proto/runtime/key-value.ts';
+import { silentLogger } from '../proto/runtime/logger.ts';
 import { MetadataMachine } from './metadata-machine.ts';
 import type { Voter } from './raft/core/voter.ts';
 import { openQuorumStore } from './raft/store.ts';

@@ -18,8 +18,8 @@ import type {
   LinkStream,
   LinkStreamHandlers,
   PeerIdentity,
-} from '../proto/ports/link.ts';
-import type { Logger } from '../proto/ports/logger.ts';
+} from '../proto/runtime/link.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
 import type { AppliedChange, MetadataMachine, MetadataWatcher } from './metadata-machine.ts';
 
 const snapshotFrameBytes = 256 * 1024;

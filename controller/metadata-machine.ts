@@ -9,7 +9,7 @@ import { type Replayed, replay, replaySnapshot, whyUnreadable } from '../proto/m
 import { snapshotRecords } from '../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { type LogIndex, type Revision, revision } from '../proto/model/offset.ts';
-import type { Logger } from '../proto/ports/logger.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
 import type { LogEntry } from './raft/core/entry.ts';
 import type { QuorumStateMachine } from './raft/state-machine.ts';
 

@@ -1,7 +1,7 @@
 /** Tells the flight recorder when and why this controller has become the active one. */
 import type { NodeId } from '../proto/model/ids.ts';
 import { revision } from '../proto/model/offset.ts';
-import type { Clock } from '../proto/ports/clock.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
 import type { EventJournal } from './event-journal.ts';
 import type { Quorum } from './raft/driver.ts';
 import { whenActive } from './when-active.ts';

@@ -6,7 +6,7 @@
  */
 import { HighwaterError } from '../proto/model/errors.ts';
 import { Queue } from '../proto/model/queue.ts';
-import type { Clock } from '../proto/ports/clock.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
 
 /** What a reader that keeps up is told; it does not wait. */
 const shortEventsMax = 20;

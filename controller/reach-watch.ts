@@ -2,21 +2,21 @@
 import { controlMethods } from '../proto/link/control-methods.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import type { NodeId } from '../proto/model/ids.ts';
-import type { Clock, Timer } from '../proto/ports/clock.ts';
-import type { LinkEndpoint } from '../proto/ports/link.ts';
-import type { Logger } from '../proto/ports/logger.ts';
+import type { Clock, Timer } from '../proto/runtime/clock.ts';
+import type { LinkEndpoint } from '../proto/runtime/link.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
 import { askController } from './ask-controller.ts';
 import type { Callers } from './callers.ts';
+import type { EventJournal } from './event-journal.ts';
+import type { MetadataMachine } from './metadata-machine.ts';
+import type { Quorum } from './raft/driver.ts';
 import {
   type BetterStandby,
   createReach,
   judgeReach,
   missedBrokers,
   type Reach,
-} from './cluster/core/cut-off-controller.ts';
-import type { EventJournal } from './event-journal.ts';
-import type { MetadataMachine } from './metadata-machine.ts';
-import type { Quorum } from './raft/driver.ts';
+} from './state/core/cut-off-controller.ts';
 
 export interface ReachWatchOptions {
   readonly nodeId: NodeId;

@@ -7,10 +7,10 @@
 import type { ForwardRequest } from '../proto/generated/highwater/peer/v1/control.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { limits } from '../proto/model/limits.ts';
-import { crc32c } from '../proto/wire/crc32c.ts';
-import { decided, type Outcome } from './cluster/core/decision.ts';
-import { rememberedAnswer, requestIdRefusal } from './cluster/core/requests.ts';
+import { crc32c } from '../proto/records/crc32c.ts';
 import type { Committed, Decision, DecisionQueue } from './decision-queue.ts';
+import { decided, type Outcome } from './state/core/decision.ts';
+import { rememberedAnswer, requestIdRefusal } from './state/core/requests.ts';
 
 export class UnappliedRequests<Answer extends { readonly bytes: Uint8Array }> {
   readonly #queue: DecisionQueue;

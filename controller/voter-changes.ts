@@ -21,17 +21,17 @@ import { HighwaterError } from '../proto/model/errors.ts';
 import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId, StorageId } from '../proto/model/ids.ts';
 import type { Revision } from '../proto/model/offset.ts';
-import type { Clock } from '../proto/ports/clock.ts';
-import type { LinkEndpoint, PeerAddress } from '../proto/ports/link.ts';
-import type { Logger } from '../proto/ports/logger.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
+import type { LinkEndpoint, PeerAddress } from '../proto/runtime/link.ts';
+import type { Logger } from '../proto/runtime/logger.ts';
 import { askController } from './ask-controller.ts';
-import { decideVoters } from './cluster/core/cluster-facts.ts';
-import type { Outcome } from './cluster/core/decision.ts';
-import { rememberedAnswer, remembering, requestIdRefusal } from './cluster/core/requests.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
 import { type Voter, voterId } from './raft/core/voter.ts';
 import type { Quorum } from './raft/driver.ts';
 import type { QuorumStatus } from './raft/status.ts';
+import { decideVoters } from './state/core/cluster-facts.ts';
+import type { Outcome } from './state/core/decision.ts';
+import { rememberedAnswer, remembering, requestIdRefusal } from './state/core/requests.ts';
 
 export interface VoterChangesOptions {
   readonly self: { readonly nodeId: NodeId; readonly storageId: StorageId };

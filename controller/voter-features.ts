@@ -3,8 +3,8 @@
  * controller alone says it on its link.
  */
 import type { NodeId } from '../proto/model/ids.ts';
-import type { LinkEndpoint, PeerIdentity } from '../proto/ports/link.ts';
-import type { SpokenLevel } from './cluster/core/cluster-facts.ts';
+import type { LinkEndpoint, PeerIdentity } from '../proto/runtime/link.ts';
+import type { SpokenLevel } from './state/core/cluster-facts.ts';
 
 /** Listens from here on: to be called before the first link is up. */
 export function voterFeatures(

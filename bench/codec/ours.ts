@@ -1,7 +1,7 @@
-import { BatchBuilder } from '../../proto/wire/batch-builder.ts';
-import { readBatchHeader } from '../../proto/wire/batch-header.ts';
-import { nextBatch } from '../../proto/wire/batch-scan.ts';
-import { openBatch } from '../../proto/wire/open-batch.ts';
+import { BatchBuilder } from '../../proto/records/batch-builder.ts';
+import { readBatchHeader } from '../../proto/records/batch-header.ts';
+import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { openBatch } from '../../proto/records/open-batch.ts';
 import { bytesSum, type CodecContender, readingSum, type SampleRecord } from './contender.ts';
 
 interface Prepared {

@@ -1,7 +1,7 @@
 /** One contender in a process of its own: prepares once, then measures what it is told. */
 
-import { layout } from '../../proto/wire/batch-layout.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { layout } from '../../proto/records/batch-layout.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import { serveWorker } from '../harness/worker.ts';
 import type { CodecContender, SampleRecord } from './contender.ts';
 import { oursContender } from './ours.ts';

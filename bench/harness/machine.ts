@@ -2,7 +2,7 @@
 import { mkdir, open, rm, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
-import { checksumsFrom } from '../../proto/wire/crc32c.ts';
+import { checksumsFrom } from '../../proto/records/crc32c.ts';
 import { median } from './statistics.ts';
 
 export interface MachineFacts {

@@ -3,7 +3,7 @@
  * to be sent; the checksum covers the rest. What a replica holds is compared by the number of its records
  * and the sum of their checksums, which needs no order between partitions.
  */
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import { randomPayloads } from '../harness/payload.ts';
 
 /** Room for the intended time of the send. */

@@ -1,9 +1,9 @@
 /** The batches that both contenders append: random payload, made once, stamped in place. */
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
-import { batchHeaderBytes, batchPrefixBytes, layout } from '../../proto/wire/batch-layout.ts';
-import { stampBatch } from '../../proto/wire/batch-stamp.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
-import { writeInt64 } from '../../proto/wire/int64.ts';
+import { batchHeaderBytes, batchPrefixBytes, layout } from '../../proto/records/batch-layout.ts';
+import { stampBatch } from '../../proto/records/batch-stamp.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
+import { writeInt64 } from '../../proto/records/int64.ts';
 import { randomPayloads } from '../harness/payload.ts';
 
 /** More than the log keeps in memory, so that no buffer is stamped anew while somebody may read it. */

@@ -2,19 +2,19 @@
  * The controller's own work without its quorum: decide, encode, replay, tell what changed; and one
  * subscriber that decodes and replays the same bytes, as each broker does.
  */
-import type { Outcome } from '../../controller/cluster/core/decision.ts';
-import { decideElections } from '../../controller/cluster/core/elections.ts';
-import { fence } from '../../controller/cluster/core/fencing.ts';
-import { decideHeartbeat } from '../../controller/cluster/core/heartbeat.ts';
-import { decideRegistration } from '../../controller/cluster/core/registration.ts';
-import { takeAnswers } from '../../controller/cluster/core/rounds.ts';
-import { decideCreateTopic } from '../../controller/cluster/core/topics.ts';
+import type { Outcome } from '../../controller/state/core/decision.ts';
+import { decideElections } from '../../controller/state/core/elections.ts';
+import { fence } from '../../controller/state/core/fencing.ts';
+import { decideHeartbeat } from '../../controller/state/core/heartbeat.ts';
+import { decideRegistration } from '../../controller/state/core/registration.ts';
+import { takeAnswers } from '../../controller/state/core/rounds.ts';
+import { decideCreateTopic } from '../../controller/state/core/topics.ts';
 import {
   createUpkeep,
   defaultUpkeep,
   followImage,
   type UpkeepState,
-} from '../../controller/cluster/core/upkeep.ts';
+} from '../../controller/state/core/upkeep.ts';
 import { PromiseAnswersRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { deltaBetween } from '../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';

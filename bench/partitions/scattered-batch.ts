@@ -1,5 +1,5 @@
 /** A batch of the bare scatter: its partition, its length and the CRC-32C of what follows, four bytes each. */
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 
 export const headBytes = 12;
 

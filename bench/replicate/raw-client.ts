@@ -11,10 +11,10 @@ import {
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import type { RpcChannel, RpcStream } from '../../proto/ports/rpc.ts';
+import { nextBatch } from '../../proto/records/batch-scan.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
-import { nextBatch } from '../../proto/wire/batch-scan.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from '../log/batches.ts';
 import { inFlightBytes } from '../pipeline/requests.ts';

@@ -1,8 +1,8 @@
 /** The receiving process: a server of the product and a bare grpc-js server at its default windows. */
 import { Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import { GrpcServer } from '../../proto/rpc/grpc/server.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { bareMethod, encodeTally, headerBytes, pour, type Tally } from './grpc-wire.ts';
 

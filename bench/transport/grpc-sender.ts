@@ -3,10 +3,10 @@
  * buffer; the clock stops when the receiver has counted the last message.
  */
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import type { RpcStream } from '../../proto/ports/rpc.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcStream } from '../../proto/runtime/rpc.ts';
 import { randomPayloads } from '../harness/payload.ts';
 import { serveWorker } from '../harness/worker.ts';
 import type { ReceiverPorts } from './grpc-receiver.ts';

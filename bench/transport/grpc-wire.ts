@@ -1,5 +1,5 @@
 /** What both contenders of the gRPC bench send: a request, then so many messages, then a count back. */
-import type { RpcCodec, StreamMethod } from '../../proto/ports/rpc.ts';
+import type { RpcCodec, StreamMethod } from '../../proto/runtime/rpc.ts';
 
 /** A message in two parts, as the product has it: a small encoded header and a payload. */
 export interface BenchMessage {

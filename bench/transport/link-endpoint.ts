@@ -2,10 +2,10 @@
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
 import { createTcpNetwork } from '../../proto/link/node/tcp-network.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../proto/model/ids.ts';
-import type { LinkEndpoint } from '../../proto/ports/link.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { nodeRandom } from '../../proto/ports/node/node-random.ts';
+import type { LinkEndpoint } from '../../proto/runtime/link.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 
 export function createBenchEndpoint(node: number): LinkEndpoint {
   const id = `b0000000-0000-4000-8000-00000000000${node}`;

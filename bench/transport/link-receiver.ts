@@ -5,8 +5,8 @@
 import net from 'node:net';
 import { frameHeadBytes } from '../../proto/link/frame.ts';
 import { nodeId } from '../../proto/model/ids.ts';
-import type { LinkStream, LinkStreamKind } from '../../proto/ports/link.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
+import type { LinkStream, LinkStreamKind } from '../../proto/runtime/link.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { createBenchEndpoint } from './link-endpoint.ts';
 import type { SenderPorts } from './link-sender.ts';

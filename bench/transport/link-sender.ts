@@ -5,7 +5,7 @@
  */
 import net from 'node:net';
 import { encodeFrameHead, frameType } from '../../proto/link/frame.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { createBenchEndpoint } from './link-endpoint.ts';
 import { batchBytes, createPayloads, decodeGo, type Go, messageHeaderBytes } from './link-wire.ts';

@@ -1,9 +1,9 @@
 /** Who may do what on this node, as its settings say. Beyond loopback, nothing is open by accident. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
-import { type Authorizer, openAuthorizer } from '../access/authorizer.ts';
-import { ChangingAuthorizer } from '../access/changing-authorizer.ts';
-import { namesCertificates, tokenAuthorizer } from '../access/token-authorizer.ts';
+import { type Authorizer, openAuthorizer } from '../security/authorizer.ts';
+import { ChangingAuthorizer } from '../security/changing-authorizer.ts';
+import { namesCertificates, tokenAuthorizer } from '../security/token-authorizer.ts';
 import { hostAndPort } from './addresses.ts';
 import { asksClients } from './certificate-check.ts';
 import type { Machine } from './machine.ts';

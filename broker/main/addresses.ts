@@ -2,7 +2,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Address, hostPort, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
 import { nodeId } from '../../proto/model/ids.ts';
-import type { PeerAddress } from '../../proto/ports/link.ts';
+import type { PeerAddress } from '../../proto/runtime/link.ts';
 
 /** `host:port`, `[::1]:port`. */
 export function hostAndPort(text: string): Address & { readonly isLoopback: boolean } {

@@ -3,7 +3,7 @@
  * and in which boot of the machine it was written. Kept as one value, durable before it is told.
  */
 import { type BrokerEpoch, brokerEpoch } from '../../proto/model/offset.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 
 export interface BrokerMemory {
   readonly brokerEpoch: BrokerEpoch | undefined;

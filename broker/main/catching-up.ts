@@ -9,8 +9,8 @@ import type { PartitionState } from '../../proto/generated/highwater/metadata/v1
 import { electsFromInSync, isLeaving, needsLeaving } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn, type TopicImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { LogKey } from '../log/log-key.ts';
 import { keyOfHosted } from '../partitions/partition-facts.ts';
+import type { LogKey } from '../storage/log-key.ts';
 
 export class CatchingUp {
   readonly #self: NodeId;

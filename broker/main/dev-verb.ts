@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import type { Output } from '../../client/cli/output.ts';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
+import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from './cluster.ts';
 import { type DevLayout, devLayout, usualPort } from './dev-layout.ts';
 import { type DevProcesses, startProcesses } from './dev-processes.ts';

@@ -7,7 +7,7 @@ import { errorTable } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { acceptedBy, type SettingRow } from '../../proto/model/setting.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { sourceOfNewNode } from './metrics-source.ts';
 import { nodeMetrics } from './node-metrics.ts';
 

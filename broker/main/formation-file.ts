@@ -2,9 +2,9 @@
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { clusterId, nodeId, type StorageId, storageId } from '../../proto/model/ids.ts';
-import type { Random } from '../../proto/ports/random.ts';
-import { readCheckedFile, writeCheckedFile } from '../log/checked-file.ts';
-import type { DataDirectory } from '../log/data-directory.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import { readCheckedFile, writeCheckedFile } from '../storage/checked-file.ts';
+import type { DataDirectory } from '../storage/data-directory.ts';
 
 /** The storage id of an empty directory: made once, kept from before it is shown to anybody. */
 export async function storageIdOf(directory: DataDirectory, random: Random): Promise<StorageId> {

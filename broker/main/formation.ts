@@ -13,11 +13,11 @@ import { acceptRequests, type LinkRequests, openRequests } from '../../proto/lin
 import { defaultLinkTimings } from '../../proto/link/timings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type ClusterId, clusterId, type NodeId, type StorageId } from '../../proto/model/ids.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
-import type { Random } from '../../proto/ports/random.ts';
-import type { DataDirectory } from '../log/data-directory.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import type { DataDirectory } from '../storage/data-directory.ts';
 import { readFormation, writeFormation } from './formation-file.ts';
 
 export interface FormationOptions {

@@ -1,8 +1,8 @@
 /** Ports for a cluster on this machine: the usual ones where they are wanted and free, else any. */
 
 import { randomInt } from 'node:crypto';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { createHttpServer } from '../http/http-server.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
+import { createHttpServer } from '../listeners/http/http-server.ts';
 
 /** So many ports that were free a moment ago, all different: from `first` on if those are free. */
 export async function freePorts(count: number, first?: number): Promise<number[]> {

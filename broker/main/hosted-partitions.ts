@@ -3,9 +3,9 @@ import { type MetadataImage, partitionOf, topicNamed } from '../../proto/metadat
 import { hostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { failureOf } from '../api/failure.ts';
+import type { HostedPartition, HostedPartitions, PartitionName } from '../api/hosted.ts';
 import type { PartitionTable } from '../partitions/partition-table.ts';
-import { failureOf } from '../services/failure.ts';
-import type { HostedPartition, HostedPartitions, PartitionName } from '../services/hosted.ts';
 
 /** Over the latest image and the table that follows it. */
 export function hostedPartitions(

@@ -7,10 +7,10 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { RecentImages } from '../../proto/metadata/recent-images.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
-import type { PeerAddress } from '../../proto/ports/link.ts';
-import type { MembershipDriver } from '../membership/membership-driver.ts';
-import type { ImageChange } from '../membership/metadata-follower.ts';
-import type { MetadataSource } from '../services/metadata-source.ts';
+import type { PeerAddress } from '../../proto/runtime/link.ts';
+import type { MetadataSource } from '../api/metadata-source.ts';
+import type { MembershipDriver } from '../cluster/membership-driver.ts';
+import type { ImageChange } from '../cluster/metadata-follower.ts';
 
 export class ImageSource implements MetadataSource {
   isOver = false;

@@ -1,8 +1,8 @@
 /** Lines that tell the story of an incident from a node's side. */
 import type { ClusterId, NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 
 /** In or out of touch with the controllers. */
 export function tellLease(logger: Logger, isHeld: boolean): void {

@@ -1,19 +1,19 @@
 /** `highwater log dump` and `highwater log verify`: the files of a stopped node, read and checked. */
 import { resolve } from 'node:path';
 import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
-import { dataFile } from '../../proto/ports/node/lmdb-environment.ts';
-import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
-import { type LogKey, logName, parseLogName } from '../log/log-key.ts';
-import { existingStores } from '../log/tools/existing-stores.ts';
-import { dumpLog } from '../log/tools/log-dump.ts';
-import { type VerifyReport, verifyLogs } from '../log/tools/log-verify.ts';
+import { dataFile } from '../../proto/runtime/node/lmdb-environment.ts';
+import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
+import { existingStores } from '../storage/inspect/existing-stores.ts';
+import { dumpLog } from '../storage/inspect/log-dump.ts';
+import { type VerifyReport, verifyLogs } from '../storage/inspect/log-verify.ts';
 import {
   type StoppedDirectory,
   strayLogs,
   withStoppedDirectory,
-} from '../log/tools/stopped-directory.ts';
+} from '../storage/inspect/stopped-directory.ts';
+import { type LogKey, logName, parseLogName } from '../storage/log-key.ts';
 
 const dataOption = {
   name: 'data',

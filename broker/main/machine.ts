@@ -4,9 +4,9 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { RoundRules } from '../../controller/cluster/core/election-round.ts';
 import type { Rules as QuorumRules } from '../../controller/raft/core/rules.ts';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
+import type { RoundRules } from '../../controller/state/core/election-round.ts';
 import {
   createTcpNetwork,
   type LinkCredentials,
@@ -14,26 +14,26 @@ import {
 } from '../../proto/link/node/tcp-network.ts';
 import type { WireNetwork } from '../../proto/link/wire.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { FileSystem } from '../../proto/ports/file-system.ts';
-import type { KeyValueOpener } from '../../proto/ports/key-value.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
-import { LossyFileSystem } from '../../proto/ports/lossy/lossy-file-system.ts';
-import { lossyKeyValueOpener } from '../../proto/ports/lossy/lossy-key-value.ts';
-import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
-import { nodeRandom } from '../../proto/ports/node/node-random.ts';
-import { type LogLevel, pinoLogger } from '../../proto/ports/node/pino-logger.ts';
-import type { Random } from '../../proto/ports/random.ts';
-import type { RpcServer } from '../../proto/ports/rpc.ts';
 import type { SchemaFiles } from '../../proto/rpc/grpc/descriptor-index.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.ts';
 import type { RenewedTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
 import type { Identify } from '../../proto/rpc/grpc/strangers.ts';
-import { createHttpServer, type HttpServer } from '../http/http-server.ts';
-import type { LogLimits } from '../log/log-config.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { FileSystem } from '../../proto/runtime/file-system.ts';
+import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import { LossyFileSystem } from '../../proto/runtime/lossy/lossy-file-system.ts';
+import { lossyKeyValueOpener } from '../../proto/runtime/lossy/lossy-key-value.ts';
+import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
+import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
+import { type LogLevel, pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
+import type { LogLimits } from '../storage/log-config.ts';
 import { asksClients, isSharedWithClients } from './certificate-check.ts';
 import {
   type Certificates,

@@ -2,8 +2,8 @@
 import { silentVoters } from '../../controller/raft/status.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import { Traffic } from '../metrics/traffic.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { Traffic } from '../observability/metrics/traffic.ts';
 import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { Machine } from './machine.ts';

@@ -8,8 +8,8 @@
  */
 import { noCluster } from '../../proto/link/hello.ts';
 import type { ClusterId, NodeId } from '../../proto/model/ids.ts';
-import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/ports/link.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 
 export interface NamedPeersOptions {
   readonly nodeId: NodeId;

@@ -2,9 +2,9 @@
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { watchLoop } from '../metrics/loop-delay.ts';
-import { MetricsRegistry } from '../metrics/registry.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { watchLoop } from '../observability/metrics/loop-delay.ts';
+import { MetricsRegistry } from '../observability/metrics/registry.ts';
 import type { MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import { isDegraded } from '../replication/core/semi-sync.ts';
 import type { NodeMetricsSource } from './metrics-source.ts';

@@ -16,13 +16,13 @@ import {
   type StorageId,
 } from '../../proto/model/ids.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
-import type { KeyValueStore } from '../../proto/ports/key-value.ts';
-import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
-import type { RpcServer } from '../../proto/ports/rpc.ts';
-import type { Authorizer } from '../access/authorizer.ts';
-import { DataDirectory } from '../log/data-directory.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import { ClusterTime } from '../membership/cluster-time.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
+import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { ClusterTime } from '../cluster/cluster-time.ts';
+import type { Authorizer } from '../security/authorizer.ts';
+import { DataDirectory } from '../storage/data-directory.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 import { chooseAuthorizer } from './access-choice.ts';
 import { addressText, advertised, hostAndPort, parseQuorum } from './addresses.ts';
 import { BrokerRole } from './broker-role.ts';

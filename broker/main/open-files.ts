@@ -5,8 +5,8 @@
  */
 import { limits } from '../../proto/model/limits.ts';
 import type { GrpcServerBounds } from '../../proto/rpc/grpc/server.ts';
-import { defaultHttpBounds, type HttpBounds } from '../http/http-server.ts';
-import { defaultLogLimits, type LogLimits } from '../log/log-config.ts';
+import { defaultHttpBounds, type HttpBounds } from '../listeners/http/http-server.ts';
+import { defaultLogLimits, type LogLimits } from '../storage/log-config.ts';
 
 /** From so many on every bound is its default. */
 const ampleFiles = 16_384;

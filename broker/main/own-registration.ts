@@ -9,7 +9,7 @@
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 
 const whatToDo = 'stop it, or start it again to register it anew';
 

@@ -6,12 +6,12 @@ import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../controller/raft/store-load.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { KeyValueStore } from '../../proto/ports/key-value.ts';
-import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
-import { type DirectoryIdentity, readIdentity } from '../log/data-directory.ts';
-import { logTables } from '../log/log-store.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
+import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
+import { type DirectoryIdentity, readIdentity } from '../storage/data-directory.ts';
+import { logTables } from '../storage/log-store.ts';
 import { hostAndPort } from './addresses.ts';
 import { hasVotes, votesLost } from './formation-file.ts';
 

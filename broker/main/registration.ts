@@ -4,8 +4,8 @@ import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { DataDirectory } from '../log/data-directory.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
+import type { DataDirectory } from '../storage/data-directory.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 import type { BrokerMemory } from './broker-state.ts';
 import type { Machine } from './machine.ts';
 

@@ -2,8 +2,8 @@
  * What replicas tell the log. One incident may concern thousands of them: a few are told one by one, the
  * others are counted, so that the log at `info` still tells its story.
  */
-import type { Clock, Timer } from '../../proto/ports/clock.ts';
-import type { LogFields, Logger } from '../../proto/ports/logger.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
+import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 
 const spanMs = 1_000;
 /** Of one event within a span. */

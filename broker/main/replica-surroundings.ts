@@ -4,14 +4,14 @@
  * cost nothing.
  */
 import type { TopicId } from '../../proto/model/ids.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { LogFields, Logger } from '../../proto/ports/logger.ts';
-import type { LogFailure } from '../log/partition-log.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 import type { ControllerConversation } from '../replication/controller-conversation.ts';
 import type { PartitionEvent } from '../replication/core/events.ts';
 import { needsTicks } from '../replication/core/leader.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import type { LogFailure } from '../storage/partition-log.ts';
 import { ReplicaNews } from './replica-news.ts';
 
 export interface ReplicaSurroundingsOptions {

@@ -1,9 +1,10 @@
 /** How replication keeps up, for a scrape: in-sync sets that change, followers that lag, bytes that wait. */
-import { IsrChanges } from '../metrics/isr-changes.ts';
-import type { Labels, MetricsRegistry, Sample } from '../metrics/registry.ts';
+
+import { type FollowerLag, followerLagsOf } from '../api/replica-progress.ts';
+import { IsrChanges } from '../observability/metrics/isr-changes.ts';
+import type { Labels, MetricsRegistry, Sample } from '../observability/metrics/registry.ts';
 import { LagBytes, measuredLogsMax } from '../replication/lag-bytes.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { type FollowerLag, followerLagsOf } from '../services/replica-progress.ts';
 import type { NodeMetricsSource } from './metrics-source.ts';
 
 /** Followers named one by one in a scrape. */

@@ -1,6 +1,6 @@
 /** What clients send and read, for a scrape. */
-import type { MetricsRegistry } from '../metrics/registry.ts';
-import type { Traffic } from '../metrics/traffic.ts';
+import type { MetricsRegistry } from '../observability/metrics/registry.ts';
+import type { Traffic } from '../observability/metrics/traffic.ts';
 
 /** Adds them; a node without the broker role has none of it and tells zeros. */
 export function addTrafficMetrics(registry: MetricsRegistry, traffic: Traffic): void {

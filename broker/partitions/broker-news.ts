@@ -9,7 +9,7 @@
  *
  * Invariant: a partition that has fewer in sync than its minimum is told in the turn of the change.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 /** A change of so many partitions holds a node for some milliseconds. */

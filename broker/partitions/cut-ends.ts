@@ -3,10 +3,10 @@
  * nothing tells the controller of the cut: let in for what it no longer has, it stays suspect until it has that
  * again (rule 6.6).
  */
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import type { PartitionLog } from '../log/partition-log.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
+import type { PartitionLog } from '../storage/partition-log.ts';
 
 interface Had {
   readonly end: number;

@@ -1,6 +1,6 @@
 /** What a node says when its disk begins or ceases to refuse writes. */
-import type { Logger } from '../../proto/ports/logger.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
 
 export function tellDisk({ space, limits }: LogDirectory, logger: Logger): void {
   const facts = { freeBytes: space.free, reserveBytes: limits.reserveBytes };

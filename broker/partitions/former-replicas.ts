@@ -9,9 +9,9 @@
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
-import { type LogKey, logName } from '../log/log-key.ts';
 import type { PartitionState } from '../replication/core/state.ts';
 import type { ReplicaLog } from '../replication/replica-log.ts';
+import { type LogKey, logName } from '../storage/log-key.ts';
 import { keyOfHosted } from './partition-facts.ts';
 
 interface EndedReplica extends LogKey {

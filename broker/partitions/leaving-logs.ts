@@ -2,11 +2,11 @@
  * Logs that are to go, since their replica was moved away or their topic deleted. One whose replica comes
  * back before that is not hosted until its log has gone: it would lose what it stored by then.
  */
-import type { Logger } from '../../proto/ports/logger.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import { type LogKey, logName } from '../log/log-key.ts';
-import { roomRetryMs } from '../log/write-trouble.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
+import { type LogKey, logName } from '../storage/log-key.ts';
+import { roomRetryMs } from '../storage/write-trouble.ts';
 import { makeLogs, setAsideOnceThereIsRoom, setAsideOthers } from './set-aside.ts';
 
 interface Place {

@@ -6,14 +6,14 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { Clock, Timer } from '../../proto/ports/clock.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
-import { afterTurn } from '../../proto/ports/once-per-turn.ts';
-import { IoPace } from '../log/io-pace.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import { IoPace } from '../storage/io-pace.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
+import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
 import { tellDisk } from './disk-news.ts';
 import { RetentionTries } from './retention-tries.ts';
 

@@ -2,12 +2,12 @@
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
-import type { PartitionLog } from '../log/partition-log.ts';
 import { createPartition } from '../replication/core/partition.ts';
 import type { Rules } from '../replication/core/rules.ts';
 import { PartitionDriver } from '../replication/partition-driver.ts';
 import { ReplicaLog } from '../replication/replica-log.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
+import type { PartitionLog } from '../storage/partition-log.ts';
 import type { ReplicaPast } from './former-replicas.ts';
 
 /** What of the node matters. */

@@ -5,13 +5,13 @@ import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/met
 import { minimumOf, semiSyncWanted } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
-import { defaultLogConfig, type LogConfig } from '../log/log-config.ts';
-import type { LogKey } from '../log/log-key.ts';
 import type {
   PartitionMetadata,
   PartitionSettings,
   ReplicaMetadata,
 } from '../replication/core/metadata.ts';
+import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
+import type { LogKey } from '../storage/log-key.ts';
 
 /** The log of a replica that is hosted here. */
 export function keyOfHosted({ topic, partition }: HostedPartition): LogKey {

@@ -15,13 +15,13 @@ import {
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import { inTurns } from '../../proto/ports/in-turns.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import { type LogKey, logName } from '../log/log-key.ts';
-import type { PartitionLog } from '../log/partition-log.ts';
-import type { FoundDamage } from '../log/scrub/log-scrubber.ts';
+import { inTurns } from '../../proto/runtime/in-turns.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
+import { type LogKey, logName } from '../storage/log-key.ts';
+import type { PartitionLog } from '../storage/partition-log.ts';
+import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
 import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
 import { CutEnds } from './cut-ends.ts';
 import { FormerReplicas } from './former-replicas.ts';

@@ -14,10 +14,10 @@ import type { PartitionState } from '../../proto/generated/highwater/metadata/v1
 import { isFromBeforeLoss } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { type LogKey, logName } from '../log/log-key.ts';
-import type { PartitionLog } from '../log/partition-log.ts';
 import { agreedEpoch } from '../replication/core/verified-epoch.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { type LogKey, logName } from '../storage/log-key.ts';
+import type { PartitionLog } from '../storage/partition-log.ts';
 
 /** `wait`: it must be cut and may not be yet, so it is not hosted. */
 export type RepairVerdict = 'host' | 'wait' | 'cut';

@@ -1,10 +1,10 @@
 /** Logs that the metadata does not place here, though no committed record took them away: kept (rule B3.17). */
-import type { Clock } from '../../proto/ports/clock.ts';
-import { FileSystemError } from '../../proto/ports/file-system.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import { type LogKey, logName } from '../log/log-key.ts';
-import { roomRetryMs } from '../log/write-trouble.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { FileSystemError } from '../../proto/runtime/file-system.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import type { LogDirectory } from '../storage/log-directory.ts';
+import { type LogKey, logName } from '../storage/log-key.ts';
+import { roomRetryMs } from '../storage/write-trouble.ts';
 
 interface Place {
   readonly logs: LogDirectory;

@@ -3,7 +3,7 @@
  * it knows of it, and readers ask again all the time.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { FileSystemError } from '../../proto/ports/file-system.ts';
+import { FileSystemError } from '../../proto/runtime/file-system.ts';
 
 export class BadFiles {
   readonly #met = new Set<string>();

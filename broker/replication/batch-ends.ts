@@ -1,8 +1,8 @@
 /** Where runs of whole batches begin and end, read from their heads alone. */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { batchPrefixBytes, layout } from '../../proto/wire/batch-layout.ts';
-import { readInt64 } from '../../proto/wire/int64.ts';
+import { batchPrefixBytes, layout } from '../../proto/records/batch-layout.ts';
+import { readInt64 } from '../../proto/records/int64.ts';
 
 /** The exclusive end offset of checked batches: of the last batch in the last buffer. */
 export function endOffsetOf(buffers: readonly Buffer[]): Offset {

@@ -1,8 +1,8 @@
 /** What a follower checks of batches before it takes them (rule B2.9): bytes, order and epochs. */
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
-import { nextBatch } from '../../proto/wire/batch-scan.ts';
-import { emptyFrom } from '../../proto/wire/empty-batch.ts';
-import type { EpochHistory, EpochStart } from '../log/core/epoch-history.ts';
+import { nextBatch } from '../../proto/records/batch-scan.ts';
+import { emptyFrom } from '../../proto/records/empty-batch.ts';
+import type { EpochHistory, EpochStart } from '../storage/core/epoch-history.ts';
 import type { ReplicatedBatches } from './replica.ts';
 
 export interface CheckedRun {

@@ -14,7 +14,7 @@ import type {
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch } from '../../proto/model/offset.ts';
-import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
+import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { Effect, IsrProposal } from './core/effects.ts';
 import { proposalReason } from './core/proposal-reason.ts';
 import { goodPartOf, tailOf } from './good-part.ts';

@@ -5,7 +5,7 @@
  * Invariant: deletions wait for one pause at the most, and go on for most of the time whatever a follower does.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import { isStartChased, nearMs } from './core/joining.ts';
 import type { PartitionState } from './core/state.ts';
 

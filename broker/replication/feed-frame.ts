@@ -7,8 +7,8 @@ import {
 } from '../../proto/generated/highwater/peer/v1/replication.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { memoryBeside } from '../../proto/model/own-copy.ts';
-import type { LinkStream } from '../../proto/ports/link.ts';
-import type { LogRead } from '../log/log-reader.ts';
+import type { LinkStream } from '../../proto/runtime/link.ts';
+import type { LogRead } from '../storage/log-reader.ts';
 
 export class FeedFrame {
   readonly #batches: SlotBatches[] = [];

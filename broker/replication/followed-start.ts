@@ -3,8 +3,8 @@
  * each takes several flushes, and one for each of the leader's would leave a slower disk ever further behind.
  */
 import type { Offset } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Replica } from './replica.ts';
 
 const retryMs = 1_000;

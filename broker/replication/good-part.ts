@@ -1,7 +1,7 @@
 /** What a replica may claim in an election round: a suspect no more than its log still has (rules 6.5, 6.6). */
 import type { PromiseAnswer } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { epochAt } from '../log/core/epoch-history.ts';
+import { epochAt } from '../storage/core/epoch-history.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
 interface Claim {

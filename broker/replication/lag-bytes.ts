@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
 /** Logs that are asked at one time. */

@@ -2,7 +2,7 @@
  * Lag in records is known; in bytes and in time it is read from the log. Where the disk is busy, thousands of such
  * reads take minutes, and that is just when somebody asks: the greatest lags are measured, and the rest goes without.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 
 const measuringMsMax = 1_000;
 

@@ -5,7 +5,7 @@
  */
 import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { Clock, Timer } from '../../proto/ports/clock.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 
 export interface MoveRules {
   /** Over all moves from this node; 0: no limit. */

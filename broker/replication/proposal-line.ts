@@ -11,9 +11,9 @@ import type {
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
-import type { ControllerLinks } from '../membership/controller-links.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import type { ControllerLinks } from '../cluster/controller-links.ts';
 import type { ProposalAnswer } from './core/inputs.ts';
 import { takeNamedOnce } from './named-once.ts';
 import type { PartitionDriver } from './partition-driver.ts';

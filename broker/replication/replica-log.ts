@@ -5,12 +5,12 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { FileSystemError } from '../../proto/ports/file-system.ts';
-import type { BatchHeader } from '../../proto/wire/batch-header.ts';
-import type { EpochHistory } from '../log/core/epoch-history.ts';
-import type { LogConfig } from '../log/log-config.ts';
-import type { LogRead } from '../log/log-reader.ts';
-import type { LogFailure, LogListener, PartitionLog } from '../log/partition-log.ts';
+import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import { FileSystemError } from '../../proto/runtime/file-system.ts';
+import type { EpochHistory } from '../storage/core/epoch-history.ts';
+import type { LogConfig } from '../storage/log-config.ts';
+import type { LogRead } from '../storage/log-reader.ts';
+import type { LogFailure, LogListener, PartitionLog } from '../storage/partition-log.ts';
 import { BadFiles, isDamage } from './bad-files.ts';
 import { baseOffsetOf } from './batch-ends.ts';
 import type { ProducerVerdict } from './core/inputs.ts';

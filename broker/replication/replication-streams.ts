@@ -3,9 +3,9 @@
  * A stream that broke is opened again after a short, growing pause, as long as a replica follows there.
  */
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { LinkEndpoint, PeerAddress } from '../../proto/ports/link.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { AnswerOpen, OpenStream, Report } from './core/effects.ts';
 import { FollowerFeed } from './follower-feed.ts';
 import { LeaderIntake } from './leader-intake.ts';

@@ -6,7 +6,7 @@
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
-import type { UnaryMethod } from '../../proto/ports/rpc.ts';
+import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { checkedOptions } from '../connection/checked-input.ts';

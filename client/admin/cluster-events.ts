@@ -6,8 +6,8 @@ import {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isBefore } from '../../proto/model/event-order.ts';
-import type { RpcStream } from '../../proto/ports/rpc.ts';
 import { abortWith, listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import type { RpcStream } from '../../proto/runtime/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import { checkedOptions, checkNames } from '../connection/checked-input.ts';

@@ -5,7 +5,7 @@
  * an object could not hold them.
  */
 import { isUtf8 } from 'node:buffer';
-import type { RecordHeaders } from '../../proto/wire/record-writer.ts';
+import type { RecordHeaders } from '../../proto/records/record-writer.ts';
 import type { ProducerRecord } from '../producer/record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { memberText } from './member-text.ts';

@@ -1,6 +1,6 @@
 /** Runs one verb: arguments in, exit code out, every failure told in one place. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { afterTurn } from '../../proto/ports/once-per-turn.ts';
+import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import { parseArguments } from './arguments.ts';
 import { verbHelp } from './help.ts';

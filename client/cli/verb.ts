@@ -2,8 +2,8 @@
  * One verb of the command line: what it takes, what it does, how it is explained. The parser, `--help`
  * and shell completion are all made from these values.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import type { Output } from './output.ts';
 

@@ -3,8 +3,8 @@ import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts'
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Address, hostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { RpcChannel, RpcHeaders } from '../../proto/ports/rpc.ts';
 import { addresseeHeaders, isMisdirected } from '../../proto/rpc/addressee.ts';
+import type { RpcChannel, RpcHeaders } from '../../proto/runtime/rpc.ts';
 
 /** Who is where, as the metadata says. */
 export interface KnownCluster {

@@ -1,5 +1,5 @@
 /** Pauses between attempts: doubling from a floor to a ceiling, with full jitter above the floor. */
-import type { Random } from '../../proto/ports/random.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 
 export interface BackoffBounds {
   readonly minMs: number;

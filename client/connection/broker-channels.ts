@@ -6,15 +6,15 @@
  * waited in vain takes a fresh one instead of waiting longer on the old one.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { Random } from '../../proto/ports/random.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 import type {
   CallOptions,
   RpcChannel,
   RpcConnector,
   RpcHeaders,
   UnaryMethod,
-} from '../../proto/ports/rpc.ts';
+} from '../../proto/runtime/rpc.ts';
 import { addressedChannel, type KnownCluster } from './addressed-channel.ts';
 import { answers, probeMs } from './probe.ts';
 import { SharedChannel } from './shared-channel.ts';

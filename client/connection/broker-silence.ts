@@ -3,8 +3,8 @@
  * question on the same connection. Kept over its connections, so that each may learn from the last; what
  * was learnt is forgotten once the broker has answered promptly for a while.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { RpcChannel, RpcHeaders } from '../../proto/ports/rpc.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { RpcChannel, RpcHeaders } from '../../proto/runtime/rpc.ts';
 import { answers } from './probe.ts';
 
 /** So many times the silence that was asked for, at most. */

@@ -2,7 +2,7 @@
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { revision } from '../../proto/model/offset.ts';
-import type { RpcChannel, RpcHeaders } from '../../proto/ports/rpc.ts';
+import type { RpcChannel, RpcHeaders } from '../../proto/runtime/rpc.ts';
 
 /** How long a broker gets for it, where nobody has set a time. */
 export const probeMs = 1_500;

@@ -5,7 +5,7 @@ import type {
   RpcStream,
   RpcStreamHandlers,
   StreamMethod,
-} from '../../proto/ports/rpc.ts';
+} from '../../proto/runtime/rpc.ts';
 
 /**
  * HTTP/2 lets a stream beyond the other side's bound wait without a word. A broker takes more, but a proxy before it

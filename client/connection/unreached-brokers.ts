@@ -5,7 +5,7 @@
  */
 import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { CallWatcher } from './watched-connector.ts';
 
 export interface UnreachedBrokersOptions {

@@ -1,6 +1,6 @@
 /** Channels whose calls are looked at as they end, whoever makes them. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { RpcChannel, RpcConnector } from '../../proto/ports/rpc.ts';
+import type { RpcChannel, RpcConnector } from '../../proto/runtime/rpc.ts';
 
 export interface CallWatcher {
   /** A call has its answer, or a stream its first message. */

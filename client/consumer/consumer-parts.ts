@@ -2,7 +2,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
-import type { Timer } from '../../proto/ports/clock.ts';
+import type { Timer } from '../../proto/runtime/clock.ts';
 import type { ClientParts } from '../client-parts.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import { PartitionReads } from '../reader/partition-reads.ts';

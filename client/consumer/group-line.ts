@@ -7,7 +7,7 @@ import {
   groupService,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { RpcChannel, UnaryMethod } from '../../proto/ports/rpc.ts';
+import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { type BackoffBounds, drawBackoff } from '../connection/backoff.ts';
 import { endOfAttempts, errorOfFailure, moreTelling } from '../connection/failure.ts';

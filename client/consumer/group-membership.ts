@@ -16,8 +16,8 @@ import {
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Timer } from '../../proto/ports/clock.ts';
-import type { RpcChannel } from '../../proto/ports/rpc.ts';
+import type { Timer } from '../../proto/runtime/clock.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import { pause } from '../connection/waiting.ts';

@@ -4,8 +4,8 @@
  */
 import { groupService, type MemberMessage } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/ports/rpc.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import { pause } from '../connection/waiting.ts';

@@ -4,10 +4,10 @@
  */
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import { isCompressionLoaded, loadCompression } from '../../proto/wire/compression/codecs.ts';
-import { compressionNames } from '../../proto/wire/compression-id.ts';
-import type { RecordCursor } from '../../proto/wire/record-cursor.ts';
+import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
+import { compressionNames } from '../../proto/records/compression-id.ts';
+import type { RecordCursor } from '../../proto/records/record-cursor.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { PartitionReads } from '../reader/partition-reads.ts';
 import type { ReadChunk } from '../reader/read-chunk.ts';

@@ -12,8 +12,8 @@ import {
   type WatchMetadataRequest,
 } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Timer } from '../../proto/ports/clock.ts';
-import type { RpcChannel, RpcStream } from '../../proto/ports/rpc.ts';
+import type { Timer } from '../../proto/runtime/clock.ts';
+import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { isDenial } from '../connection/failure.ts';

@@ -8,7 +8,7 @@
  * and some spare: without that a producer at its bound, which needs it most, would keep nothing.
  */
 import { limits } from '../../proto/model/limits.ts';
-import type { MemorySource } from '../../proto/wire/record-writer.ts';
+import type { MemorySource } from '../../proto/records/record-writer.ts';
 
 /** A batch takes records until it has reached its target, so that it ends behind it. */
 const beyondTargetBytes = 64 * 1024;

@@ -1,6 +1,6 @@
 /** What a batch is begun with: as much memory as the last ones of its partition needed, and its topic's bound. */
 import { limits } from '../../proto/model/limits.ts';
-import { batchHeaderBytes } from '../../proto/wire/batch-layout.ts';
+import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import type { BatchMemory } from './batch-memory.ts';
 import { BatchWaiters } from './batch-waiters.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';

@@ -5,8 +5,8 @@
  */
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import { afterTurn } from '../../proto/ports/once-per-turn.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { WaitingGroup } from './batch-waiters.ts';
 import type { BatchReceipt } from './receipt.ts';
 import { bytesOf, type ProducerRecord } from './record.ts';

@@ -1,5 +1,5 @@
 /** The time that what a leader is to get has gathered, and the end of it. */
-import type { Clock, Timer } from '../../proto/ports/clock.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import { gatherMsMax } from './core/leaving.ts';
 
 export class Gathering {

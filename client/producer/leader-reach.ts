@@ -2,8 +2,8 @@
  * Whether this client reaches a leader. The metadata does not say so: a firewall or a wrong address may part only
  * the two. One that was lost is asked by a probe whether it is back, so that no record has to find that out.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { RpcChannel } from '../../proto/ports/rpc.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { answers } from '../connection/probe.ts';
 

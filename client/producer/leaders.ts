@@ -1,7 +1,7 @@
 /** Who sends for each partition, as the pushed metadata says; and the pass over what waits too long. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { Clock, Timer } from '../../proto/ports/clock.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import { addressOf } from '../metadata/broker-rotation.ts';
 import { leaderOf } from '../metadata/cluster-view.ts';
 import type { MetadataWatch } from '../metadata/metadata-watch.ts';

@@ -4,7 +4,7 @@
  * much as copying a KiB.
  */
 import type { Acks } from '../../proto/model/acks.ts';
-import { BatchBuilder } from '../../proto/wire/batch-builder.ts';
+import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import type { BatchWaiters, WaitingGroup, WaitingOne } from './batch-waiters.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
 import type { ProducerRecord } from './record.ts';

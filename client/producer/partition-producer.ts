@@ -8,9 +8,9 @@
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
-import type { Clock, Timer } from '../../proto/ports/clock.ts';
-import type { Random } from '../../proto/ports/random.ts';
-import { pieceBytes } from '../../proto/wire/record-writer.ts';
+import { pieceBytes } from '../../proto/records/record-writer.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 import { drawBackoff } from '../connection/backoff.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session/session.ts';

@@ -5,7 +5,7 @@ import {
   produceService,
 } from '../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/ports/rpc.ts';
+import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
 import type { BrokerSilence } from '../connection/broker-silence.ts';
 import { isDenial } from '../connection/failure.ts';
 import type { SharedChannel } from '../connection/shared-channel.ts';

@@ -1,7 +1,7 @@
 /** What a user may choose of a producer. */
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type CompressionName, compressionNames } from '../../proto/wire/compression-id.ts';
+import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
 import { checkedChoice, checkedOptions, checkNames } from '../connection/checked-input.ts';
 import { checkSession, type Session } from '../session/session.ts';
 import type { Partitioner } from './written-topic.ts';

@@ -5,7 +5,7 @@
  */
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { loadCompression } from '../../proto/wire/compression/codecs.ts';
+import { loadCompression } from '../../proto/records/compression/codecs.ts';
 import type { ClientParts } from '../client-parts.ts';
 import {
   checkedOffset,

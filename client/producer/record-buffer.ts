@@ -9,7 +9,7 @@
  */
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Asked, OwnPlan } from './batch-plan.ts';
 import { OpenBatches, type OpenBatchesOptions } from './open-batches.ts';
 import { bytesOf, copyOf, type ProducerRecord } from './record.ts';

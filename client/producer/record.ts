@@ -7,7 +7,7 @@ import {
   isHeaderList,
   type RecordBytes,
   type RecordHeaders,
-} from '../../proto/wire/record-writer.ts';
+} from '../../proto/records/record-writer.ts';
 import {
   checkedChoice,
   checkedOptions,

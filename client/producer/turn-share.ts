@@ -1,6 +1,6 @@
 /** How much of what was sent together one turn places: more would hold up the event loop. */
-import type { Clock } from '../../proto/ports/clock.ts';
-import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 
 /** A millisecond's work at most, of large records and of small ones. */
 const bytesMax = 1024 * 1024;

@@ -3,8 +3,8 @@
 import type { ProduceResponse } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
-import { findCodec } from '../../proto/wire/compression/codecs.ts';
-import { compressionId } from '../../proto/wire/compression-id.ts';
+import { findCodec } from '../../proto/records/compression/codecs.ts';
+import { compressionId } from '../../proto/records/compression-id.ts';
 import type { ClientParts } from '../client-parts.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import { BatchMemory } from './batch-memory.ts';

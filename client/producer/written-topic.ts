@@ -2,7 +2,7 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
-import type { Random } from '../../proto/ports/random.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { partitionOfKey, StickyPartition } from './core/partitioner.ts';
 import { fittestPartitions } from './fittest-partitions.ts';

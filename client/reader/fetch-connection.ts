@@ -10,9 +10,9 @@ import {
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
-import type { RpcChannel, RpcStream } from '../../proto/ports/rpc.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
 import { partitionKeyOf } from '../metadata/partition-names.ts';

@@ -8,7 +8,7 @@ import {
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { afterTurn } from '../../proto/ports/once-per-turn.ts';
+import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { orAborted } from '../connection/waiting.ts';
 import { SharedPauses } from './shared-pauses.ts';

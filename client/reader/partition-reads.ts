@@ -7,8 +7,8 @@
  */
 import type { FetchResponse, PartitionBatches } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
-import type { Timer } from '../../proto/ports/clock.ts';
-import { oncePerTurn } from '../../proto/ports/once-per-turn.ts';
+import type { Timer } from '../../proto/runtime/clock.ts';
+import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { ClusterView } from '../metadata/cluster-view.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import { FetchConnections } from './fetch-connections.ts';

@@ -1,8 +1,8 @@
 /** What one message brought for one partition, checked; and the queue of what is not consumed. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { Queue } from '../../proto/model/queue.ts';
-import type { BatchHeader } from '../../proto/wire/batch-header.ts';
-import { nextBatch } from '../../proto/wire/batch-scan.ts';
+import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import { nextBatch } from '../../proto/records/batch-scan.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import type { BatchPlace } from './read-record.ts';
 

@@ -8,10 +8,10 @@ import {
   type Offset,
   offsetAfter,
 } from '../../proto/model/offset.ts';
-import type { BatchHeader } from '../../proto/wire/batch-header.ts';
-import { attributeBits } from '../../proto/wire/batch-layout.ts';
-import { openBatch } from '../../proto/wire/open-batch.ts';
-import { RecordCursor, type RecordHeader } from '../../proto/wire/record-cursor.ts';
+import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import { attributeBits } from '../../proto/records/batch-layout.ts';
+import { openBatch } from '../../proto/records/open-batch.ts';
+import { RecordCursor, type RecordHeader } from '../../proto/records/record-cursor.ts';
 
 /** One record. Who keeps its key or value keeps the memory of its batch: copy what is kept for long. */
 export class ReadRecord {

@@ -6,9 +6,9 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
+import { compressionNames } from '../../proto/records/compression-id.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
-import { isCompressionLoaded, loadCompression } from '../../proto/wire/compression/codecs.ts';
-import { compressionNames } from '../../proto/wire/compression-id.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { invalidRequest } from '../connection/checked-input.ts';
 import { askMs, awaitTopic } from '../connection/known-topic.ts';

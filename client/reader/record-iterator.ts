@@ -2,7 +2,7 @@
  * Records one by one out of batches: one settled promise for each, and nothing else. What is left of a batch
  * is not handed out once its reader was closed or given up.
  */
-import type { RecordCursor } from '../../proto/wire/record-cursor.ts';
+import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import { nextRecord, type ReadBatch, type ReadRecord } from './read-record.ts';
 import type { Turns } from './turns.ts';
 

@@ -7,7 +7,7 @@
  * One turn is not enough behind a record that kept the process busy for long: a heartbeat takes several to leave and
  * be answered, and would take as many records. So there is a rest, a small part of that time.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 
 /** The process has a turn after twice as long at the latest, once the record in hand is handled. */
 const turnMs = 10;

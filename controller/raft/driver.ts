@@ -9,9 +9,9 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/ports/clock.ts';
-import { DueTimer } from '../../proto/ports/due-timer.ts';
-import type { Random } from '../../proto/ports/random.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { DueTimer } from '../../proto/runtime/due-timer.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 import type { ApplyEffect, SendEffect } from './core/effects.ts';
 import type { Input, InputBody, VoterChange } from './core/inputs.ts';
 import { createMember, step, wakeAt } from './core/quorum-member.ts';

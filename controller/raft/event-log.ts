@@ -1,5 +1,5 @@
 /** A line of the node's log for each event of the quorum core. */
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { RaftEvent } from './core/effects.ts';
 
 export class QuorumEventLog {

@@ -4,7 +4,7 @@
  * at term 2.
  */
 import { logIndex, term as makeTerm } from '../../proto/model/offset.ts';
-import type { KeyValueStore } from '../../proto/ports/key-value.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Voter } from './core/voter.ts';
 import { openQuorumStore, type QuorumStore } from './store.ts';
 

@@ -7,7 +7,7 @@
  * the next is due; the leader sends the end of its snapshot again and again.
  */
 import type { LogIndex } from '../../proto/model/offset.ts';
-import type { Logger } from '../../proto/ports/logger.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { InputBody } from './core/inputs.ts';
 
 /** For the pages of the store around it, and for what others write meanwhile. */

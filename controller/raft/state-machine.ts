@@ -4,7 +4,7 @@
  */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import type { Snapshot } from './core/effects.ts';
 import { entryBytes, type LogEntry } from './core/entry.ts';
 import type { TakenSnapshot } from './core/snapshot-take.ts';

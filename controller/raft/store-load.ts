@@ -8,8 +8,8 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
-import type { KeyValueChange, KeyValueStore } from '../../proto/ports/key-value.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
+import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Snapshot } from './core/effects.ts';
 import type { LogEntry, LogPosition } from './core/entry.ts';
 import type { HardState } from './core/state.ts';

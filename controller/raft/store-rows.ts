@@ -12,7 +12,7 @@ import {
   QuorumVoteRow,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
 import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import type { LogEntry } from './core/entry.ts';
 import type { SnapshotHead } from './core/messages.ts';
 import type { HardState } from './core/state.ts';

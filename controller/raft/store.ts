@@ -6,7 +6,7 @@
  * early is recognised as damaged and never taken for a short one (rules B4.12, B4.15).
  */
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
-import type { KeyValueChange, KeyValueStore } from '../../proto/ports/key-value.ts';
+import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { PersistEffect, Snapshot } from './core/effects.ts';
 import type { LogPosition } from './core/entry.ts';
 import type { StoreRules } from './core/store-rules.ts';

@@ -7,14 +7,14 @@
  * Messages may be lost: the core repeats what matters. What is not sent because a peer takes nothing
  * is dropped, and the core is told that the stream began anew.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkCloseReason,
   LinkEndpoint,
   LinkStream,
   LinkStreamHandlers,
   PeerIdentity,
-} from '../../proto/ports/link.ts';
+} from '../../proto/runtime/link.ts';
 import type { Envelope } from './core/messages.ts';
 import { type Voter, type VoterId, voterId } from './core/voter.ts';
 import { decodeMessage, encodeMessage } from './message-codec.ts';

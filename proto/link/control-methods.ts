@@ -24,7 +24,7 @@ import {
   RegisterBrokerRequest,
   RegisterBrokerResponse,
 } from '../generated/highwater/peer/v1/control.ts';
-import type { RpcCodec } from '../ports/rpc.ts';
+import type { RpcCodec } from '../runtime/rpc.ts';
 import type { LinkCall, LinkCallHandler, LinkRequests } from './requests.ts';
 
 export interface ControlMethod<Request, Response> {

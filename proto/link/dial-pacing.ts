@@ -3,9 +3,9 @@
  * attempts fail, never later than the longest wait; and at once when its node has started anew.
  */
 import type { NodeId } from '../model/ids.ts';
-import type { Clock, Timer } from '../ports/clock.ts';
-import type { PeerAddress, PeerIdentity } from '../ports/link.ts';
-import type { Random } from '../ports/random.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
+import type { PeerAddress, PeerIdentity } from '../runtime/link.ts';
+import type { Random } from '../runtime/random.ts';
 import type { LinkTimings } from './timings.ts';
 import { keyOf } from './whereabouts.ts';
 

@@ -26,7 +26,7 @@
  * so a frame of a stream that this side has closed is told from one that never existed.
  */
 import { limits } from '../model/limits.ts';
-import { type LinkStreamKind, linkStreamKinds } from '../ports/link.ts';
+import { type LinkStreamKind, linkStreamKinds } from '../runtime/link.ts';
 
 export const frameHeadBytes = 12;
 

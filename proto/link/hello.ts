@@ -21,7 +21,7 @@
  * the peer, so that both find the mismatch and say the same in their logs.
  */
 import { clusterId, incarnationId, type NodeId, nodeId, storageId } from '../model/ids.ts';
-import type { PeerIdentity } from '../ports/link.ts';
+import type { PeerIdentity } from '../runtime/link.ts';
 
 const wireVersion = 1;
 const magic = Buffer.from('HWPL', 'latin1');

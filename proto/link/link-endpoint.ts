@@ -12,7 +12,7 @@
  * no pacing of its own for peers that cannot be reached.
  */
 import { invariant } from '../model/invariant.ts';
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type {
   LinkAcceptor,
   LinkCloseReason,
@@ -23,10 +23,10 @@ import type {
   LinkWatcher,
   PeerAddress,
   PeerIdentity,
-} from '../ports/link.ts';
-import type { Logger } from '../ports/logger.ts';
-import { afterTurn } from '../ports/once-per-turn.ts';
-import type { Random } from '../ports/random.ts';
+} from '../runtime/link.ts';
+import type { Logger } from '../runtime/logger.ts';
+import { afterTurn } from '../runtime/once-per-turn.ts';
+import type { Random } from '../runtime/random.ts';
 import { createDialPacing, type DialPacing } from './dial-pacing.ts';
 import { LinkLog } from './link-log.ts';
 import { LinkPresence } from './link-presence.ts';

@@ -4,9 +4,9 @@
  * interval, with how many there were.
  */
 import { hostPort } from '../model/host-port.ts';
-import type { Clock } from '../ports/clock.ts';
-import type { LinkCloseReason, PeerAddress, PeerIdentity } from '../ports/link.ts';
-import type { LogFields, Logger } from '../ports/logger.ts';
+import type { Clock } from '../runtime/clock.ts';
+import type { LinkCloseReason, PeerAddress, PeerIdentity } from '../runtime/link.ts';
+import type { LogFields, Logger } from '../runtime/logger.ts';
 
 const repeatMs = 10_000;
 

@@ -4,8 +4,8 @@
  * incarnation of a node is another peer.
  */
 import type { NodeId } from '../model/ids.ts';
-import type { Clock } from '../ports/clock.ts';
-import type { LinkCloseReason, LinkWatcher, PeerIdentity } from '../ports/link.ts';
+import type { Clock } from '../runtime/clock.ts';
+import type { LinkCloseReason, LinkWatcher, PeerIdentity } from '../runtime/link.ts';
 
 export class LinkPresence {
   readonly #clock: Clock;

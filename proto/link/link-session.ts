@@ -7,7 +7,7 @@
  */
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
-import type { Clock, Timer } from '../ports/clock.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import type {
   LinkAcceptor,
   LinkCloseReason,
@@ -16,7 +16,7 @@ import type {
   LinkStreamKind,
   PeerAddress,
   PeerIdentity,
-} from '../ports/link.ts';
+} from '../runtime/link.ts';
 import { frameType, goodbyeFrame, heartbeatFrame } from './frame.ts';
 import { FrameDecoder, type FrameFault } from './frame-decoder.ts';
 import { encodeHello, findMismatch, type Hello, type HelloMismatch, readHello } from './hello.ts';

@@ -15,7 +15,7 @@ import type {
   LinkStreamHandlers,
   LinkStreamKind,
   PeerIdentity,
-} from '../ports/link.ts';
+} from '../runtime/link.ts';
 import { encodeClose, encodeFrameHead, frameType, type StreamCloseCode } from './frame.ts';
 
 /** A frame on its way out. */

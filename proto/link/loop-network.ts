@@ -4,7 +4,7 @@
  */
 
 import { HighwaterError } from '../model/errors.ts';
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type { Wire, WireHandlers, WireNetwork } from './wire.ts';
 
 export function createLoopNetwork(clock: Clock, accept: (wire: Wire) => WireHandlers): WireNetwork {

@@ -8,8 +8,8 @@
  * are never copied, smaller parts that follow each other leave as one.
  */
 import { limits } from '../model/limits.ts';
-import type { Clock } from '../ports/clock.ts';
-import { oncePerTurn } from '../ports/once-per-turn.ts';
+import type { Clock } from '../runtime/clock.ts';
+import { oncePerTurn } from '../runtime/once-per-turn.ts';
 import { type CreditGrant, encodeCredit } from './frame.ts';
 import type { LinkStreamEnd, OutgoingFrame } from './link-stream.ts';
 import type { Wire } from './wire.ts';

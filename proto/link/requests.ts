@@ -9,7 +9,7 @@
 import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation, invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
-import type { Clock, Timer } from '../ports/clock.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import type {
   LinkCloseReason,
   LinkEndpoint,
@@ -18,8 +18,8 @@ import type {
   LinkStreamKind,
   PeerAddress,
   PeerIdentity,
-} from '../ports/link.ts';
-import type { Logger } from '../ports/logger.ts';
+} from '../runtime/link.ts';
+import type { Logger } from '../runtime/logger.ts';
 import {
   decodeEnvelope,
   decodeError,

@@ -6,7 +6,7 @@
  */
 import { HighwaterError } from '../model/errors.ts';
 import { limits } from '../model/limits.ts';
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../runtime/clock.ts';
 import type {
   LinkAcceptor,
   LinkCloseReason,
@@ -14,7 +14,7 @@ import type {
   LinkStreamHandlers,
   LinkStreamKind,
   PeerIdentity,
-} from '../ports/link.ts';
+} from '../runtime/link.ts';
 import { encodeOpen, frameType, readClose, readCredit, readOpen } from './frame.ts';
 import { noCluster } from './hello.ts';
 import { LinkStreamEnd, type StreamCarrier } from './link-stream.ts';

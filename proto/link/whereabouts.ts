@@ -5,7 +5,7 @@
  *
  * A wrong address does no harm: whoever answers there has to say in its hello that it is that node.
  */
-import type { PeerAddress } from '../ports/link.ts';
+import type { PeerAddress } from '../runtime/link.ts';
 
 export class Whereabouts {
   readonly #named: readonly PeerAddress[];

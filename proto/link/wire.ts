@@ -5,7 +5,7 @@
  *
  * Invariant: after `onClose`, and after the own `destroy`, no handler is called.
  */
-import type { PeerAddress } from '../ports/link.ts';
+import type { PeerAddress } from '../runtime/link.ts';
 
 /**
  * How a wire ended without this side's doing. `refused`: nobody listens there. `unreachable`: no

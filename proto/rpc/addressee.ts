@@ -5,7 +5,7 @@
  */
 import { HighwaterError } from '../model/errors.ts';
 import type { NodeId } from '../model/ids.ts';
-import type { RpcHeaders } from '../ports/rpc.ts';
+import type { RpcHeaders } from '../runtime/rpc.ts';
 
 const clusterHeader = 'highwater-cluster';
 const nodesHeader = 'highwater-nodes';

@@ -6,7 +6,7 @@ import type {
   StreamMethod,
   UnaryHandler,
   UnaryMethod,
-} from '../ports/rpc.ts';
+} from '../runtime/rpc.ts';
 
 /** A method with what answers it. The types of its messages are known to the two of them only. */
 export type MethodHandler =

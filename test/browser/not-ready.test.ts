@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
-import type { StateMessage } from '../../proto/dashboard/messages.ts';
+import type { StateMessage } from '../../proto/console/messages.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 
 /** Neither fenced nor silent, as a broker that catches up after its start. */

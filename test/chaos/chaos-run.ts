@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ProcessCluster } from '../../broker/main/fleet/process-cluster.ts';
 import { type Acks, type Client, connect } from '../../client/index.ts';
-import { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { replicasEach, whole } from './faults/whole.ts';
 import { auditFiles, placesOf, readEverything } from './final-look.ts';
 import type { Anomaly, AnomalyName } from './history/anomaly.ts';

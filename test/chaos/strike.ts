@@ -1,7 +1,7 @@
 /** One fault after the other until the time is over; half of the time on a cluster that is not whole yet. */
 import type { ProcessCluster } from '../../broker/main/fleet/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
-import type { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { setTrouble } from './disk/trouble.ts';
 import { oneOf, type Tally } from './faults/fault.ts';
 import { faults, swarmOf } from './faults/table.ts';

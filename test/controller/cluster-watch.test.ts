@@ -1,12 +1,11 @@
 import { expect, it } from 'vitest';
-import { linkBroke, presenceOf } from '../../controller/cluster/core/sessions.ts';
 import { ClusterWatch } from '../../controller/cluster-watch.ts';
 import { DecisionQueue, notActive } from '../../controller/decision-queue.ts';
+import { linkBroke, presenceOf } from '../../controller/state/core/sessions.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { incarnationId, nodeId, partitionNumber } from '../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, revision } from '../../proto/model/offset.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
 import {
   registered,
   state,
@@ -14,6 +13,7 @@ import {
   topicWith,
   uuid,
 } from '../proto/metadata/metadata-builders.ts';
+import { VirtualTime } from '../support/runtime/virtual-time.ts';
 import { loneController } from './lone-controller.ts';
 
 /** The watch of a controller that commits at once, by default the active one, over one broker. */

@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
-import { decided } from '../../controller/cluster/core/decision.ts';
-import { createFences } from '../../controller/cluster/core/fencing.ts';
-import { decideHeartbeat } from '../../controller/cluster/core/heartbeat.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
+import { decided } from '../../controller/state/core/decision.ts';
+import { createFences } from '../../controller/state/core/fencing.ts';
+import { decideHeartbeat } from '../../controller/state/core/heartbeat.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { record } from '../../proto/metadata/records.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId, storageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { brokerEpoch, revision } from '../../proto/model/offset.ts';
-import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
 import { uuid } from '../proto/metadata/metadata-builders.ts';
+import { VirtualTime } from '../support/runtime/virtual-time.ts';
 import { loneController } from './lone-controller.ts';
 
 /** A broker registers again with each start: that one may be known only to a later controller. */

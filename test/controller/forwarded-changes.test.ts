@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { adminDecisions } from '../../controller/admin-decisions.ts';
-import { createRounds } from '../../controller/cluster/core/rounds.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
 import { type Answer, decideForwarded } from '../../controller/forwarded-changes.ts';
 import { HeldChanges } from '../../controller/held-changes.ts';
+import { createRounds } from '../../controller/state/core/rounds.ts';
 import { UnappliedRequests } from '../../controller/unapplied-requests.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';
-import { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { loneController } from './lone-controller.ts';
 
 /** Drains broker 1 or lets it serve again, as a broker passes it on. */

@@ -4,9 +4,9 @@ import { createMember } from '../../controller/raft/core/quorum-member.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
 import { clusterId } from '../../proto/model/ids.ts';
-import { MemoryKeyValueStorage } from '../../proto/ports/memory/memory-key-value.ts';
 import { uuid } from '../proto/metadata/metadata-builders.ts';
 import { voterOf } from '../scenario/raft/core-cluster.ts';
+import { MemoryKeyValueStorage } from '../support/runtime/memory-key-value.ts';
 
 it('of the voters that have just founded a cluster, the first stands for election almost at once', async () => {
   const voters = [1, 2, 3].map(voterOf);

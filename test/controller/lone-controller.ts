@@ -3,9 +3,9 @@ import type { DecisionGround } from '../../controller/decision-queue.ts';
 import { MetadataMachine } from '../../controller/metadata-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
 import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
+import { VirtualTime } from '../support/runtime/virtual-time.ts';
 
 /** Broker 1 is registered, under epoch 1. */
 export function loneController(machine = new MetadataMachine(silentLogger)): {

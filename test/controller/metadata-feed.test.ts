@@ -2,13 +2,13 @@ import { expect, it } from 'vitest';
 import {
   MetadataFollower,
   type MetadataFollowerOptions,
-} from '../../broker/membership/metadata-follower.ts';
+} from '../../broker/cluster/metadata-follower.ts';
 import { MetadataFeed } from '../../controller/metadata-feed.ts';
 import { MetadataMachine } from '../../controller/metadata-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { topicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../proto/link/memory-world.ts';
 import { state, uuid } from '../proto/metadata/metadata-builders.ts';
 import { loneController } from './lone-controller.ts';

@@ -5,7 +5,7 @@ import { nodeMetrics } from '../../broker/main/node-metrics.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { textOf } from '../house/sources.ts';
 
 /** The document is made from the registry, and a test of its own keeps it true. */
@@ -74,7 +74,7 @@ describe('the image, the compose file and the unit', () => {
       // What is there for people to read is not served.
       .filter((path) => !/^([A-Z!]|docs$|deploy$)/.test(path))
       .map((path) => path.split('/*')[0]);
-    expect(folders).toContain('client/dashboard');
+    expect(folders).toContain('client/console');
     const image = textOf('deploy/Dockerfile');
     for (const folder of folders)
       expect(image).toMatch(new RegExp(`^COPY --from=build /src/${folder}[ /]`, 'm'));

@@ -6,8 +6,8 @@ import { connect } from '../../client/index.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { liveHeapBytes } from '../support/live-heap.ts';
 
 test('a commit from outside a group is refused where the topic has no such partition', async () => {

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { createNodeMachine } from '../../broker/main/machine.ts';
 import { loneNodeSettings } from '../broker/main/lone-node.ts';
-import { scratch } from '../proto/ports/node/scratch.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 const run = promisify(execFile);

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { startCluster } from '../../broker/main/cluster.ts';
 import { connect } from '../../client/index.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../proto/rpc/grpc/health.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 
 it('a broker that was removed is not ready any more, and says why', async () => {
   await using cluster = await startCluster({ nodes: 2 });

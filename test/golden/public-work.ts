@@ -5,9 +5,9 @@ import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts'
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { offset, revision } from '../../proto/model/offset.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import type { RpcChannel } from '../../proto/ports/rpc.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { leaderWithIsr } from '../support/cluster-view.ts';
 
 const topic = 'golden';

@@ -10,7 +10,7 @@ import { frameType, readClose, readCredit, readOpen } from '../../proto/link/fra
 import { FrameDecoder } from '../../proto/link/frame-decoder.ts';
 import { readHello } from '../../proto/link/hello.ts';
 import { decodeEnvelope, envelopeKind } from '../../proto/link/request-envelope.ts';
-import type { LinkStreamKind } from '../../proto/ports/link.ts';
+import type { LinkStreamKind } from '../../proto/runtime/link.ts';
 import { decodeRecords } from '../support/decode-records.ts';
 
 interface Frame {

@@ -1,14 +1,14 @@
 /** The rules of every core that has switches, and those of one core with a mutant's rule broken. */
 
-import { everyGroupRule } from '../../broker/group/core/rules.ts';
-import { everyRule as everyLogRule } from '../../broker/log/core/rules.ts';
-import { everyMembershipRule } from '../../broker/membership/core/rules.ts';
+import { everyMembershipRule } from '../../broker/cluster/core/rules.ts';
+import { everyGroupRule } from '../../broker/coordinator/group/core/rules.ts';
 import { everyRule as everyReplicaRule } from '../../broker/replication/core/rules.ts';
+import { everyRule as everyLogRule } from '../../broker/storage/core/rules.ts';
 import { everyProducerRule } from '../../client/producer/core/rules.ts';
-import { everyRoundRule } from '../../controller/cluster/core/election-round.ts';
-import { everyClusterRule } from '../../controller/cluster/core/rules.ts';
 import { everyRule as everyQuorumRule } from '../../controller/raft/core/rules.ts';
 import { everyStoreRule } from '../../controller/raft/core/store-rules.ts';
+import { everyRoundRule } from '../../controller/state/core/election-round.ts';
+import { everyClusterRule } from '../../controller/state/core/rules.ts';
 import type { Mutant } from './mutants.ts';
 
 export const coreRules = {

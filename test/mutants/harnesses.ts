@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvariantViolation } from '../../proto/model/invariant.ts';
-import { walkCommits } from '../broker/group/core/commit-walk.ts';
-import { walkLease } from '../broker/membership/lease-walk.ts';
+import { walkLease } from '../broker/cluster/lease-walk.ts';
+import { walkCommits } from '../broker/coordinator/group/core/commit-walk.ts';
 import { walkProducer } from '../client/producer/core/producer-walk.ts';
-import { walkHistory } from '../controller/cluster/history-walk.ts';
+import { walkHistory } from '../controller/state/history-walk.ts';
 import { walkQuorum } from '../scenario/raft/walk.ts';
 import { breakRule } from '../scenario/replication/break-rule.ts';
 import { walkLag } from '../scenario/replication/lag-walk.ts';

@@ -1,5 +1,5 @@
 /** Where the rules of logs, disks and stores are broken: walks over a crashing disk in memory. */
-import { LogWalk } from '../broker/log/log-walk.ts';
+import { LogWalk } from '../broker/storage/log-walk.ts';
 import { walkStore } from '../controller/raft/store-walk.ts';
 import { rulesFor } from './core-rules.ts';
 import type { Harness } from './harnesses.ts';

@@ -3,8 +3,8 @@
  * which ends by itself. What it breaks stays within what the promises cover: disks keep what was
  * flushed, and at most one of three or more logs is damaged.
  */
-import type { Clock } from '../../proto/ports/clock.ts';
-import type { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { SeededRandom } from '../support/runtime/seeded-random.ts';
 import type { Machine } from './machine.ts';
 import type { Member } from './quorum-process.ts';
 import type { FaultKind, Swarm } from './swarm.ts';

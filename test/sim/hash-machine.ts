@@ -5,7 +5,7 @@
 import type { LogEntry } from '../../controller/raft/core/entry.ts';
 import type { QuorumStateMachine } from '../../controller/raft/state-machine.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
-import { crc32c } from '../../proto/wire/crc32c.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 
 /** The state after one more entry. */
 export function hashAfter(before: number, entry: LogEntry): number {

@@ -6,12 +6,12 @@
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
 import type { LinkTimings } from '../../proto/link/timings.ts';
 import { clusterId, incarnationId, type NodeId, type StorageId } from '../../proto/model/ids.ts';
-import type { KeyValueOpener } from '../../proto/ports/key-value.ts';
-import type { LinkEndpoint } from '../../proto/ports/link.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { MemoryKeyValueStorage } from '../../proto/ports/memory/memory-key-value.ts';
-import type { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
-import type { VirtualClock } from '../../proto/ports/memory/virtual-clock.ts';
+import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
+import type { LinkEndpoint } from '../../proto/runtime/link.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
+import { MemoryKeyValueStorage } from '../support/runtime/memory-key-value.ts';
+import type { SeededRandom } from '../support/runtime/seeded-random.ts';
+import type { VirtualClock } from '../support/runtime/virtual-clock.ts';
 import type { World } from './world.ts';
 
 /** What a program gets of the machine that it runs on. Nothing of it works after a crash. */

@@ -14,7 +14,7 @@ import { formQuorum } from '../../controller/raft/formation.ts';
 import { openQuorumStore, type QuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
 import { createLinkTransport, type QuorumTransport } from '../../controller/raft/transport.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
 import { HashMachine } from './hash-machine.ts';
 import type { Host, Machine } from './machine.ts';
 import type { World } from './world.ts';

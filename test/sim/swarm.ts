@@ -3,7 +3,7 @@
  * faults there are at all. About a quarter of the kinds is left out of each run, since some bugs only
  * show where nothing else disturbs (swarm testing).
  */
-import type { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 export const faultKinds = [
   'kill',

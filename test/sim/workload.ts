@@ -6,7 +6,7 @@
  * one never is; none is committed twice; a read sees everything acknowledged before it began.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../support/runtime/seeded-random.ts';
 import type { CommittedLog } from './checkers/committed-log.ts';
 import type { Member } from './quorum-process.ts';
 import type { Swarm } from './swarm.ts';

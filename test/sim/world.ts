@@ -5,9 +5,9 @@
  * All chance comes from one seed, split by subsystem, so that one more draw in one place does not
  * reshuffle the others.
  */
-import { MemoryNetwork } from '../../proto/link/memory/memory-network.ts';
-import { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
-import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
+import { MemoryNetwork } from '../support/link/memory-network.ts';
+import { SeededRandom } from '../support/runtime/seeded-random.ts';
+import { VirtualTime } from '../support/runtime/virtual-time.ts';
 import type { Machine } from './machine.ts';
 import { Trace } from './trace.ts';
 

@@ -1,5 +1,5 @@
 /** A network in which nobody can be reached. */
-import type { LinkEndpoint } from '../../proto/ports/link.ts';
+import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 
 /** Listens, and opens nothing: for parts that are tested without peers. */
 export const noPeers: LinkEndpoint = {

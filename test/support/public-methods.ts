@@ -4,7 +4,7 @@ import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
-import type { StreamMethod, UnaryMethod } from '../../proto/ports/rpc.ts';
+import type { StreamMethod, UnaryMethod } from '../../proto/runtime/rpc.ts';
 
 export type PublicMethod = UnaryMethod<unknown, unknown> | StreamMethod<unknown, unknown>;
 

@@ -4,8 +4,8 @@
  */
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
-import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
+import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { decodeRecords } from './decode-records.ts';
 import type { MetadataHistory } from './metadata-writer.ts';
 

@@ -7,9 +7,9 @@ import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { revision } from '../../proto/model/offset.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import type { RpcChannel } from '../../proto/ports/rpc.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import type { RegisterOperation } from './linearizability.ts';
 
 const setting = 'retention.ms';

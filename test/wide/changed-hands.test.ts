@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../../broker/main/free-ports.ts';
 import { connect } from '../../client/connect.ts';
 import { startLoneNode } from '../broker/main/lone-node.ts';
-import { scratch } from '../proto/ports/node/scratch.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
 
 async function nodeWith(settings: Readonly<Record<string, string>>) {
   const { root, dispose } = await scratch();

@@ -3,9 +3,9 @@
  * Method: a producer writes all the time while nodes restart, drain, and replicas move.
  */
 import { expect, test } from 'vitest';
-import { clusterRemoveVerb } from '../../client/cli/verbs/remove-verb.ts';
-import { clusterSpreadVerb } from '../../client/cli/verbs/spread-verb.ts';
-import { runOn } from '../client/cli/verbs/run-on.ts';
+import { clusterRemoveVerb } from '../../client/cli/commands/remove-verb.ts';
+import { clusterSpreadVerb } from '../../client/cli/commands/spread-verb.ts';
+import { runOn } from '../client/cli/commands/run-on.ts';
 import { leaderWithIsr, partitionInfo, until } from '../support/cluster-view.ts';
 import { expectKept } from '../support/expect-kept.ts';
 import { SteadyWriter } from '../support/steady-writer.ts';

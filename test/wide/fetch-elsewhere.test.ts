@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { fetchService, ListOffsetsResponse } from '../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { elsewhere, nodeOf, sizeOf } from '../broker/services/fetch-node.ts';
+import { elsewhere, nodeOf, sizeOf } from '../broker/api/fetch-node.ts';
 
 it('a fetch of as many partitions as it may name, all elsewhere, is told a code for each below 4 MiB', async () => {
   const { channel, settle } = await nodeOf([]);

@@ -5,7 +5,7 @@ import { createConnection } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../broker/main/free-ports.ts';
 import { connect } from '../../client/connect.ts';
-import { scratch } from '../proto/ports/node/scratch.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 /** With much fewer Node cannot load the modules. */

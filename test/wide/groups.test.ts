@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { type Client, connect } from '../../client/index.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { plainCode } from '../support/plain-code.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
-import { scratch } from '../proto/ports/node/scratch.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 it.each([

@@ -2,23 +2,23 @@
  * The victim of the crash test: appends to several logs, cuts and deletes now and then, and prints a
  * line when something is stored. Its parent kills it. `node log-crash-writer.ts <directory> <mode> <seed>`
  */
-import { DataDirectory } from '../../broker/log/data-directory.ts';
-import { indexTables } from '../../broker/log/index-store.ts';
-import { defaultLogConfig } from '../../broker/log/log-config.ts';
-import { LogDirectory } from '../../broker/log/log-directory.ts';
-import { logTables } from '../../broker/log/log-store.ts';
-import type { PartitionLog } from '../../broker/log/partition-log.ts';
+import { DataDirectory } from '../../broker/storage/data-directory.ts';
+import { indexTables } from '../../broker/storage/index-store.ts';
+import { defaultLogConfig } from '../../broker/storage/log-config.ts';
+import { LogDirectory } from '../../broker/storage/log-directory.ts';
+import { logTables } from '../../broker/storage/log-store.ts';
+import type { PartitionLog } from '../../broker/storage/partition-log.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { silentLogger } from '../../proto/ports/logger.ts';
-import { LossyFileSystem } from '../../proto/ports/lossy/lossy-file-system.ts';
-import { lossyKeyValueOpener } from '../../proto/ports/lossy/lossy-key-value.ts';
-import { SeededRandom } from '../../proto/ports/memory/seeded-random.ts';
-import { lmdbKeyValueOpener } from '../../proto/ports/node/lmdb-key-value.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/ports/node/node-file-system.ts';
-import { nodeRandom } from '../../proto/ports/node/node-random.ts';
-import { batch } from '../broker/log/batches.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
+import { LossyFileSystem } from '../../proto/runtime/lossy/lossy-file-system.ts';
+import { lossyKeyValueOpener } from '../../proto/runtime/lossy/lossy-key-value.ts';
+import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
+import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
+import { batch } from '../broker/storage/batches.ts';
+import { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 const [path = '', mode = 'kill', seed = '0'] = process.argv.slice(2);
 const logCount = 8;

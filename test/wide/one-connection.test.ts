@@ -4,7 +4,7 @@ import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { coldLeader, nameOf, nodeOf, read } from '../broker/services/fetch-node.ts';
+import { coldLeader, nameOf, nodeOf, read } from '../broker/api/fetch-node.ts';
 
 const atEnd = { ...read, topicId: nameOf(0), offset: offset(1) };
 const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);

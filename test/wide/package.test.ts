@@ -64,7 +64,7 @@ it('a CommonJS program requires it', async () => {
 });
 
 it('the program of the dashboard is in it', () => {
-  const installed = join(folder, 'node_modules/highwater/dist/client/dashboard/app.js');
+  const installed = join(folder, 'node_modules/highwater/dist/client/console/app.js');
   expect(existsSync(installed)).toBe(true);
 });
 

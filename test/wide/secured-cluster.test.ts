@@ -13,9 +13,9 @@ import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { nodeClock } from '../../proto/ports/node/node-clock.ts';
-import type { RpcChannel, StreamMethod, UnaryMethod } from '../../proto/ports/rpc.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcChannel, StreamMethod, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'highwater-tls-'));

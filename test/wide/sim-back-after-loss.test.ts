@@ -1,6 +1,6 @@
 /** A leader that comes back after an operator has gone on without it, and with less than it had. */
 import { expect, it } from 'vitest';
-import { decodeBatches } from '../broker/log/compaction/keyed-batches.ts';
+import { decodeBatches } from '../broker/storage/cleaner/keyed-batches.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 
 /** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */

@@ -1,6 +1,6 @@
 /** A coordinator that clients reach and no other node does never hears that another one has taken its place. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf, groupsTopicOf } from '../../broker/group/internal-topic.ts';
+import { groupPartitionOf, groupsTopicOf } from '../../broker/coordinator/group/internal-topic.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';

@@ -1,8 +1,8 @@
 /** A node was once started as root, and its own user may not open what it wrote then. */
 import { expect, it } from 'vitest';
-import { allOf, failWith, onOperation, onPath } from '../../proto/ports/memory/disk-faults.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
+import { allOf, failWith, onOperation, onPath } from '../support/runtime/disk-faults.ts';
 
 it.each([
   ['the beginning', 'earliest'],

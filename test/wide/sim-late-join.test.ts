@@ -1,7 +1,7 @@
 /** A leader's proposal to let a follower in is under way while that finds bad bytes, and cuts its log to be filled again. */
 import { expect, it } from 'vitest';
-import { flipBit } from '../../proto/ports/memory/disk-damage.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { flipBit } from '../support/runtime/disk-damage.ts';
 
 const records = 5;
 

@@ -1,7 +1,7 @@
 /** What `cluster elect` says of a partition without a leader, and whom it takes, against what the replicas hold. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../client/cli/verbs/elect-verb.ts';
-import { topicAlterVerb } from '../../client/cli/verbs/topic-verbs.ts';
+import { clusterElectVerb } from '../../client/cli/commands/elect-verb.ts';
+import { topicAlterVerb } from '../../client/cli/commands/topic-verbs.ts';
 import { runTyped } from '../client/support/run-typed.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 

@@ -1,7 +1,7 @@
 /** The end of a log leaves the disk under a node that runs. */
 import { describe, expect, it } from 'vitest';
-import { cutFile } from '../../proto/ports/memory/disk-damage.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
+import { cutFile } from '../support/runtime/disk-damage.ts';
 
 /** Two full segments, and one with room for another. */
 const records = 8;

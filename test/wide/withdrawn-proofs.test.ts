@@ -1,17 +1,17 @@
 /** Linearizable reads that are given up while no controller answers: no bound counts them (row F31). */
 import { expect, it } from 'vitest';
-import { LeadershipProof } from '../../broker/services/leadership-proof.ts';
-import { PartitionReader } from '../../broker/services/partition-reader.ts';
+import { LeadershipProof } from '../../broker/api/leadership-proof.ts';
+import { PartitionReader } from '../../broker/api/partition-reader.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
-import { VirtualTime } from '../../proto/ports/memory/virtual-time.ts';
-import type { RpcChannel } from '../../proto/ports/rpc.ts';
 import { ServerUnary } from '../../proto/rpc/call/server-unary.ts';
-import { coldLeader, count, nodeOf, reads } from '../broker/services/fetch-node.ts';
-import { KnownMetadata } from '../broker/services/known-metadata.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import { coldLeader, count, nodeOf, reads } from '../broker/api/fetch-node.ts';
+import { KnownMetadata } from '../broker/api/known-metadata.ts';
 import { deferred } from '../proto/rpc/stream-probe.ts';
 import { liveCount } from '../support/live-heap.ts';
+import { VirtualTime } from '../support/runtime/virtual-time.ts';
 
 const level = 'linearizable';
 const streamed = { level, creditBytes: 1, maxMessageBytes: 0, start: reads, stop: [] } as const;

@@ -10,8 +10,8 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isAddress, isLoopback } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
-import type { Authorizer, Caller, Principal } from '../../access/authorizer.ts';
-import { bearerTokenIn } from '../../access/token-authorizer.ts';
+import type { Authorizer, Caller, Principal } from '../../security/authorizer.ts';
+import { bearerTokenIn } from '../../security/token-authorizer.ts';
 import { hostAndPort } from '../addresses.ts';
 
 export type DashboardAccess =

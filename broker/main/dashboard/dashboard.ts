@@ -5,10 +5,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
-import type { Authorizer } from '../../access/authorizer.ts';
-import type { LiveFeed } from '../../dashboard/live-feed.ts';
-import { end, type HttpServer } from '../../http/http-server.ts';
-import { httpStatusOf } from '../../http/http-status.ts';
+import { end, type HttpServer } from '../../listeners/http/http-server.ts';
+import { httpStatusOf } from '../../listeners/http/http-status.ts';
+import type { LiveFeed } from '../../observability/console/live-feed.ts';
+import type { Authorizer } from '../../security/authorizer.ts';
 import {
   callerOf,
   checkHost,
@@ -48,7 +48,7 @@ export class Dashboard {
   serve(http: HttpServer): void {
     const { feed, clock, authorizer } = this.#options;
     http.route('/', (request, response) => this.#file(page, request, response));
-    for (const prefix of ['/dashboard/', '/proto/dashboard/'])
+    for (const prefix of ['/dashboard/', '/proto/console/'])
       http.route(prefix, (request, response) => this.#file(pathOf(request), request, response));
     this.#question(http, '/api/live', (request, response) => {
       if (!feed.hasRoom)

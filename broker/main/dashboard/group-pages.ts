@@ -2,9 +2,9 @@
 import type { CallLimits } from '../../../client/admin/admin-calls.ts';
 import type { GroupInfo } from '../../../client/admin/group-admin.ts';
 import type { Client } from '../../../client/client.ts';
-import type { GroupsAnswer, GroupView } from '../../../proto/dashboard/messages.ts';
+import type { GroupsAnswer, GroupView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { Clock } from '../../../proto/ports/clock.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 
 /** Groups described in one answer; lists longer than this want the command line. */
 const groupsMax = 50;

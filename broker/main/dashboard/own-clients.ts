@@ -6,9 +6,9 @@
 import { X509Certificate } from 'node:crypto';
 import { type Client, openClient } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { Clock, Timer } from '../../../proto/ports/clock.ts';
-import type { Random } from '../../../proto/ports/random.ts';
 import { type ClientTls, GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
+import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
+import type { Random } from '../../../proto/runtime/random.ts';
 import type { Certificates, NodeCertificates } from '../certificates.ts';
 
 export interface OwnClientsOptions {

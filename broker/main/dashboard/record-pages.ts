@@ -5,11 +5,11 @@
 import type { Client } from '../../../client/client.ts';
 import { moveToAsked } from '../../../client/reader/read-record.ts';
 import type { ReadStart } from '../../../client/reader/start-offsets.ts';
-import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/dashboard/messages.ts';
+import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { Clock } from '../../../proto/ports/clock.ts';
-import { FewPerSource } from '../../../proto/ports/few-per-source.ts';
-import type { RecordCursor } from '../../../proto/wire/record-cursor.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { FewPerSource } from '../../../proto/runtime/few-per-source.ts';
 
 export interface RecordsQuestion {
   readonly topic: string;

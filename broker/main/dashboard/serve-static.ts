@@ -3,7 +3,7 @@
  * shown inside another page; the browser keeps files and asks whether they are still the same.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { end } from '../../http/http-server.ts';
+import { end } from '../../listeners/http/http-server.ts';
 import { dashboardFiles } from './static-files.ts';
 
 const policy = [

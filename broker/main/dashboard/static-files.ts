@@ -30,9 +30,9 @@ export function dashboardFiles(): ReadonlyMap<string, StaticFile> {
 }
 
 function readFiles(): ReadonlyMap<string, StaticFile> {
-  const pages = packagePath('client/dashboard');
-  const modules = packagePath('dist/client/dashboard');
-  const shared = packagePath('dist/proto/dashboard');
+  const pages = packagePath('client/console');
+  const modules = packagePath('dist/client/console');
+  const shared = packagePath('dist/proto/console');
   const charts = dirname(createRequire(import.meta.url).resolve('uplot'));
   const files = new Map<string, StaticFile>();
   for (const name of namesIn(pages, ['.html', '.css', '.svg']))
@@ -41,7 +41,7 @@ function readFiles(): ReadonlyMap<string, StaticFile> {
     files.set(`/dashboard/${name}`, staticFile(join(modules, name)));
   // The modules name what they share with the node by its place beside them.
   for (const name of namesIn(shared, ['.js']))
-    files.set(`/proto/dashboard/${name}`, staticFile(join(shared, name)));
+    files.set(`/proto/console/${name}`, staticFile(join(shared, name)));
   for (const name of ['uPlot.iife.min.js', 'uPlot.min.css'])
     files.set(`/dashboard/vendor/${name}`, staticFile(join(charts, name)));
   return files;

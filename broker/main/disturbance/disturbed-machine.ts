@@ -3,7 +3,7 @@
  * in tests: the node itself is the ordinary one.
  */
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { createNodeMachine, type Machine, type NodeMachine } from '../machine.ts';
 import { EndingFiles } from './ending-files.ts';
 import { GatedNetwork } from './gated-network.ts';

@@ -2,7 +2,7 @@
  * The files of a node that may end while its process goes on. What it has open is closed then, as a machine does
  * for a process, and what is left of the node waits for ever: it neither writes nor hears of a failure.
  */
-import type { FileHandle, FileSystem } from '../../../proto/ports/file-system.ts';
+import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 
 export class EndingFiles {
   readonly fileSystem: FileSystem;

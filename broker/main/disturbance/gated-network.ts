@@ -6,7 +6,7 @@
  * no handler is called.
  */
 import type { Wire, WireHandlers, WireNetwork } from '../../../proto/link/wire.ts';
-import type { Clock } from '../../../proto/ports/clock.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { InputGate } from './input-gate.ts';
 
 /** What an isolated node says of a dial or of a link that it had. */

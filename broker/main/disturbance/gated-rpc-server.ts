@@ -9,7 +9,7 @@ import type {
   RpcStreamHandlers,
   StreamHandler,
   UnaryHandler,
-} from '../../../proto/ports/rpc.ts';
+} from '../../../proto/runtime/rpc.ts';
 import type { InputGate } from './input-gate.ts';
 
 /** The same server, behind the gate. */

@@ -4,7 +4,7 @@
  *
  * Invariant: after `end` nothing that was asked for here is called any more.
  */
-import type { Clock, Timer } from '../../../proto/ports/clock.ts';
+import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 
 export class HeldClock implements Clock {
   readonly #clock: Clock;

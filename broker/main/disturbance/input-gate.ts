@@ -4,7 +4,7 @@
  *
  * Invariants: what passes keeps its order; after `end` nothing passes.
  */
-import type { Clock } from '../../../proto/ports/clock.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 
 interface Waiting {
   readonly dueAt: number;

@@ -1,5 +1,5 @@
 /** Somebody who runs a cluster and can disturb its nodes: what the buttons of the dashboard act on. */
-import type { ControlledNode, NodeAction } from '../../../proto/dashboard/messages.ts';
+import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
 
 export interface ClusterControl {
   /** What was done to each node, and what can be done next. */

@@ -7,10 +7,10 @@
  * cannot send without being asked for leave, which is never given, and from this very origin.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { ControlsAnswer, NodeAction } from '../../../proto/dashboard/messages.ts';
+import type { ControlsAnswer, NodeAction } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { httpStatusOf } from '../../http/http-status.ts';
-import { requestTurns } from '../../http/request-turns.ts';
+import { httpStatusOf } from '../../listeners/http/http-status.ts';
+import { requestTurns } from '../../listeners/http/request-turns.ts';
 import { checkHost, isOwnHost } from '../dashboard/dashboard-access.ts';
 import { serveFile, serveJson } from '../dashboard/serve-static.ts';
 import type { ClusterControl } from './cluster-control.ts';

@@ -1,5 +1,5 @@
 /** Disturbs nodes that live in this process. */
-import type { ControlledNode, NodeAction } from '../../../proto/dashboard/messages.ts';
+import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Cluster } from '../cluster.ts';
 import { type ClusterControl, type Condition, offersOf } from './cluster-control.ts';

@@ -2,7 +2,7 @@
  * Disturbs nodes that are processes: killed with SIGKILL, stopped with SIGSTOP, cut off and slowed at
  * the proxies between them. Clients reach an isolated node as before: it is cut off from the others.
  */
-import type { ControlledNode, NodeAction } from '../../../proto/dashboard/messages.ts';
+import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
 import type { PeerNetwork } from '../../../proto/link/node/peer-network.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ProcessNode } from '../fleet/process-node.ts';

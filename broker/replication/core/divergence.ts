@@ -5,7 +5,7 @@
  * The watermark plays no part: it lags behind what is committed, so cutting there loses records.
  */
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
-import type { EpochHistory } from '../../log/core/epoch-history.ts';
+import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 
 /** A log as far as divergence is concerned. */
 export interface EpochView {

@@ -12,7 +12,7 @@ import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
 import { hasForgottenEpochs } from '../../../proto/metadata/forgotten-history.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { epochAt, truncateEpochs } from '../../log/core/epoch-history.ts';
+import { epochAt, truncateEpochs } from '../../storage/core/epoch-history.ts';
 import { type EpochEnd, lastEpoch, truncationPoint } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { LeaderReachable, Replicated, StreamAnswered, StreamClosed } from './inputs.ts';

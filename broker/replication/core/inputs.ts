@@ -16,7 +16,7 @@ import type {
   Offset,
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
-import type { EpochHistory } from '../../log/core/epoch-history.ts';
+import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 import type { OpenAnswer } from './effects.ts';
 import type { PartitionMetadata } from './metadata.ts';
 

@@ -5,7 +5,7 @@
  * bytes that a later cut removed.
  */
 
-import { trimEpochs } from '../../log/core/epoch-history.ts';
+import { trimEpochs } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import { openStream, report } from './follower.ts';
 import type {

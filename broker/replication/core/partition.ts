@@ -13,7 +13,7 @@ import {
   type Offset,
   offset,
 } from '../../../proto/model/offset.ts';
-import type { EpochHistory } from '../../log/core/epoch-history.ts';
+import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import { onLeaderReachable, onReplicated, onStreamAnswered, onStreamClosed } from './follower.ts';
 import { onHandOverAsked, onHandOverCancelled } from './hand-over.ts';

@@ -14,7 +14,7 @@ import type {
   Offset,
   PartitionEpoch,
 } from '../../../proto/model/offset.ts';
-import type { EpochStart } from '../../log/core/epoch-history.ts';
+import type { EpochStart } from '../../storage/core/epoch-history.ts';
 import type { IsrProposal } from './effects.ts';
 import type { RequestToken } from './inputs.ts';
 import type { PartitionMetadata } from './metadata.ts';

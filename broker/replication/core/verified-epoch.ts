@@ -11,7 +11,7 @@
  */
 import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
-import { type EpochHistory, latestEpoch } from '../../log/core/epoch-history.ts';
+import { type EpochHistory, latestEpoch } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import type { PartitionState } from './state.ts';
 

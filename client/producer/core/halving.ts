@@ -5,10 +5,10 @@
  * copy in the log would be recognised by nobody.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
-import { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { openBatch } from '../../../proto/wire/open-batch.ts';
-import { RecordCursor } from '../../../proto/wire/record-cursor.ts';
+import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { openBatch } from '../../../proto/records/open-batch.ts';
+import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { sequenceBehind } from './producer-sequence.ts';
 import { type BatchPlan, QueuedBatch } from './queued-batch.ts';
 

@@ -10,8 +10,8 @@
  */
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import type { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
-import type { CompressionCodec } from '../../../proto/wire/compression/codec.ts';
+import type { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
 import { deadlineError, isUncertain, sequenceLostError, withOutcome } from './batch-errors.ts';
 import { type Divisible, halve } from './halving.ts';
 import { ProducerSequence, usesUpSequences } from './producer-sequence.ts';

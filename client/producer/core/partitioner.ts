@@ -5,7 +5,7 @@
  * They go on to where the leader owes least, so that one that stands still for a moment holds up what
  * it has, and no more; and to no partition without a leader while another has one.
  */
-import { shortBytes, writeShortAscii } from '../../../proto/wire/short-ascii.ts';
+import { shortBytes, writeShortAscii } from '../../../proto/records/short-ascii.ts';
 
 const seed = 0x9747b28c;
 const mixer = 0x5bd1e995;

@@ -11,12 +11,12 @@ import type { Acks } from '../../../proto/model/acks.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
-import { layout } from '../../../proto/wire/batch-layout.ts';
-import type { CompressionCodec } from '../../../proto/wire/compression/codec.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
-import { writeInt64 } from '../../../proto/wire/int64.ts';
-import type { MemorySource } from '../../../proto/wire/record-writer.ts';
+import type { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { layout } from '../../../proto/records/batch-layout.ts';
+import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
+import { writeInt64 } from '../../../proto/records/int64.ts';
+import type { MemorySource } from '../../../proto/records/record-writer.ts';
 
 /** What makes a batch of one producer recognisable: a retry carries the same. */
 export interface BatchSequence {

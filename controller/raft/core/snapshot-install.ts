@@ -5,7 +5,7 @@
  * or below the commit index is ignored; (3) afterwards the log begins right behind it (rule B4.11).
  */
 import { logIndex } from '../../../proto/model/offset.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
 import { advanceCommit } from './commit.ts';
 import type { Snapshot } from './effects.ts';
 import { heal, reply } from './follower.ts';

@@ -12,12 +12,12 @@ import tls from 'node:tls';
 import { HighwaterError } from '../../model/errors.ts';
 import { hostPort, isAddress } from '../../model/host-port.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { PeerAddress } from '../../ports/link.ts';
-import type { Logger } from '../../ports/logger.ts';
-import { type ConnectionBounds, shareConnections } from '../../ports/node/connection-shares.ts';
-import { NameLookups } from '../../ports/node/name-lookups.ts';
-import { certificateRefusal, remoteOf, tlsRules } from '../../ports/node/tls-rules.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { PeerAddress } from '../../runtime/link.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { type ConnectionBounds, shareConnections } from '../../runtime/node/connection-shares.ts';
+import { NameLookups } from '../../runtime/node/name-lookups.ts';
+import { certificateRefusal, remoteOf, tlsRules } from '../../runtime/node/tls-rules.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 

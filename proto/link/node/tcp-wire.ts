@@ -1,6 +1,6 @@
 /** A wire over a TCP or TLS socket. The only place that knows sockets' errors by name. */
 import type { OnReadOpts, Socket } from 'node:net';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import type { Wire, WireCloseReason, WireHandlers } from '../wire.ts';
 
 /** Bytes of one read when there is no payload to be filled. */

@@ -6,8 +6,8 @@
  */
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { RpcCallContext } from '../../ports/rpc.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { RpcCallContext } from '../../runtime/rpc.ts';
 import { ConnectionLoad } from '../connection-load.ts';
 import type { HandlerTable } from '../handler-table.ts';
 import { statusOf } from '../status.ts';

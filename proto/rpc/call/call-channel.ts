@@ -1,7 +1,7 @@
 /** Calls over one connection, whichever transport carries them: what the port calls a channel. */
 import { type ErrorOutcome, HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import type {
   CallOptions,
   RpcChannel,
@@ -10,7 +10,7 @@ import type {
   RpcStreamHandlers,
   StreamMethod,
   UnaryMethod,
-} from '../../ports/rpc.ts';
+} from '../../runtime/rpc.ts';
 import { ClientStream } from './client-stream.ts';
 import { ClientUnary, encodedRequest } from './client-unary.ts';
 import type { DefectSink } from './defects.ts';

@@ -5,8 +5,8 @@
  * answers is CONNECTION_LOST after a bounded time.
  */
 import { HighwaterError } from '../../model/errors.ts';
-import type { Clock, Timer } from '../../ports/clock.ts';
-import type { RpcHeaders, RpcStream, RpcStreamHandlers, StreamMethod } from '../../ports/rpc.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
+import type { RpcHeaders, RpcStream, RpcStreamHandlers, StreamMethod } from '../../runtime/rpc.ts';
 import { errorOf, type RpcStatus, statusOf } from '../status.ts';
 import { type DefectSink, guarded, isAnswer, reportDefect } from './defects.ts';
 import { IncomingMessages } from './incoming-messages.ts';

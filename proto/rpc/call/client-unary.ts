@@ -3,8 +3,8 @@
  * end of the connection.
  */
 import { HighwaterError } from '../../model/errors.ts';
-import type { Clock, Timer } from '../../ports/clock.ts';
-import type { CallOptions, RpcBytes, UnaryMethod } from '../../ports/rpc.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
+import type { CallOptions, RpcBytes, UnaryMethod } from '../../runtime/rpc.ts';
 import { errorOf, type RpcStatus, statusOf } from '../status.ts';
 import { listenForAbort } from './abort-listener.ts';
 import { malformed } from './incoming-messages.ts';

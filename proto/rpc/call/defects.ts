@@ -1,6 +1,6 @@
 import type { HighwaterError } from '../../model/errors.ts';
 import { InvariantViolation } from '../../model/invariant.ts';
-import type { Logger } from '../../ports/logger.ts';
+import type { Logger } from '../../runtime/logger.ts';
 
 /**
  * Where what handlers throw ends up. An operating error is an answer; anything else is a defect: it is

@@ -5,7 +5,7 @@
  * Invariants: messages are delivered in order, none while paused; the end is reported after the last.
  */
 import { HighwaterError } from '../../model/errors.ts';
-import type { RpcCodec } from '../../ports/rpc.ts';
+import type { RpcCodec } from '../../runtime/rpc.ts';
 import type { CallTransport } from './transport.ts';
 
 export interface IncomingSink<Message> {

@@ -11,7 +11,7 @@
 import { type ErrorOutcome, HighwaterError } from '../../model/errors.ts';
 import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
-import type { RpcBytes } from '../../ports/rpc.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
 import type { CallTransport } from './transport.ts';
 
 interface Queued {

@@ -6,7 +6,7 @@ import type {
   RpcStreamHandlers,
   StreamHandler,
   StreamMethod,
-} from '../../ports/rpc.ts';
+} from '../../runtime/rpc.ts';
 import { okStatus, statusOf } from '../status.ts';
 import { type DefectSink, guarded, isAnswer, reportDefect } from './defects.ts';
 import { IncomingMessages } from './incoming-messages.ts';

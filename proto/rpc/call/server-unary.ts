@@ -4,8 +4,8 @@
 import { HighwaterError } from '../../model/errors.ts';
 import { invariant } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock, Timer } from '../../ports/clock.ts';
-import type { RpcCallContext, UnaryHandler, UnaryMethod } from '../../ports/rpc.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
+import type { RpcCallContext, UnaryHandler, UnaryMethod } from '../../runtime/rpc.ts';
 import type { LoadShare } from '../connection-load.ts';
 import { okStatus, statusOf } from '../status.ts';
 import { type DefectSink, isAnswer, reportDefect } from './defects.ts';

@@ -6,7 +6,7 @@
  * except that a message or an end that is there already may come from within `read`; messages arrive
  * in order, one for each `read`; after `onStatus` or `onGone` nothing more comes.
  */
-import type { RpcBytes, RpcHeaders } from '../../ports/rpc.ts';
+import type { RpcBytes, RpcHeaders } from '../../runtime/rpc.ts';
 import type { RpcStatus } from '../status.ts';
 
 /** The half that both sides share. */

@@ -10,8 +10,8 @@
  */
 import type { Channel, ChannelCredentials } from '@grpc/grpc-js';
 import { type Address, isAddress } from '../../model/host-port.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { NameLookups } from '../../ports/node/name-lookups.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { NameLookups } from '../../runtime/node/name-lookups.ts';
 import { type ClosingSocket, linger } from './linger.ts';
 
 interface SecureConnector {

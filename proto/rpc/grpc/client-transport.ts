@@ -1,5 +1,5 @@
 import { CallCredentials, type ChannelInterface } from '@grpc/grpc-js';
-import type { RpcBytes } from '../../ports/rpc.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
 import type { ClientTransport, ClientTransportListener, OutgoingCall } from '../call/transport.ts';
 import type { RpcStatus } from '../status.ts';
 import { type DirectStream, http2StreamOf, writeDirectly } from './direct-write.ts';

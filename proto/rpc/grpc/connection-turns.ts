@@ -11,7 +11,7 @@
  * ahead of or behind the level of those that are served, and its own work keeps its order; so no call starves another.
  */
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import type { ServerHttp2Stream } from './server-internals.ts';
 
 /** Does the work at once, unless the callers have had their time. */

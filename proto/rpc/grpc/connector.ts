@@ -2,11 +2,11 @@ import { Channel, ChannelCredentials, type ChannelOptions, connectivityState } f
 import { HighwaterError } from '../../model/errors.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
-import { type Logger, silentLogger } from '../../ports/logger.ts';
-import { checkAuthority } from '../../ports/node/authority-check.ts';
-import { NameLookups } from '../../ports/node/name-lookups.ts';
-import type { RpcChannel, RpcConnector } from '../../ports/rpc.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { type Logger, silentLogger } from '../../runtime/logger.ts';
+import { checkAuthority } from '../../runtime/node/authority-check.ts';
+import { NameLookups } from '../../runtime/node/name-lookups.ts';
+import type { RpcChannel, RpcConnector } from '../../runtime/rpc.ts';
 import { CallChannel } from '../call/call-channel.ts';
 import { followConnections, omitAddressNames, shareLookups } from './client-internals.ts';
 import { GrpcClientTransport } from './client-transport.ts';

@@ -7,7 +7,7 @@
  * have the stream, messages go through it.
  */
 import { lengthOf } from '../../model/length-of.ts';
-import type { RpcBytes } from '../../ports/rpc.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
 
 /** What is used of an HTTP/2 stream to write to it. */
 export interface DirectStream {

@@ -10,8 +10,8 @@
 import protobuf from 'protobufjs/minimal.js';
 import { counted, guarded } from '../../codegen/runtime.ts';
 import { HighwaterError } from '../../model/errors.ts';
-import type { Clock, Timer } from '../../ports/clock.ts';
-import type { RpcStream, StreamMethod, UnaryMethod } from '../../ports/rpc.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
+import type { RpcStream, StreamMethod, UnaryMethod } from '../../runtime/rpc.ts';
 import type { HandlerTable } from '../handler-table.ts';
 
 const { Reader, Writer } = protobuf;

@@ -5,7 +5,7 @@
 import { promisify } from 'node:util';
 import { gunzip, inflate } from 'node:zlib';
 import { HighwaterError } from '../../model/errors.ts';
-import { FewAtOnce } from '../../ports/few-at-once.ts';
+import { FewAtOnce } from '../../runtime/few-at-once.ts';
 
 /** Rejects with the error that ends the call. */
 export type Inflate = (

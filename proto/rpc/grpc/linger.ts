@@ -2,7 +2,7 @@
  * An HTTP/2 session that ends waits for its peer: to take what was written, and to close its own side. Where packets
  * are dropped that lasts as long as the kernel goes on trying, a quarter of an hour; where the peer stands still, for ever.
  */
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 
 /** What is used of a socket. */
 export interface ClosingSocket {

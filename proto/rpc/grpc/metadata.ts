@@ -1,7 +1,7 @@
 /** Headers and trailers, between the port's texts and the metadata of grpc-js. */
 import { status as GrpcStatus, Metadata } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
-import type { RpcHeaders } from '../../ports/rpc.ts';
+import type { RpcHeaders } from '../../runtime/rpc.ts';
 import type { RpcStatus } from '../status.ts';
 
 const detailsKey = 'grpc-status-details-bin';

@@ -7,7 +7,7 @@
  * | ServerReflectionResponse | 1 host, 2 the request, 4 files, 6 services, 7 error |
  */
 import { counted, guarded, type Reader, Writer } from '../../codegen/runtime.ts';
-import type { StreamMethod } from '../../ports/rpc.ts';
+import type { StreamMethod } from '../../runtime/rpc.ts';
 import type { HandlerTable } from '../handler-table.ts';
 import { DescriptorIndex, type SchemaFiles } from './descriptor-index.ts';
 

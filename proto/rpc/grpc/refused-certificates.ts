@@ -1,7 +1,7 @@
 /** A client is not told why its certificate is refused, so the log says it: rarely, as strangers can cause it. */
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
-import { certificateRefusal, type RemoteEnd, remoteOf } from '../../ports/node/tls-rules.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { certificateRefusal, type RemoteEnd, remoteOf } from '../../runtime/node/tls-rules.ts';
 
 /** What is used of a server. One without TLS never tells of this. */
 export interface Handshakes {

@@ -3,7 +3,7 @@
  * running its own framing on one. Until that is known, and if it does not, messages are joined first.
  */
 import { createRequire } from 'node:module';
-import type { Logger } from '../../ports/logger.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import { Rope } from './rope.ts';
 
 /** Whether ropes may be used; read at each write. */

@@ -18,7 +18,7 @@
 
 import { invariant } from '../../model/invariant.ts';
 import { lengthOf } from '../../model/length-of.ts';
-import type { RpcBytes } from '../../ports/rpc.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
 
 const headerBytes = 5;
 

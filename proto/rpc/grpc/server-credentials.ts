@@ -1,7 +1,7 @@
 import { ServerCredentials } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import { tlsRules } from '../../ports/node/tls-rules.ts';
+import { tlsRules } from '../../runtime/node/tls-rules.ts';
 
 /** What a server shows and whom it lets in. PEM bytes. */
 export interface ServerTls {

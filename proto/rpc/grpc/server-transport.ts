@@ -6,8 +6,8 @@ import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
-import { subjectOf } from '../../ports/node/tls-rules.ts';
-import type { RpcBytes } from '../../ports/rpc.ts';
+import { subjectOf } from '../../runtime/node/tls-rules.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
 import type {
   AcceptCall,
   IncomingCall,

@@ -15,16 +15,16 @@ import { HighwaterError } from '../../model/errors.ts';
 import { hostPort } from '../../model/host-port.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
-import { type Logger, silentLogger } from '../../ports/logger.ts';
-import { type Connection, shareConnections } from '../../ports/node/connection-shares.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { type Logger, silentLogger } from '../../runtime/logger.ts';
+import { type Connection, shareConnections } from '../../runtime/node/connection-shares.ts';
 import type {
   RpcServer,
   StreamHandler,
   StreamMethod,
   UnaryHandler,
   UnaryMethod,
-} from '../../ports/rpc.ts';
+} from '../../runtime/rpc.ts';
 import { CallAcceptor } from '../call/call-acceptor.ts';
 import { HandlerTable } from '../handler-table.ts';
 import { turnsByConnection } from './connection-turns.ts';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../ports/clock.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { linger } from './linger.ts';
 import type { ServerSession } from './server-internals.ts';
 

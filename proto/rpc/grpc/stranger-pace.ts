@@ -7,8 +7,8 @@
  * as a probe has, nor any while there is no flood.
  */
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../../ports/clock.ts';
-import type { Logger } from '../../ports/logger.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import type { ServerHttp2Stream } from './server-internals.ts';
 
 type Session = NonNullable<ServerHttp2Stream['session']>;

@@ -1,4 +1,4 @@
-import type { RpcBytes } from '../../ports/rpc.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
 import { Rope } from './rope.ts';
 import { ropeSupport } from './rope-support.ts';
 

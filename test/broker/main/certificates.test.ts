@@ -10,7 +10,7 @@ import { pathInUse } from '../../../broker/main/certificate-path.ts';
 import { type Certificates, openCertificates } from '../../../broker/main/certificates.ts';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
-import type { Logger } from '../../../proto/ports/logger.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 
 let folder: string;

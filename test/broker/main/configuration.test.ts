@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { readConfiguration } from '../../../broker/main/configuration.ts';
 import { UsageError, type VerbInput } from '../../../client/cli/verb.ts';
-import { scratch } from '../../proto/ports/node/scratch.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
 
 it('a variable that is no setting is refused', () => {
   expect(() => readIn({ HIGHWATER_NODE: '3' })).toThrow(/setting node:/);

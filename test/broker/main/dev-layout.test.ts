@@ -7,8 +7,8 @@ import { startCluster } from '../../../broker/main/cluster.ts';
 import { devLayout } from '../../../broker/main/dev-layout.ts';
 import { devVerb } from '../../../broker/main/dev-verb.ts';
 import { runVerb } from '../../../client/cli/run-verb.ts';
-import { nodeFileSystem } from '../../../proto/ports/node/node-file-system.ts';
-import { scratch } from '../../proto/ports/node/scratch.ts';
+import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
 
 const built = new URL('../../../dist/broker/main/dev-layout.js', import.meta.url).href;
 const firstStart = `import { devLayout } from '${built}'; await devLayout(process.cwd(), { count: 1 });`;

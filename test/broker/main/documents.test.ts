@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { logTables } from '../../../broker/log/log-store.ts';
 import { generatedDocuments } from '../../../broker/main/documents.ts';
+import { logTables } from '../../../broker/storage/log-store.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { textOf } from '../../house/sources.ts';

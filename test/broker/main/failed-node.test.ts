@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../broker/main/cluster.ts';
 import { connect } from '../../../client/connect.ts';
-import { scratch } from '../../proto/ports/node/scratch.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { failDisk } from './failing-disk.ts';
 
 it('is a warning of the process, and ready() rejects with why until it is killed', async () => {

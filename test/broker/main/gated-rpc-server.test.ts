@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { gatedRpcServer } from '../../../broker/main/disturbance/gated-rpc-server.ts';
 import { InputGate } from '../../../broker/main/disturbance/input-gate.ts';
-import { MemoryBed } from '../../proto/rpc/memory/memory-bed.ts';
 import { chat } from '../../proto/rpc/raw-methods.ts';
+import { MemoryBed } from '../../support/rpc/memory-bed.ts';
 
 it('a stream behind the gate hears that its message has left: readers of the disk wait for that', async () => {
   const bed = new MemoryBed();

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { noTopicId } from '../../../broker/api/hosted.ts';
 import { hostedPartitions } from '../../../broker/main/hosted-partitions.ts';
-import { noTopicId } from '../../../broker/services/hosted.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { tellFenced } from '../../../broker/main/incident-log.ts';
-import { type Logger, silentLogger } from '../../../proto/ports/logger.ts';
+import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
 
 it('a broker that is fenced is a warning, unless it had asked to stop', () => {
   const warned: string[] = [];

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { logDumpVerb, logVerifyVerb } from '../../../broker/main/log-verbs.ts';
+import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
 import { runVerb } from '../../../client/cli/run-verb.ts';
 import type { Verb } from '../../../client/cli/verb.ts';
-import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
 import { connect } from '../../../client/connect.ts';
 import { startLoneNode } from './lone-node.ts';
 

@@ -5,7 +5,7 @@ import { RegisterBrokerRequest } from '../../../proto/generated/highwater/peer/v
 import { envelopeBytes } from '../../../proto/link/request-envelope.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { fourBrokers } from '../../controller/cluster/decision-world.ts';
+import { fourBrokers } from '../../controller/state/decision-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 
 it.each([limits.repeatedElementsMax + 1, limits.topicPartitionsMax])(

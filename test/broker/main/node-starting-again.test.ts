@@ -4,8 +4,8 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { DataDirectory } from '../../../broker/log/data-directory.ts';
-import { nodeFileSystem } from '../../../proto/ports/node/node-file-system.ts';
+import { DataDirectory } from '../../../broker/storage/data-directory.ts';
+import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { startLoneNode } from './lone-node.ts';
 
 let data: string;

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { RunningNode } from '../../../broker/main/running-node.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { startLoneNode } from './lone-node.ts';
 
 const readyz = async (node: RunningNode): Promise<string> =>

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ReplicaNews } from '../../../broker/main/replica-news.ts';
-import { type Logger, silentLogger } from '../../../proto/ports/logger.ts';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
+import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 
 it('what happens to thousands of replicas at once takes tens of lines, and each is told at debug', async () => {
   const time = new VirtualTime();

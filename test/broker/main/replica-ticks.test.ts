@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ReplicaSurroundings } from '../../../broker/main/replica-surroundings.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { tableOfNode2 } from '../partitions/table-of-node2.ts';
 

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
 import { addReplicationMetrics } from '../../../broker/main/replication-metrics.ts';
-import { MetricsRegistry } from '../../../broker/metrics/registry.ts';
+import { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 
 it('each scrape goes through the replicas once for all three lags, and once for the queues', async () => {
   let passes = 0;

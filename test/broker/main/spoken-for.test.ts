@@ -6,10 +6,10 @@ import { controlMethods } from '../../../proto/link/control-methods.ts';
 import { openRequests } from '../../../proto/link/requests.ts';
 import { parseHostPort } from '../../../proto/model/host-port.ts';
 import { clusterId, nodeId } from '../../../proto/model/ids.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { createTcpWorld } from '../../proto/link/tcp-world.ts';
-import { scratch } from '../../proto/ports/node/scratch.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { startLoneNode } from './lone-node.ts';
 
 const { register, heartbeat, alterPartitions, promiseAnswers, allocateProducerIds } =

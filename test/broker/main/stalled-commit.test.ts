@@ -1,10 +1,10 @@
 /** How long a node waits for its disk is one setting, whether a flush hangs or a commit (rule B5.9). */
 import { expect, it } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
-import type { Clock } from '../../../proto/ports/clock.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
-import { putOf } from '../../proto/ports/key-value.conformance.ts';
-import { scratch } from '../../proto/ports/node/scratch.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { putOf } from '../../proto/runtime/key-value.conformance.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { loneNodeSettings } from './lone-node.ts';
 
 it('a commit is given up after twice disk-stall-ms', async ({ onTestFinished }) => {

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { serve } from '../../../broker/main/server-verb.ts';
-import { hang } from '../../../proto/ports/memory/disk-faults.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
+import { hang } from '../../support/runtime/disk-faults.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { loneNodeSettings, startLoneNode } from './lone-node.ts';
 
 const mountable = process.platform === 'linux' && process.getuid?.() === 0;

@@ -4,7 +4,7 @@ import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { after, clusterOf, state, theTopic } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { created } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 

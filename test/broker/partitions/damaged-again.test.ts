@@ -1,10 +1,9 @@
 /** Bad bytes in a replica that is being filled again. */
 import { expect, it } from 'vitest';
-import { logName } from '../../../broker/log/log-key.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
 import {
   after,
   clusterOf,
@@ -13,7 +12,8 @@ import {
   theTopic,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { flipBit } from '../../support/runtime/disk-damage.ts';
+import { batch } from '../storage/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('their mark stays though the in-sync set takes the replica in while it is saved', async () => {

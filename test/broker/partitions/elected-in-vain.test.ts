@@ -1,8 +1,8 @@
 /** A replica that can lead no more when its promise has it elected: nobody else leads until it resigns. */
 import { expect, it } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
-import { batch } from '../log/batches.ts';
+import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { created, electedWith, opened } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 

@@ -11,7 +11,7 @@ import {
   theTopic,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 const outside = { isr: nodes(1, 3) };

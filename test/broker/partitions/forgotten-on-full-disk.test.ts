@@ -5,7 +5,6 @@ import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import {
   after,
   clusterOf,
@@ -14,7 +13,8 @@ import {
   topicWith,
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 /** So many busy logs store what they take in the journal first. */

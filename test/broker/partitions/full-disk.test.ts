@@ -7,8 +7,7 @@ import { decideRead } from '../../../broker/replication/core/reading.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import {
   after,
   clusterOf,
@@ -16,7 +15,8 @@ import {
   theTopic,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('opens again when there is room, and does not lead on in its epoch', async () => {

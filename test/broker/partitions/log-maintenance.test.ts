@@ -1,29 +1,23 @@
 /** Work in the background on many logs, one of which cannot be worked on. */
 import { expect, it } from 'vitest';
-import type { FoundDamage } from '../../../broker/log/scrub/log-scrubber.ts';
 import { LogMaintenance } from '../../../broker/partitions/log-maintenance.ts';
 import { openReplica } from '../../../broker/partitions/open-replica.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { ReplicaNode } from '../../../broker/replication/replica-node.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
+import type { FoundDamage } from '../../../broker/storage/scrub/log-scrubber.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import {
-  allOf,
-  failWith,
-  onOperation,
-  onPath,
-  slowBy,
-} from '../../../proto/ports/memory/disk-faults.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { state } from '../../proto/metadata/metadata-builders.ts';
 import { noPeers } from '../../support/no-peers.ts';
-import { batch } from '../log/batches.ts';
-import { decodeBatches, keyedBatch } from '../log/compaction/keyed-batches.ts';
-import { keyOf, LogWorld } from '../log/log-world.ts';
+import { flipBit } from '../../support/runtime/disk-damage.ts';
+import { allOf, failWith, onOperation, onPath, slowBy } from '../../support/runtime/disk-faults.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
+import { batch } from '../storage/batches.ts';
+import { decodeBatches, keyedBatch } from '../storage/cleaner/keyed-batches.ts';
+import { keyOf, LogWorld } from '../storage/log-world.ts';
 
 interface Maintained {
   readonly maintenance: LogMaintenance;

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import { logName } from '../../../broker/log/log-key.ts';
 import type { ProduceResult } from '../../../broker/replication/core/effects.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import { revisionLeap } from '../../../proto/metadata/forgotten-history.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch, revision } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import {
   after,
   clusterOf,
@@ -16,7 +16,7 @@ import {
   theTopic,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('a replica whose partition changes before its log is made is hosted once', async () => {

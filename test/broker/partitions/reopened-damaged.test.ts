@@ -1,11 +1,9 @@
 /** The replica that takes the place of one in which bad bytes were found, while their mark is on its way to the disk. */
 import { expect, it } from 'vitest';
-import { logName } from '../../../broker/log/log-key.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import {
   after,
   clusterOf,
@@ -14,7 +12,9 @@ import {
   theTopic,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { flipBit } from '../../support/runtime/disk-damage.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { batch } from '../storage/batches.ts';
 import { created, opened } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 

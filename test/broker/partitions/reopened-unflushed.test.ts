@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { allOf, hang, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
 import { after, nodes, state, theTopic } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { allOf, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { created, opened } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 

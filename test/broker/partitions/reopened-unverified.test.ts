@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import { batch } from '../log/batches.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { batch } from '../storage/batches.ts';
 import { created } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 

@@ -12,8 +12,8 @@ import {
   state,
   theTopic,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
-import { LogWorld } from '../log/log-world.ts';
+import { batch } from '../storage/batches.ts';
+import { LogWorld } from '../storage/log-world.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('damage that is found while a replica is filled again is cut like the first', async () => {

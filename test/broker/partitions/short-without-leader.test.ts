@@ -1,9 +1,9 @@
 /** A replica that a write has stopped at the missing end of its log, and whose repair cannot begin at once. */
 import { expect, it } from 'vitest';
-import { logName } from '../../../broker/log/log-key.ts';
-import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
-import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
-import { batch } from '../log/batches.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
+import { cutFile } from '../../support/runtime/disk-damage.ts';
+import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { created, electedWith, opened } from './election-images.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 

@@ -1,9 +1,8 @@
 /** Whoever has a full disk starts the node to delete topics: no new name in `quarantine/` is needed for that. */
 import { expect, it } from 'vitest';
-import { logName } from '../../../broker/log/log-key.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import {
   after,
   clusterOf,
@@ -11,8 +10,9 @@ import {
   theTopic,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
-import { keyOf, LogWorld } from '../log/log-world.ts';
+import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
+import { keyOf, LogWorld } from '../storage/log-world.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 const first = { topicId: theTopic, partition: partitionNumber(0) };

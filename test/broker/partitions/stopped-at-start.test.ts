@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { keyOf } from '../log/log-world.ts';
+import { keyOf } from '../storage/log-world.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('a stop while the start sets logs aside is one in order, and leaves the rest to the next start', async () => {

@@ -1,13 +1,13 @@
-import type { LogLimits } from '../../../broker/log/log-config.ts';
 import { PartitionTable } from '../../../broker/partitions/partition-table.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
+import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { noPeers } from '../../support/no-peers.ts';
-import { LogWorld } from '../log/log-world.ts';
+import { LogWorld } from '../storage/log-world.ts';
 
 /** The replicas of node 2, which reaches nobody. */
 export async function tableOfNode2(limits: Partial<LogLimits> = {}, world = new LogWorld()) {

@@ -1,12 +1,12 @@
 /** A follower that has to cut its log behind a place that the disk cannot read, or has lost. */
 import { expect, it } from 'vitest';
-import { type LogKey, logName } from '../../../broker/log/log-key.ts';
+import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { cutFile } from '../../../proto/ports/memory/disk-damage.ts';
-import { failWith } from '../../../proto/ports/memory/disk-faults.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
-import type { LogWorld } from '../log/log-world.ts';
+import { cutFile } from '../../support/runtime/disk-damage.ts';
+import { failWith } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
+import type { LogWorld } from '../storage/log-world.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 /** In the second batch. */

@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
-import { loadsAtOnce } from '../../../broker/log/load-segments.ts';
+import { loadsAtOnce } from '../../../broker/storage/load-segments.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
 import {
   after,
   clusterOf,
@@ -11,7 +10,8 @@ import {
   topicWith,
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
-import { batch } from '../log/batches.ts';
+import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
 it('while very many replicas are opened everything else has its turn', async () => {

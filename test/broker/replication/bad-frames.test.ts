@@ -1,6 +1,6 @@
 /** Frames of a peer that cannot be taken end its stream, and nothing else (row F25). */
 import { expect, it } from 'vitest';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { dialledLeader } from './dialled-leader.ts';
 import { startedFollower } from './started-follower.ts';
 

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { checkReplicated } from '../../../broker/replication/batch-intake.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { emptyBatch } from '../../../proto/wire/empty-batch.ts';
-import { batch } from '../log/batches.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { emptyBatch } from '../../../proto/records/empty-batch.ts';
+import { batch } from '../storage/batches.ts';
 
 const span = { baseOffset: 10, lastOffset: 29, leaderEpoch: 1, maxTimestamp: 5 };
 

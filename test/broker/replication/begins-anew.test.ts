@@ -1,7 +1,7 @@
 /** A follower whose leader has deleted all that it has, and whose machine dies while its log begins anew. */
 import { expect, it } from 'vitest';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 import { scriptedLeader } from './scripted-leader.ts';

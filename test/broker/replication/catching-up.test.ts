@@ -1,7 +1,7 @@
 /** A follower that is behind in very many partitions costs its leader bounded memory. */
 import { expect, it } from 'vitest';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
-import { batch } from '../log/batches.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
+import { batch } from '../storage/batches.ts';
 import { batchBytes, fed, rate, readMs } from './fed-follower.ts';
 
 const partitions = 200;

@@ -1,8 +1,8 @@
 /** A follower whose disk is slower than its leader: it falls behind, and never out. */
 import { expect, it } from 'vitest';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
-import { batch } from '../log/batches.ts';
+import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 import { type Opening, type SendFrame, scriptedLeader } from './scripted-leader.ts';

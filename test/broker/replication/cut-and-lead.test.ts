@@ -4,8 +4,8 @@ import type { ProduceResult } from '../../../broker/replication/core/effects.ts'
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { batch } from '../log/batches.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata, nodes } from './core/builders.ts';
 import { dialledLeader } from './dialled-leader.ts';
 import { loneReplica } from './lone-replica.ts';

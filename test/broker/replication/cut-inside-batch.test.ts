@@ -1,7 +1,7 @@
 /** A leader says that the logs part at a place where no batch of the follower ends. */
 import { expect, it } from 'vitest';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 import { scriptedLeader } from './scripted-leader.ts';

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { leader, metadata, nodes, only, produce, stored, take } from './core/builders.ts';
 import { dialledLeader } from './dialled-leader.ts';
 import { loneReplica } from './lone-replica.ts';

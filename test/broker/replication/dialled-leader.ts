@@ -1,12 +1,12 @@
 /** The leader of `leaderOfOne` at the end of links that its followers dial: the test speaks for them. */
-import type { LogLimits } from '../../../broker/log/log-config.ts';
+import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import {
   FollowerFrame,
   LeaderFrame,
 } from '../../../proto/generated/highwater/peer/v1/replication.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import type { LinkEndpoint, LinkStream } from '../../../proto/ports/link.ts';
+import type { LinkEndpoint, LinkStream } from '../../../proto/runtime/link.ts';
 import { leaderOfOne } from './one-leader.ts';
 import { scriptedLeader } from './scripted-leader.ts';
 

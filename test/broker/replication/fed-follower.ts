@@ -4,9 +4,9 @@ import type { Replica } from '../../../broker/replication/replica.ts';
 import { FollowerFrame } from '../../../proto/generated/highwater/peer/v1/replication.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import type { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
-import { batch } from '../log/batches.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
+import type { VirtualTime } from '../../support/runtime/virtual-time.ts';
+import { batch } from '../storage/batches.ts';
 
 export const follower = nodeId(2);
 export const batchBytes = 100_000;

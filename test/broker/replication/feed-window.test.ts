@@ -1,7 +1,7 @@
 /** How much of one partition a leader has under way to a follower, and what it does where it cannot read. */
 import { expect, it } from 'vitest';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { allOf, failWith, nth, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { allOf, failWith, nth, onOperation } from '../../support/runtime/disk-faults.ts';
 import { dialledLeader } from './dialled-leader.ts';
 
 const mebibyte = 2 ** 20;

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
 import { startedFollower } from './started-follower.ts';
 
 async function withRecords() {

@@ -1,6 +1,6 @@
 /** What a follower tells its leader, and how often: each frame wakes two nodes. */
 import { expect, it } from 'vitest';
-import { hang, onOperation, slowBy } from '../../../proto/ports/memory/disk-faults.ts';
+import { hang, onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
 import { startedFollower } from './started-follower.ts';
 
 it('a batch that is soon stored is reported once', async () => {

@@ -1,16 +1,16 @@
 /** A leader that is elected again, and only then hears what became of a proposal of its earlier epoch. */
 import { expect, it } from 'vitest';
-import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
+import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { noPeers } from '../../support/no-peers.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { committed, nodes } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 

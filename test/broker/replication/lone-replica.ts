@@ -1,16 +1,17 @@
 /** One replica on a log of its own, and what it says to its node; the other nodes are the test. */
-import type { LogLimits } from '../../../broker/log/log-config.ts';
+
 import { openReplica } from '../../../broker/partitions/open-replica.ts';
 import type { IsrProposal } from '../../../broker/replication/core/effects.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { ReplicaNode } from '../../../broker/replication/replica-node.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
+import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
-import type { LinkEndpoint } from '../../../proto/ports/link.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import type { LinkEndpoint } from '../../../proto/runtime/link.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { state } from '../../proto/metadata/metadata-builders.ts';
-import { LogWorld } from '../log/log-world.ts';
+import { LogWorld } from '../storage/log-world.ts';
 
 /** The replica of node `self`, whose incarnation has the same number. */
 export async function loneReplica(

@@ -1,6 +1,6 @@
 /** What a replica says to the controller is said again until it is answered, or no longer true. */
 import { expect, it, onTestFinished } from 'vitest';
-import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
+import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
 import type {
@@ -12,7 +12,7 @@ import { acceptRequests } from '../../../proto/link/requests.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { committed, nodes } from './core/builders.ts';

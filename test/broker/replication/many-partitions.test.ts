@@ -4,7 +4,7 @@ import type { Replica } from '../../../broker/replication/replica.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { WorldNode } from '../../proto/link/link-world.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';

@@ -1,6 +1,6 @@
 /** What a leader of very many partitions asks the controllers for when it loses followers. */
 import { expect, it } from 'vitest';
-import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
+import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { underWayMax } from '../../../broker/replication/proposal-line.ts';
@@ -9,7 +9,7 @@ import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 

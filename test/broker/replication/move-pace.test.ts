@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { MovePace, moveRules } from '../../../broker/replication/move-pace.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
 import * as metadata from '../../proto/metadata/metadata-builders.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { batchBytes, fed, follower, rate } from './fed-follower.ts';
 
 it('a turn that is far away does not keep a node that has stopped', () => {

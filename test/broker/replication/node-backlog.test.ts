@@ -1,15 +1,9 @@
 /** What a node has accepted from its leaders and not stored is bounded over all partitions. */
 import { expect, test } from 'vitest';
 import { ReplicaLog } from '../../../broker/replication/replica-log.ts';
-import {
-  allOf,
-  failWith,
-  hang,
-  onOperation,
-  onPath,
-} from '../../../proto/ports/memory/disk-faults.ts';
-import { batch } from '../log/batches.ts';
-import { keyOf, LogWorld } from '../log/log-world.ts';
+import { allOf, failWith, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
+import { keyOf, LogWorld } from '../storage/log-world.ts';
 
 test('the leaders of all partitions wait before one of their batches would be refused', async () => {
   const world = new LogWorld();

@@ -1,13 +1,14 @@
 /** One leader on a log of its own, to which tests speak as followers do. */
-import type { LogLimits } from '../../../broker/log/log-config.ts';
+
 import type { PartitionSettings } from '../../../broker/replication/core/metadata.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import type { LinkEndpoint } from '../../../proto/ports/link.ts';
-import { checkProducedBatch } from '../../../proto/wire/produce-check.ts';
+import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
+import type { LinkEndpoint } from '../../../proto/runtime/link.ts';
 import { noPeers } from '../../support/no-peers.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata, nodes } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 

@@ -1,6 +1,6 @@
 /** A follower whose next records are deleted while its leader reads them from the disk. */
 import { expect, it } from 'vitest';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { dialledLeader } from './dialled-leader.ts';
 
 /** Everything is deleted while the first batch for the follower's first stream is being read. */

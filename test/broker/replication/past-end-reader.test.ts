@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { decideRead } from '../../../broker/replication/core/reading.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { readerOf, room } from '../api/reader-of.ts';
 import { leadingNode2 } from '../partitions/table-of-node2.ts';
-import { readerOf, room } from '../services/reader-of.ts';
 import { leaderOfOne } from './one-leader.ts';
 
 it('is told so once its leader has its lease again, though nothing is written', async () => {

@@ -4,9 +4,9 @@ import type { Replica } from '../../../broker/replication/replica.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { noPeers } from '../../support/no-peers.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { scriptedLeader } from './scripted-leader.ts';
 
 const leader = nodeId(1);

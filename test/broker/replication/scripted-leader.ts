@@ -3,7 +3,7 @@ import {
   FollowerFrame,
   LeaderFrame,
 } from '../../../proto/generated/highwater/peer/v1/replication.ts';
-import type { LinkEndpoint, LinkStreamHandlers } from '../../../proto/ports/link.ts';
+import type { LinkEndpoint, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import { noPeers } from '../../support/no-peers.ts';
 
 export type Opening = FollowerFrame['open'][number];

@@ -1,13 +1,13 @@
 /** What a broker with open election rounds tells a controller that does not keep up. */
 import { expect, it } from 'vitest';
-import { ControllerLinks } from '../../../broker/membership/controller-links.ts';
+import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 

@@ -1,6 +1,6 @@
 /** A follower whose stream has begun, and that has told so. Its leader agrees with whatever log it opens with. */
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { batch } from '../log/batches.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 import { type Opening, type SendFrame, scriptedLeader } from './scripted-leader.ts';

@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { emptyBatch } from '../../../proto/wire/empty-batch.ts';
-import { decodeBatches, keyedBatch } from '../log/compaction/keyed-batches.ts';
-import { readWhole } from '../log/walk-world.ts';
+import { emptyBatch } from '../../../proto/records/empty-batch.ts';
+import { decodeBatches, keyedBatch } from '../storage/cleaner/keyed-batches.ts';
+import { readWhole } from '../storage/walk-world.ts';
 import { metadata, nodes } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 import { scriptedLeader } from './scripted-leader.ts';

@@ -1,8 +1,8 @@
 /** Followers of a leader that was elected uncleanly, with less than they had. */
 import { expect, it } from 'vitest';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
-import { batch } from '../log/batches.ts';
+import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata, nodes } from './core/builders.ts';
 import { dialledLeader } from './dialled-leader.ts';
 import { loneReplica } from './lone-replica.ts';

@@ -1,8 +1,8 @@
 /** A follower that catches up is told of a watermark behind batches that its log then does not keep. */
 import { expect, it } from 'vitest';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { allOf, failWith, onOperation, onPath } from '../../../proto/ports/memory/disk-faults.ts';
-import { batch } from '../log/batches.ts';
+import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import { batch } from '../storage/batches.ts';
 import { metadata } from './core/builders.ts';
 import { loneReplica } from './lone-replica.ts';
 import { scriptedLeader } from './scripted-leader.ts';

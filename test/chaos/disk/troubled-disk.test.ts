@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { FileSystem } from '../../../proto/ports/file-system.ts';
-import { MemoryDisk } from '../../../proto/ports/memory/memory-disk.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
-import { errnoOf, fileSystemConformance } from '../../proto/ports/file-system.conformance.ts';
-import { keyValueConformance, putOf, textOf } from '../../proto/ports/key-value.conformance.ts';
-import { scratch } from '../../proto/ports/node/scratch.ts';
+import type { FileSystem } from '../../../proto/runtime/file-system.ts';
+import { errnoOf, fileSystemConformance } from '../../proto/runtime/file-system.conformance.ts';
+import { keyValueConformance, putOf, textOf } from '../../proto/runtime/key-value.conformance.ts';
+import { scratch } from '../../proto/runtime/node/scratch.ts';
+import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { type DiskTrouble, noTrouble, setTrouble, TroubleWatch, takeHits } from './trouble.ts';
 import { TroubledFileSystem } from './troubled-file-system.ts';
 import { troubledKeyValueOpener } from './troubled-key-value.ts';

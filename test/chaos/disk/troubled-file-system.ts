@@ -5,7 +5,7 @@ import {
   type FileStat,
   type FileSystem,
   FileSystemError,
-} from '../../../proto/ports/file-system.ts';
+} from '../../../proto/runtime/file-system.ts';
 import type { DiskOperation, TroubleWatch } from './trouble.ts';
 
 /** What a handle asks before it does anything. */

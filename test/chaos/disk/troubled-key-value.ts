@@ -5,7 +5,7 @@ import type {
   KeyValueChange,
   KeyValueOpener,
   KeyValueStore,
-} from '../../../proto/ports/key-value.ts';
+} from '../../../proto/runtime/key-value.ts';
 import type { TroubleWatch } from './trouble.ts';
 import { pass } from './troubled-file-system.ts';
 

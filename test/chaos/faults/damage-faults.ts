@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../../../broker/main/fleet/cluster-view.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { type FaultScene, oneOf, pause } from './fault.ts';
 import { addVoter, removeVoter } from './membership-faults.ts';
 import { killHard } from './process-faults.ts';

@@ -1,7 +1,7 @@
 /** What a fault is, and what it may use. */
 import type { ProcessCluster } from '../../../broker/main/fleet/process-cluster.ts';
 import type { Client } from '../../../client/index.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export interface FaultScene {
   readonly cluster: ProcessCluster;

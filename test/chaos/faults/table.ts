@@ -1,5 +1,5 @@
 /** Every kind of fault by its name, and what a seed makes of them. */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { replaceDisk, rot, spoil, spoilJournal, tear } from './damage-faults.ts';
 import { failingDisk, fullDisk, slowDisk } from './disk-faults.ts';
 import type { Fault } from './fault.ts';

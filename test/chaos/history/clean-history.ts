@@ -1,5 +1,5 @@
 /** A history in which nothing is wrong, made from a seed: the ground that mutations start from. */
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { Operation, Send } from './operation.ts';
 
 export interface CleanHistoryOptions {

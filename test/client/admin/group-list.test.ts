@@ -3,8 +3,8 @@ import { startCluster } from '../../../broker/main/cluster.ts';
 import { connect } from '../../../client/connect.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 it('lists more groups than one message holds, each once and in order', async () => {

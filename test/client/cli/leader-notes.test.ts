@@ -1,7 +1,7 @@
 /** What `consume` says while a partition has no leader, or the node that it reads from is fenced. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
-import { produceVerb } from '../../../client/cli/verbs/produce-verb.ts';
+import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
+import { produceVerb } from '../../../client/cli/commands/produce-verb.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
 

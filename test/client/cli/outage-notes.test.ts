@@ -1,6 +1,6 @@
 /** What a verb that follows says while no broker answers. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
+import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
 

@@ -5,8 +5,8 @@ import { jsonOfRecord, recordOfJson } from '../../../client/cli/record-json.ts';
 import { ReadBatch } from '../../../client/reader/read-record.ts';
 import { topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
+import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 
 async function allLines(chunks: readonly Uint8Array[]): Promise<string[]> {
   const lines: string[] = [];

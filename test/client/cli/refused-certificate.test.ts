@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
+import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
 import { runVerb } from '../../../client/cli/run-verb.ts';
-import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
 import { GrpcBed } from '../../proto/rpc/grpc/grpc-bed.ts';
 
 const path = (name: string): string =>

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
+import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
+import { groupResetVerb } from '../../../client/cli/commands/group-verbs.ts';
 import { typedTime } from '../../../client/cli/typed-time.ts';
-import { consumeVerb } from '../../../client/cli/verbs/consume-verb.ts';
-import { groupResetVerb } from '../../../client/cli/verbs/group-verbs.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
 

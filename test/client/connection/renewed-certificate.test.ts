@@ -8,8 +8,8 @@ import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import type { RunningNode } from '../../../broker/main/running-node.ts';
 import { connect } from '../../../client/connect.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
 import type { ClientTls } from '../../../proto/rpc/grpc/connector.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { loneNodeSettings } from '../../broker/main/lone-node.ts';
 
 const path = (name: string): string =>

@@ -3,8 +3,8 @@ import { afterEach, expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import type { Consumer } from '../../../client/consumer/consumer.ts';
 import type { Reader } from '../../../client/reader/reader.ts';
-import type { Clock } from '../../../proto/ports/clock.ts';
-import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;

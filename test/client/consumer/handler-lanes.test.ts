@@ -8,7 +8,7 @@ import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { Turns } from '../../../client/reader/turns.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { memoryOf } from '../../../proto/model/own-copy.ts';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { orders } from '../support/orders-topic.ts';
 
 function partition(number: number): OwnedPartition {

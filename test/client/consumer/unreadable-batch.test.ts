@@ -1,8 +1,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { layout } from '../../../proto/wire/batch-layout.ts';
-import { type CompressionName, compressionId } from '../../../proto/wire/compression-id.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { layout } from '../../../proto/records/batch-layout.ts';
+import { type CompressionName, compressionId } from '../../../proto/records/compression-id.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import type { StoredBatch } from '../support/fake-partition.ts';
 import { rejection } from '../support/rejection.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { BatchMemory } from '../../../client/producer/batch-memory.ts';
-import { BatchBuilder } from '../../../proto/wire/batch-builder.ts';
-import { nextBatch } from '../../../proto/wire/batch-scan.ts';
+import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { nextBatch } from '../../../proto/records/batch-scan.ts';
 
 const target = 512 * 1024;
 const bytesMax = 8 * 1024 * 1024;

@@ -1,7 +1,7 @@
 /** `max.message.bytes` is lowered while records wait in the producer, in batches that were within it. */
 import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
 import { nextRecord } from '../support/next-record.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';

@@ -5,8 +5,8 @@ import { Session } from '../../../client/session/session.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { orders } from '../support/orders-topic.ts';
 
 const answer = {

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Session } from '../../../client/session/session.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { emptyBatch } from '../../../proto/wire/empty-batch.ts';
+import { emptyBatch } from '../../../proto/records/empty-batch.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { FakePartition } from '../support/fake-partition.ts';
 import { rejection } from '../support/rejection.ts';

@@ -1,8 +1,8 @@
 /** Readers that begin at a time. */
 import { afterEach, expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { emptyBatch } from '../../../proto/wire/empty-batch.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { emptyBatch } from '../../../proto/records/empty-batch.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;

@@ -7,10 +7,10 @@ import type { MetadataUpdate } from '../../../proto/generated/highwater/v1/metad
 import type { ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, partitionEpoch, revision } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
-import { MemoryRpcNetwork } from '../../../proto/rpc/memory/memory-rpc-network.ts';
+import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { FakeBroker } from './fake-broker.ts';
 import { FakePartition } from './fake-partition.ts';
 

@@ -1,8 +1,8 @@
-import { groupPage } from '../../../broker/services/group-page.ts';
+import { groupPage } from '../../../broker/api/group-page.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import type { RpcServer } from '../../../proto/ports/rpc.ts';
+import type { RpcServer } from '../../../proto/runtime/rpc.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RpcServer } from '../../../proto/ports/rpc.ts';
+import type { RpcServer } from '../../../proto/runtime/rpc.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /** The flight recorder of one broker: it tells what is kept when it is asked, and nothing after that. */

@@ -5,7 +5,7 @@ import type {
 } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
-import type { RpcStream, RpcStreamHandlers } from '../../../proto/ports/rpc.ts';
+import type { RpcStream, RpcStreamHandlers } from '../../../proto/runtime/rpc.ts';
 import type { FakeBroker } from './fake-broker.ts';
 import { failureOf } from './fake-failure.ts';
 import type { FakePartition } from './fake-partition.ts';

@@ -1,11 +1,15 @@
-import { ProducerState } from '../../../broker/log/core/producer-state.ts';
+import { ProducerState } from '../../../broker/storage/core/producer-state.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
-import { type BatchHeader, crcMatches, readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { stampBatch } from '../../../proto/wire/batch-stamp.ts';
-import { openBatch } from '../../../proto/wire/open-batch.ts';
-import { RecordCursor } from '../../../proto/wire/record-cursor.ts';
+import {
+  type BatchHeader,
+  crcMatches,
+  readBatchHeader,
+} from '../../../proto/records/batch-header.ts';
+import { stampBatch } from '../../../proto/records/batch-stamp.ts';
+import { openBatch } from '../../../proto/records/open-batch.ts';
+import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
 /** A stored batch: stamped bytes and their head. */
 export interface StoredBatch {

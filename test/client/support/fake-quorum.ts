@@ -1,7 +1,7 @@
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
-import type { RpcServer } from '../../../proto/ports/rpc.ts';
+import type { RpcServer } from '../../../proto/runtime/rpc.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /** Node 1 is the active controller and stays it, whoever is asked to take over; no change of the voters ends. */

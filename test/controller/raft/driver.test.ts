@@ -6,13 +6,13 @@ import { raftTiming } from '../../../controller/raft/timing.ts';
 import type { QuorumTransport } from '../../../controller/raft/transport.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import { VirtualTime } from '../../../proto/ports/memory/virtual-time.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { HashMachine } from '../../sim/hash-machine.ts';
+import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 
 /** A network with nobody on it. */
 const alone: QuorumTransport = { start() {}, reach() {}, send() {}, close() {} };

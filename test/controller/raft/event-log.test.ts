@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { RaftEvent } from '../../../controller/raft/core/effects.ts';
 import { QuorumEventLog } from '../../../controller/raft/event-log.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
-import { type Logger, silentLogger } from '../../../proto/ports/logger.ts';
+import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
 
 it('of campaigns in a row the first is told, and the next one once there was a leader', () => {

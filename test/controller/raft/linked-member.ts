@@ -7,12 +7,12 @@ import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { raftTiming } from '../../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../../controller/raft/transport.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { WorldNode } from '../../proto/link/link-world.ts';
 import type { MemoryWorld } from '../../proto/link/memory-world.ts';
 import { HashMachine } from '../../sim/hash-machine.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export interface LinkedMember {
   readonly quorum: Quorum;

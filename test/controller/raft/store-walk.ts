@@ -11,11 +11,11 @@ import type { LoadedQuorum } from '../../../controller/raft/store-load.ts';
 import { boundsKey, quorumTables } from '../../../controller/raft/store-rows.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { logIndex, term as makeTerm } from '../../../proto/model/offset.ts';
-import type { KeyValueChange, KeyValueStore } from '../../../proto/ports/key-value.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
+import type { KeyValueChange, KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 /** What was acknowledged. */
 interface Known {

@@ -6,7 +6,7 @@
 import type { Client } from '../../../client/client.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RpcChannel, RpcCodec } from '../../../proto/ports/rpc.ts';
+import type { RpcChannel, RpcCodec } from '../../../proto/runtime/rpc.ts';
 import { clientOf, runningCluster } from '../../sim/cluster/calm-cluster.ts';
 import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';
 import { describe } from '../../sim/world.ts';

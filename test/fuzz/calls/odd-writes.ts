@@ -1,5 +1,5 @@
 /** Writes of batches that pass for valid, or nearly: whatever is appended is later compacted, recovered and read. */
-import { BatchBuilder, unsequenced } from '../../../proto/wire/batch-builder.ts';
+import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { mutate } from '../mutate.ts';
 import { oneOf, several } from '../network/attack.ts';
 import type { FuzzRandom } from '../random.ts';

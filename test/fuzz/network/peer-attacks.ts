@@ -4,7 +4,7 @@ import { encodeFrameHead, encodeOpen, frameType } from '../../../proto/link/fram
 import { encodeHello } from '../../../proto/link/hello.ts';
 import { encodeEnvelope, envelopeKind } from '../../../proto/link/request-envelope.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
-import { linkStreamKinds } from '../../../proto/ports/link.ts';
+import { linkStreamKinds } from '../../../proto/runtime/link.ts';
 import { mutate } from '../mutate.ts';
 import type { FuzzRandom } from '../random.ts';
 import { sampleMessage, schemaFiles, typesOf } from '../targets/sample-messages.ts';

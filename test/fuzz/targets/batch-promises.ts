@@ -1,14 +1,14 @@
 /** What every reader of batches promises, whatever the bytes. */
 import assert from 'node:assert/strict';
-import type { BatchHeader } from '../../../proto/wire/batch-header.ts';
-import { batchHeaderBytes, layout } from '../../../proto/wire/batch-layout.ts';
-import { nextBatch } from '../../../proto/wire/batch-scan.ts';
-import { decompress, decompressedBytesAllowed } from '../../../proto/wire/compression/codecs.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
-import { openBatch } from '../../../proto/wire/open-batch.ts';
-import { checkProducedBatch } from '../../../proto/wire/produce-check.ts';
-import type { RecordCursor } from '../../../proto/wire/record-cursor.ts';
-import { RecordWriter } from '../../../proto/wire/record-writer.ts';
+import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
+import { nextBatch } from '../../../proto/records/batch-scan.ts';
+import { decompress, decompressedBytesAllowed } from '../../../proto/records/compression/codecs.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
+import { openBatch } from '../../../proto/records/open-batch.ts';
+import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import { RecordWriter } from '../../../proto/records/record-writer.ts';
 
 const rules = { batchBytesMax: 1_048_576, nowMs: 1_800_000_000_000 };
 

@@ -1,7 +1,7 @@
-import { unsequenced } from '../../../proto/wire/batch-builder.ts';
-import { findCodec, loadCompression } from '../../../proto/wire/compression/codecs.ts';
-import { compressionId } from '../../../proto/wire/compression-id.ts';
-import { encode, sampleRecords } from '../../proto/wire/records.ts';
+import { unsequenced } from '../../../proto/records/batch-builder.ts';
+import { findCodec, loadCompression } from '../../../proto/records/compression/codecs.ts';
+import { compressionId } from '../../../proto/records/compression-id.ts';
+import { encode, sampleRecords } from '../../proto/records/records.ts';
 import type { FuzzTarget } from '../target.ts';
 import { checkBatchPromises, repairBatch } from './batch-promises.ts';
 

@@ -1,4 +1,7 @@
-import { decodeGroupRecord, encodeGroupRecord } from '../../../broker/group/record-codec.ts';
+import {
+  decodeGroupRecord,
+  encodeGroupRecord,
+} from '../../../broker/coordinator/group/record-codec.ts';
 import { seededRandom } from '../random.ts';
 import type { FuzzTarget } from '../target.ts';
 import { checkDecoder } from './decoder-promises.ts';

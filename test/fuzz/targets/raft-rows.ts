@@ -8,7 +8,7 @@ import {
   readSnapshotRow,
   snapshotRow,
 } from '../../../controller/raft/store-rows.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
 import { seededRandom } from '../random.ts';
 import type { FuzzTarget } from '../target.ts';
 import { checkDecoder } from './decoder-promises.ts';

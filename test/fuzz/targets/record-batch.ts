@@ -1,4 +1,4 @@
-import { encode, sampleRecords } from '../../proto/wire/records.ts';
+import { encode, sampleRecords } from '../../proto/records/records.ts';
 import type { FuzzTarget } from '../target.ts';
 import { checkBatchPromises, repairBatch } from './batch-promises.ts';
 

@@ -1,18 +1,26 @@
 /** What a log keeps beside its segments. */
 
-import { type CheckedContent, parseCheckedFile, textOf } from '../../../broker/log/checked-file.ts';
-import { packProducers } from '../../../broker/log/core/packed-producers.ts';
+import {
+  type CheckedContent,
+  parseCheckedFile,
+  textOf,
+} from '../../../broker/storage/checked-file.ts';
+import { packProducers } from '../../../broker/storage/core/packed-producers.ts';
 import {
   decodeBlock,
   encodeBlock,
   type JournalEntry,
   readBlockHead,
-} from '../../../broker/log/journal-format.ts';
-import { decodeLogRecord, encodeLogRecord, freshRecord } from '../../../broker/log/log-record.ts';
-import { decodeProducers, encodeProducers } from '../../../broker/log/producer-snapshot.ts';
+} from '../../../broker/storage/journal-format.ts';
+import {
+  decodeLogRecord,
+  encodeLogRecord,
+  freshRecord,
+} from '../../../broker/storage/log-record.ts';
+import { decodeProducers, encodeProducers } from '../../../broker/storage/producer-snapshot.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
 import type { FuzzTarget } from '../target.ts';
 import { checkDecoder } from './decoder-promises.ts';
 

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { acceptRequests, type LinkService, openRequests } from '../../../proto/link/requests.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { acceptAll, recorder } from './link-world.ts';
 import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 

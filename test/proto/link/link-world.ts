@@ -11,8 +11,8 @@ import type {
   LinkStreamKind,
   PeerAddress,
   PeerIdentity,
-} from '../../../proto/ports/link.ts';
-import type { LogFields, Logger } from '../../../proto/ports/logger.ts';
+} from '../../../proto/runtime/link.ts';
+import type { LogFields, Logger } from '../../../proto/runtime/logger.ts';
 
 export interface WorldNode {
   readonly endpoint: LinkEndpoint;

@@ -13,7 +13,7 @@ import {
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { silentLogger } from '../../../proto/ports/logger.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 
 const text = (value: string) => ({ header: Buffer.from(value) });

@@ -2,8 +2,8 @@
 import { createLinkEndpoint } from '../../../proto/link/link-endpoint.ts';
 import { createTcpNetwork, type LinkCredentials } from '../../../proto/link/node/tcp-network.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
-import { nodeClock } from '../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { type LinkWorld, type LogLine, recordingLogger, testIdentity } from './link-world.ts';
 
 /** Longer than any of these tests takes, shorter than the runner's own limit. */

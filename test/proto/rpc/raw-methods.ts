@@ -1,5 +1,5 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RpcCodec, StreamMethod, UnaryMethod } from '../../../proto/ports/rpc.ts';
+import type { RpcCodec, StreamMethod, UnaryMethod } from '../../../proto/runtime/rpc.ts';
 
 /** Raw bytes, framed from two parts so that ropes are exercised; the byte 0xff is malformed. */
 const rawCodec: RpcCodec<Buffer> = {

@@ -1,6 +1,11 @@
 import { expect } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RpcCallContext, RpcChannel, RpcServer, RpcStream } from '../../../proto/ports/rpc.ts';
+import type {
+  RpcCallContext,
+  RpcChannel,
+  RpcServer,
+  RpcStream,
+} from '../../../proto/runtime/rpc.ts';
 import { chat } from './raw-methods.ts';
 import { deferred, StreamProbe } from './stream-probe.ts';
 

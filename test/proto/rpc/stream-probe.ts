@@ -1,5 +1,5 @@
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RpcStreamHandlers } from '../../../proto/ports/rpc.ts';
+import type { RpcStreamHandlers } from '../../../proto/runtime/rpc.ts';
 
 /** Handlers that note what they are told, and promises for what a test waits for. */
 export class StreamProbe implements RpcStreamHandlers<Buffer> {

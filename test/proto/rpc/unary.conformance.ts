@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import type { RpcCallContext } from '../../../proto/ports/rpc.ts';
+import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
 import { echo, unknownMethod } from './raw-methods.ts';
 import { deadlineMs, failure, type RpcBed, rejection, text } from './rpc-bed.ts';
 import { deferred } from './stream-probe.ts';

@@ -6,7 +6,7 @@ import { everyRule, type Rules } from '../../../controller/raft/core/rules.ts';
 import { nodeIdOf } from '../../../controller/raft/core/voter.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { logIndex, term as makeTerm } from '../../../proto/model/offset.ts';
-import { crc32c } from '../../../proto/wire/crc32c.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
 import { CoreCluster, formed, voterOf } from './core-cluster.ts';
 
 /** The story told again: same commands and comments, with what came of them this time. */

@@ -1,11 +1,8 @@
 /** Test worlds with one rule of the product broken, by its name. */
 
 import { everyRule, type Rules } from '../../../broker/replication/core/rules.ts';
-import {
-  everyRoundRule,
-  type RoundRules,
-} from '../../../controller/cluster/core/election-round.ts';
-import { type ClusterRules, everyClusterRule } from '../../../controller/cluster/core/rules.ts';
+import { everyRoundRule, type RoundRules } from '../../../controller/state/core/election-round.ts';
+import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 
 interface BrokenRules {
   readonly rules: Rules;

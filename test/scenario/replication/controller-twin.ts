@@ -11,8 +11,8 @@ import {
   type RoundAnswer,
   type RoundRules,
   type RoundVerdict,
-} from '../../../controller/cluster/core/election-round.ts';
-import type { ClusterRules } from '../../../controller/cluster/core/rules.ts';
+} from '../../../controller/state/core/election-round.ts';
+import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
 import { ProductionController } from './production-controller.ts';

@@ -10,7 +10,7 @@ import { everyRule, type Rules } from '../../../broker/replication/core/rules.ts
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { Violation } from './violation.ts';
 
 const lagTimeMaxMs = 5_000;

@@ -6,21 +6,21 @@
 import { partitionMetadata } from '../../../broker/partitions/partition-facts.ts';
 import type { AnswerPromise, IsrProposal } from '../../../broker/replication/core/effects.ts';
 import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
-import { decideAlterPartitions } from '../../../controller/cluster/core/alter-partitions.ts';
-import type { Outcome } from '../../../controller/cluster/core/decision.ts';
-import { decideElections } from '../../../controller/cluster/core/elections.ts';
-import { fence } from '../../../controller/cluster/core/fencing.ts';
-import { decideHeartbeat } from '../../../controller/cluster/core/heartbeat.ts';
-import type { PartitionProposal } from '../../../controller/cluster/core/isr-change.ts';
-import { decideRegistration } from '../../../controller/cluster/core/registration.ts';
-import { takeAnswers } from '../../../controller/cluster/core/rounds.ts';
-import type { ClusterRules } from '../../../controller/cluster/core/rules.ts';
+import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
+import type { Outcome } from '../../../controller/state/core/decision.ts';
+import { decideElections } from '../../../controller/state/core/elections.ts';
+import { fence } from '../../../controller/state/core/fencing.ts';
+import { decideHeartbeat } from '../../../controller/state/core/heartbeat.ts';
+import type { PartitionProposal } from '../../../controller/state/core/isr-change.ts';
+import { decideRegistration } from '../../../controller/state/core/registration.ts';
+import { takeAnswers } from '../../../controller/state/core/rounds.ts';
+import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import {
   createUpkeep,
   defaultUpkeep,
   followImage,
   type UpkeepState,
-} from '../../../controller/cluster/core/upkeep.ts';
+} from '../../../controller/state/core/upkeep.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
@@ -32,7 +32,7 @@ import {
   storageId,
 } from '../../../proto/model/ids.ts';
 import { type BrokerEpoch, type Revision, revision } from '../../../proto/model/offset.ts';
-import { InvariantChecker } from '../../controller/cluster/invariants.ts';
+import { InvariantChecker } from '../../controller/state/invariants.ts';
 import { after, clusterOf, state, theTopic, uuid } from '../../proto/metadata/metadata-builders.ts';
 import type { Controller, ControllerOptions } from './controller-twin.ts';
 import { Violation } from './violation.ts';

@@ -6,8 +6,8 @@
  */
 
 import type { Rules } from '../../../broker/replication/core/rules.ts';
-import type { RoundRules } from '../../../controller/cluster/core/election-round.ts';
-import { type ClusterRules, everyClusterRule } from '../../../controller/cluster/core/rules.ts';
+import type { RoundRules } from '../../../controller/state/core/election-round.ts';
+import { type ClusterRules, everyClusterRule } from '../../../controller/state/core/rules.ts';
 import { breakRule } from './break-rule.ts';
 import { checkWorld } from './checks.ts';
 import { actions, type Random } from './walk-actions.ts';

@@ -4,14 +4,14 @@
  * exhaustive search chooses each action. Plain data, so that a search can copy it.
  */
 
-import type { EpochStart } from '../../../broker/log/core/epoch-history.ts';
 import type { Effect } from '../../../broker/replication/core/effects.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
 import { step } from '../../../broker/replication/core/partition.ts';
 import type { Rules } from '../../../broker/replication/core/rules.ts';
 import type { PartitionState } from '../../../broker/replication/core/state.ts';
-import type { RoundRules } from '../../../controller/cluster/core/election-round.ts';
-import type { ClusterRules } from '../../../controller/cluster/core/rules.ts';
+import type { EpochStart } from '../../../broker/storage/core/epoch-history.ts';
+import type { RoundRules } from '../../../controller/state/core/election-round.ts';
+import type { ClusterRules } from '../../../controller/state/core/rules.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

@@ -4,7 +4,7 @@
  */
 
 import { offset } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import type { ReplicaChange, ReplicaChecker, SeenReplica } from '../cluster/replica-watch.ts';
 import { Violation, type World } from '../world.ts';
 import { Losses, reachedEpoch } from './losses.ts';

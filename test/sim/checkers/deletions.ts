@@ -4,7 +4,7 @@
  *
  * It looks at the disks: whoever removes a folder, and why he thinks he may, does not matter.
  */
-import { type LogKey, logName, parseLogName } from '../../../broker/log/log-key.ts';
+import { type LogKey, logName, parseLogName } from '../../../broker/storage/log-key.ts';
 import { type Checker, Violation, type World } from '../world.ts';
 
 /** A node whose disk is watched. */

@@ -2,9 +2,10 @@
  * S13: what is kept beside a log agrees with the log. The epoch history names the first record of every
  * epoch, and the newest batch of every producer is known again.
  */
-import type { EpochHistory } from '../../../broker/log/core/epoch-history.ts';
+
 import type { ProducerVerdict } from '../../../broker/replication/core/inputs.ts';
-import type { BatchHeader } from '../../../proto/wire/batch-header.ts';
+import type { EpochHistory } from '../../../broker/storage/core/epoch-history.ts';
+import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { Violation } from '../world.ts';
 
 /** What is looked at of a batch. */

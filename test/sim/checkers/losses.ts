@@ -4,9 +4,10 @@
  *
  * A record is named by its epoch and its offset: after such an election offsets are given a second time.
  */
-import { type EpochHistory, epochAt } from '../../../broker/log/core/epoch-history.ts';
+
 import { lastEpoch } from '../../../broker/replication/core/divergence.ts';
 import type { Leader, PartitionState } from '../../../broker/replication/core/state.ts';
+import { type EpochHistory, epochAt } from '../../../broker/storage/core/epoch-history.ts';
 import type { ReplicaChange, ReplicaChecker, SeenReplica } from '../cluster/replica-watch.ts';
 
 interface LedEpoch {

@@ -5,7 +5,7 @@
  *
  * While brokers lose theirs, the controllers keep their disks: what they know is what a loss is recognised by.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
 
 const losses: readonly ClusterFaultKind[] = ['lose-disk', 'lose-disk', 'lose-disks', 'power-all'];

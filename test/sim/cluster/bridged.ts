@@ -2,7 +2,7 @@
  * Runs in which a cut is bridged: a leader, or the active controller, is reached by one broker of five, while
  * everybody else reaches everybody. Nobody looks dead from all sides, and the lead has to move all the same.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';

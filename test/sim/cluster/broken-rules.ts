@@ -1,8 +1,8 @@
 /** The rules of the simulated nodes with one of them broken, by its name: `replica.promiseStops`. */
 import type { NodeRules } from '../../../broker/main/machine.ts';
 import { everyRule as everyReplicaRule } from '../../../broker/replication/core/rules.ts';
-import { everyRoundRule } from '../../../controller/cluster/core/election-round.ts';
 import { everyRule as everyQuorumRule } from '../../../controller/raft/core/rules.ts';
+import { everyRoundRule } from '../../../controller/state/core/election-round.ts';
 
 const everyNodeRule: NodeRules = {
   replica: everyReplicaRule,

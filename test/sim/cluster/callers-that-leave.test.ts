@@ -1,13 +1,13 @@
 /** Calls that need the controllers, and whose callers give up while there is none (F36). */
 import { expect, it } from 'vitest';
-import { noTopicId } from '../../../broker/services/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
-import type { UnaryMethod } from '../../../proto/ports/rpc.ts';
+import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 async function withoutController() {

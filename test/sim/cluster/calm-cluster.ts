@@ -1,7 +1,7 @@
 /** A cluster in which nothing happens but what a test does to it. */
 import type { NodeRules } from '../../../broker/main/machine.ts';
 import { type Client, openClient } from '../../../client/client.ts';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { World } from '../world.ts';
 import { type ClusterSwarm, drawClusterSwarm } from './cluster-swarm.ts';
 import { SimCluster } from './sim-cluster.ts';

@@ -3,7 +3,7 @@
  * of which ends by itself. What it breaks stays within what the promises cover: disks keep what was
  * flushed, and another disk is lost only once everything that the last one held is there again.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { cutBridged } from './bridged.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
 import { slowCommits } from './delayed.ts';

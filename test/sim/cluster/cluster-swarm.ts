@@ -4,7 +4,7 @@
  * each run, since some bugs only show where nothing else disturbs (swarm testing).
  */
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { drawExtraPlans, drawOddRoles, type ExtraPlans } from './extra-plans.ts';
 
 export const clusterFaultKinds = [

@@ -1,6 +1,6 @@
 /** A replica that has found bad bytes in its log, and whose partition has lost all others before it was filled again. */
 import { expect, it } from 'vitest';
-import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
+import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 const records = 5;

@@ -4,7 +4,7 @@
  * survive them too (rules 6.5, B3.20). In half of the runs nodes also stop in order, one at a time. There followers stay in
  * sync however late they are, so that only a stop that runs out of time may lose such writes.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';

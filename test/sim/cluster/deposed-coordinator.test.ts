@@ -1,6 +1,6 @@
 /** A coordinator is cut off from the other nodes, not from clients, and does not know that it has a successor. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf } from '../../../broker/group/internal-topic.ts';
+import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { nextRecord } from '../../client/support/next-record.ts';

@@ -1,6 +1,6 @@
 /** A drain is looked at while a partition is between two leaders, and may go back to the first. */
 import { expect, it } from 'vitest';
-import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
+import { clusterDrainVerb } from '../../../client/cli/commands/drain-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';

@@ -1,8 +1,8 @@
 /** `cluster elect --leaderless`, where one node is lost for good and another only restarts. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
 import { pause } from '../../../client/connection/waiting.ts';
-import type { RpcConnector } from '../../../proto/ports/rpc.ts';
+import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
 

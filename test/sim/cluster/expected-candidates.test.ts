@@ -1,7 +1,7 @@
 /** `cluster elect --without` through a node of an earlier version, which drops the expected candidates. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
-import type { RpcConnector } from '../../../proto/ports/rpc.ts';
+import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import type { RpcConnector } from '../../../proto/ports/rpc.ts';
+import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('a producer connects to the successor while the lead moves, and only once', async () => {

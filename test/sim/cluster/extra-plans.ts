@@ -3,9 +3,9 @@
  * seeds without it stay what they were.
  */
 
-import type { LogLimits } from '../../../broker/log/log-config.ts';
+import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import type { SnapshotSizes } from '../../../controller/raft/timing.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { TopicPlan, WriterPlan } from './cluster-swarm.ts';
 
 /** A topic that is deleted and made again under its name, again and again, while it is written. */

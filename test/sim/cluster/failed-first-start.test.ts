@@ -1,12 +1,6 @@
 /** A disk that fails once in a first start, where the write is part of a call between nodes. */
 import { expect, it } from 'vitest';
-import {
-  allOf,
-  failWith,
-  nth,
-  onOperation,
-  onPath,
-} from '../../../proto/ports/memory/disk-faults.ts';
+import { allOf, failWith, nth, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
 import { calmCluster } from './calm-cluster.ts';
 
 it.each([

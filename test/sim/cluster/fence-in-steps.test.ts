@@ -1,6 +1,6 @@
 /** A broker that is fenced in several steps while it runs, and answers the rounds that those open. */
 import { expect, it } from 'vitest';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 

@@ -5,9 +5,9 @@
  */
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { readBatchHeader } from '../../../proto/wire/batch-header.ts';
-import { openBatch } from '../../../proto/wire/open-batch.ts';
-import { RecordCursor } from '../../../proto/wire/record-cursor.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { openBatch } from '../../../proto/records/open-batch.ts';
+import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { FoundInLog, type KeptBesideLog } from '../checkers/log-agrees.ts';
 import { Violation } from '../world.ts';
 import type { ClusterClients } from './cluster-clients.ts';

@@ -7,7 +7,7 @@
  * moves, lower settings. But where a disk is lost, the survivor may know of nobody else who was in sync: then a
  * partition waits.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
 import { goOnWith } from './lost-quorum.ts';
 import { copyStorage } from './machine-storage.ts';

@@ -3,7 +3,7 @@
  * their power, and earlier copies of disks are put back, as a snapshot of a virtual machine is. Either counts
  * as a lost storage, so it happens to one broker at a time. Topics change between flush=ack and flush=os.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm, TopicPlan } from './cluster-swarm.ts';
 
 const losses: readonly ClusterFaultKind[] = [

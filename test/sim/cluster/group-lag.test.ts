@@ -1,6 +1,6 @@
 /** The lag of a group, where the replica on its coordinator's node is not as the leader wrote it. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf } from '../../../broker/group/internal-topic.ts';
+import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { runningCluster } from './calm-cluster.ts';
 

@@ -1,7 +1,7 @@
 /** A cluster that began with one node, whose settings know of no other, and has gone over to new ones. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { MemoryRpcNetwork } from '../../../proto/rpc/memory/memory-rpc-network.ts';
+import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { World } from '../world.ts';
 import { goOnWith } from './lost-quorum.ts';
 import { SimNode } from './sim-node.ts';

@@ -1,7 +1,10 @@
 /** The log of a group loses its followers under a commit, as it mostly does where members commit all the time. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf, groupsTopicOf } from '../../../broker/group/internal-topic.ts';
-import { noTopicId } from '../../../broker/services/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted.ts';
+import {
+  groupPartitionOf,
+  groupsTopicOf,
+} from '../../../broker/coordinator/group/internal-topic.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

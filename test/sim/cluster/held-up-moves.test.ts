@@ -1,12 +1,12 @@
 /** What the verbs say of moves and elections that wait, against production nodes. */
 import { expect, it } from 'vitest';
-import { followerLagsOf } from '../../../broker/services/replica-progress.ts';
+import { followerLagsOf } from '../../../broker/api/replica-progress.ts';
+import { clusterReassignVerb } from '../../../client/cli/commands/cluster-verbs.ts';
+import { clusterDrainVerb } from '../../../client/cli/commands/drain-verb.ts';
+import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import { clusterRemoveVerb } from '../../../client/cli/commands/remove-verb.ts';
+import { clusterSpreadVerb } from '../../../client/cli/commands/spread-verb.ts';
 import type { Verb } from '../../../client/cli/verb.ts';
-import { clusterReassignVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
-import { clusterDrainVerb } from '../../../client/cli/verbs/drain-verb.ts';
-import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
-import { clusterRemoveVerb } from '../../../client/cli/verbs/remove-verb.ts';
-import { clusterSpreadVerb } from '../../../client/cli/verbs/spread-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';

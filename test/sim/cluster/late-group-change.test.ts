@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RpcChannel } from '../../../proto/ports/rpc.ts';
+import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { nextRecord } from '../../client/support/next-record.ts';
 import { runningCluster } from './calm-cluster.ts';
 

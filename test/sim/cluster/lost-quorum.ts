@@ -4,7 +4,7 @@
  * lost majority knew beyond that log is forgotten, and is announced to be. Records are on the brokers,
  * which have lost nothing: once all of them have answered, none may be missing.
  */
-import { logTables } from '../../../broker/log/log-store.ts';
+import { logTables } from '../../../broker/storage/log-store.ts';
 import { openClient } from '../../../client/client.ts';
 import { goOnAlone, surveyController } from '../../../controller/lost-quorum.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';

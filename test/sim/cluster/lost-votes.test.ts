@@ -1,7 +1,7 @@
 /** A controller whose directory has lost `meta/` alone, and with it the votes and the log of the quorum. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { calmCluster } from './calm-cluster.ts';
 
 it('is not taken for the voter that it was: nothing that was acknowledged is forgotten', async () => {

@@ -1,8 +1,8 @@
 /** What a machine keeps when its processes end, and copies of it, as a snapshot of a virtual machine is. */
-import { type MemoryDirectory, makeDirectory } from '../../../proto/ports/memory/directory-tree.ts';
-import { MemoryDisk } from '../../../proto/ports/memory/memory-disk.ts';
-import { MemoryFile } from '../../../proto/ports/memory/memory-file.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
+import { type MemoryDirectory, makeDirectory } from '../../support/runtime/directory-tree.ts';
+import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
+import { MemoryFile } from '../../support/runtime/memory-file.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 
 export interface MachineStorage {
   readonly disk: MemoryDisk;

@@ -1,6 +1,6 @@
 /** What a node logs goes into the trace and into the table of what was reached. */
-import type { Logger } from '../../../proto/ports/logger.ts';
-import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
 
 /** The logger of one process of a node; it says nothing once the process has ended. */

@@ -1,9 +1,9 @@
 /** A verb waits for something while another operator changes it. */
 import { expect, it } from 'vitest';
+import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import { clusterRemoveVerb } from '../../../client/cli/commands/remove-verb.ts';
+import { clusterSpreadVerb } from '../../../client/cli/commands/spread-verb.ts';
 import type { Verb } from '../../../client/cli/verb.ts';
-import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
-import { clusterRemoveVerb } from '../../../client/cli/verbs/remove-verb.ts';
-import { clusterSpreadVerb } from '../../../client/cli/verbs/spread-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';

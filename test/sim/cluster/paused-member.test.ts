@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
-import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
+import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('a member keeps its partitions for its whole session, and no longer', async () => {

@@ -1,6 +1,6 @@
 /** Who waits at a replica that goes is told what became of it: its node stays, and so may its reader's connection. */
 import { expect, it } from 'vitest';
-import { noTopicId } from '../../../broker/services/hosted.ts';
+import { noTopicId } from '../../../broker/api/hosted.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';

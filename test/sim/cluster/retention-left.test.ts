@@ -1,6 +1,6 @@
 /** All of a log has expired, and its file cannot be removed for a while. */
 import { expect, it } from 'vitest';
-import { failWith, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { SendBatchOptions } from '../../../client/producer/record.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
+import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 

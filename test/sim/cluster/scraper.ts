@@ -1,7 +1,7 @@
 /** Reads the metrics of simulated nodes, which have no HTTP side. */
 import { metricsSource, sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
 import { nodeMetrics } from '../../../broker/main/node-metrics.ts';
-import type { MetricsRegistry } from '../../../broker/metrics/registry.ts';
+import type { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
 import type { World } from '../world.ts';
 import type { SimNode } from './sim-node.ts';
 

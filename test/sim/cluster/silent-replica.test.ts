@@ -1,6 +1,6 @@
 /** A round waits for a replica that never answers, on a broker that runs. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';

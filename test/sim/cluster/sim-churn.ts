@@ -4,7 +4,7 @@
  * acknowledged by the last one is there. In between, a record may be in either or in none.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ToldCheckers } from './cluster-clients.ts';
 import type { ChurnPlan } from './extra-plans.ts';
 import { Ledger } from './ledger.ts';

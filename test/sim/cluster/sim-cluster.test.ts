@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
 import { nodes, state } from '../../proto/metadata/metadata-builders.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { World } from '../world.ts';
 import { drawClusterSwarm } from './cluster-swarm.ts';
 import { SimCluster } from './sim-cluster.ts';

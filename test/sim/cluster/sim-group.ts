@@ -10,7 +10,7 @@ import { type Client, openClient } from '../../../client/client.ts';
 import type { ConsumerEvent } from '../../../client/consumer/consumer-options.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { GroupProgress } from '../checkers/group-progress.ts';
 import type { GroupPlan } from './cluster-swarm.ts';
 import type { SimCluster } from './sim-cluster.ts';

@@ -10,11 +10,11 @@ import type { PartitionDriver } from '../../../broker/replication/partition-driv
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
-import { FileSystemError } from '../../../proto/ports/file-system.ts';
-import { MemoryDisk } from '../../../proto/ports/memory/memory-disk.ts';
-import { MemoryKeyValueStorage } from '../../../proto/ports/memory/memory-key-value.ts';
-import type { VirtualClock } from '../../../proto/ports/memory/virtual-clock.ts';
-import type { MemoryRpcNetwork } from '../../../proto/rpc/memory/memory-rpc-network.ts';
+import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
+import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
+import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import type { LeasedBroker } from '../checkers/leases.ts';
 import { describe, type World } from '../world.ts';
 import { emptyStorage, type MachineStorage } from './machine-storage.ts';

@@ -6,7 +6,7 @@
 import { type Client, openClient } from '../../../client/client.ts';
 import { stayingReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { DeletedRecords } from '../checkers/deleted-records.ts';
 import type { ClusterSwarm, TopicPlan } from './cluster-swarm.ts';
 import type { PlacedPartition, SimCluster } from './sim-cluster.ts';

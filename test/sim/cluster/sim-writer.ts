@@ -6,8 +6,8 @@
 import { type Client, openClient } from '../../../client/client.ts';
 import type { Producer } from '../../../client/index.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { Clock } from '../../../proto/ports/clock.ts';
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { WriterPlan } from './cluster-swarm.ts';
 import type { Ledger, SentRecord } from './ledger.ts';
 import type { SimCluster } from './sim-cluster.ts';

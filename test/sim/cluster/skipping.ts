@@ -5,7 +5,7 @@
  *
  * Together with `delayed.ts` only standbys are cut off: a broker would be fenced, which may cost writes at `leader`.
  */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm } from './cluster-swarm.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';

@@ -1,6 +1,6 @@
 /** A leader whose disk does not answer still sends its heartbeats: it has to say so in them (rule B5.9). */
 import { expect, it } from 'vitest';
-import { hang, onOperation } from '../../../proto/ports/memory/disk-faults.ts';
+import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { runningCluster } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 

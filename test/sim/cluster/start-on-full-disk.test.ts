@@ -1,7 +1,7 @@
 /** A node that was killed on a disk that others have filled, and has something to keep aside at its next start. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { flipBit } from '../../../proto/ports/memory/disk-damage.ts';
+import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { calmCluster } from './calm-cluster.ts';
 
 it('starts with the room that was kept for its stop', async () => {

@@ -1,7 +1,7 @@
 /** What a description tells of a follower is what the metrics tell. */
 import { expect, it } from 'vitest';
+import { measuredProgressOf } from '../../../broker/api/replica-progress.ts';
 import { measuringTime } from '../../../broker/replication/measuring-time.ts';
-import { measuredProgressOf } from '../../../broker/services/replica-progress.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('one that copies below the start of the epoch lacks the rest, not the whole log', async () => {

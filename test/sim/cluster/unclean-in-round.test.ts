@@ -1,6 +1,6 @@
 /** An unclean election is asked for during a round that is about to end cleanly. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/verbs/elect-verb.ts';
+import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';

@@ -1,6 +1,6 @@
 /** The deletion of a group is decided, cannot be committed, and is asked for again. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf } from '../../../broker/group/internal-topic.ts';
+import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { runningCluster } from './calm-cluster.ts';
 

@@ -1,7 +1,7 @@
 /** A broker that the others cannot dial: it follows them, and nobody could follow it. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { MemoryRpcNetwork } from '../../../proto/rpc/memory/memory-rpc-network.ts';
+import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
 

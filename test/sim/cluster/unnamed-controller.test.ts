@@ -1,7 +1,7 @@
 /** A node whose settings name itself and other controllers, but not the one that is active by now. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import { MemoryRpcNetwork } from '../../../proto/rpc/memory/memory-rpc-network.ts';
+import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { World } from '../world.ts';
 import { SimNode } from './sim-node.ts';
 

@@ -1,6 +1,6 @@
 /** A broker has started anew, and no controller has told it anything since. */
 import { expect, it } from 'vitest';
-import { clusterDescribeVerb } from '../../../client/cli/verbs/cluster-verbs.ts';
+import { clusterDescribeVerb } from '../../../client/cli/commands/cluster-verbs.ts';
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { rejection } from '../../client/support/rejection.ts';

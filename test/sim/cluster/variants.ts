@@ -1,5 +1,5 @@
 /** Kinds of runs that no seed draws: they are asked for by name, and each reshapes the swarm that was drawn. */
-import type { SeededRandom } from '../../../proto/ports/memory/seeded-random.ts';
+import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { beyondBudget } from './beyond-budget.ts';
 import { bridgedCuts } from './bridged.ts';
 import type { ClusterSwarm } from './cluster-swarm.ts';

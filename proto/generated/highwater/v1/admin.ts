@@ -2,7 +2,7 @@
 import { type Reader, Writer, arrived, bounded, branded, counted, guarded, hashable, nested, packed, whole, writeWhole } from '../../../codegen/runtime.ts';
 import { type NodeId, type PartitionNumber, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../model/offset.ts';
-import type { StreamMethod, UnaryMethod } from '../../../ports/rpc.ts';
+import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 
 export interface CreateTopicRequest {
   readonly requestId: string;

@@ -2,7 +2,7 @@
 import { type Reader, Writer, arrived, bounded, branded, counted, guarded, nested, parts, unknownValue, whole, writeWhole } from '../../../codegen/runtime.ts';
 import { type PartitionNumber, type TopicId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type LeaderEpoch, type Offset, leaderEpoch as makeLeaderEpoch, offset as makeOffset } from '../../../model/offset.ts';
-import type { StreamMethod, UnaryMethod } from '../../../ports/rpc.ts';
+import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 import { Failure, Position } from '../../highwater/v1/common.ts';
 
 /** How fresh a read must be. A broker refuses a value that it does not know. */

@@ -2,7 +2,7 @@
 import { type Reader, Writer, arrived, bounded, branded, counted, guarded, hashable, nested, packed, whole, writeWhole } from '../../../codegen/runtime.ts';
 import { type NodeId, type PartitionNumber, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type Offset, offset as makeOffset } from '../../../model/offset.ts';
-import type { StreamMethod, UnaryMethod } from '../../../ports/rpc.ts';
+import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 import { Failure, Position } from '../../highwater/v1/common.ts';
 
 export interface FindCoordinatorRequest {

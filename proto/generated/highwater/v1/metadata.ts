@@ -2,7 +2,7 @@
 import { type Reader, Writer, arrived, bounded, branded, counted, guarded, hashable, nested, packed, whole, writeWhole } from '../../../codegen/runtime.ts';
 import { type NodeId, type PartitionNumber, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type PartitionEpoch, type Revision, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, partitionEpoch as makePartitionEpoch, revision as makeRevision } from '../../../model/offset.ts';
-import type { StreamMethod, UnaryMethod } from '../../../ports/rpc.ts';
+import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 
 export interface GetMetadataRequest {
   /** Only these topics; all if empty. */

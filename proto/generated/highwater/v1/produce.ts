@@ -2,7 +2,7 @@
 import { type Reader, Writer, arrived, asBuffer, bounded, branded, counted, guarded, nested, packed, parts, whole, writeWhole } from '../../../codegen/runtime.ts';
 import { type NodeId, type PartitionNumber, type ProducerId, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type LeaderEpoch, type Offset, type ProducerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, producerEpoch as makeProducerEpoch } from '../../../model/offset.ts';
-import type { StreamMethod, UnaryMethod } from '../../../ports/rpc.ts';
+import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 import { Acks, Failure } from '../../highwater/v1/common.ts';
 
 export interface ProduceRequest {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { tokenAuthorizer } from '../../../../broker/access/token-authorizer.ts';
 import {
   checkReader,
   dashboardAccess,
   isOwnHost,
 } from '../../../../broker/main/dashboard/dashboard-access.ts';
+import { tokenAuthorizer } from '../../../../broker/security/token-authorizer.ts';
 
 const settings = (given: Record<string, string>) =>
   new Map(Object.entries({ 'http-listen': '127.0.0.1:9094', ...given }));

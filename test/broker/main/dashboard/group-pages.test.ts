@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
 import { readGroups, sharedGroups } from '../../../../broker/main/dashboard/group-pages.ts';
 import { connect } from '../../../../client/index.ts';
-import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 
 it('says how many groups there are, also where it shows fewer', async () => {
   await using cluster = await startCluster({ nodes: 1 });

@@ -1,14 +1,14 @@
 import { get } from 'node:http';
 import { expect, it } from 'vitest';
-import { openAuthorizer } from '../../../../broker/access/authorizer.ts';
-import type { LiveFeed } from '../../../../broker/dashboard/live-feed.ts';
-import { createHttpServer } from '../../../../broker/http/http-server.ts';
+import { createHttpServer } from '../../../../broker/listeners/http/http-server.ts';
 import { startCluster } from '../../../../broker/main/cluster.ts';
 import { Dashboard } from '../../../../broker/main/dashboard/dashboard.ts';
+import type { LiveFeed } from '../../../../broker/observability/console/live-feed.ts';
+import { openAuthorizer } from '../../../../broker/security/authorizer.ts';
 import { connect } from '../../../../client/index.ts';
-import { silentLogger } from '../../../../proto/ports/logger.ts';
-import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
-import { nodeRandom } from '../../../../proto/ports/node/node-random.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';
 
 it('a question for groups or records is given up when whoever asked has left', async () => {
   await using cluster = await startCluster({ nodes: 1 });

@@ -2,13 +2,13 @@
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
 import { recordPages, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
-import { layout } from '../../../../proto/wire/batch-layout.ts';
-import { compressionId } from '../../../../proto/wire/compression-id.ts';
-import { crc32c } from '../../../../proto/wire/crc32c.ts';
-import { sizeOfVarint, writeVarint } from '../../../../proto/wire/varint.ts';
+import { layout } from '../../../../proto/records/batch-layout.ts';
+import { compressionId } from '../../../../proto/records/compression-id.ts';
+import { crc32c } from '../../../../proto/records/crc32c.ts';
+import { sizeOfVarint, writeVarint } from '../../../../proto/records/varint.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { liveHeapBytes } from '../../../support/live-heap.ts';
-import { batch } from '../../log/batches.ts';
+import { batch } from '../../storage/batches.ts';
 
 const count = 2_000_000;
 

@@ -1,7 +1,7 @@
 /** A node that is a controller only has no lease by which to know that what it tells may be old. */
 import { expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
-import type { FeedMessage, StateMessage } from '../../../../proto/dashboard/messages.ts';
+import type { FeedMessage, StateMessage } from '../../../../proto/console/messages.ts';
 
 /** The first state that the dashboard tells of which this holds. */
 async function told(address: string, holds: (state: StateMessage) => boolean) {

@@ -6,10 +6,10 @@ import { expect, it } from 'vitest';
 import { openCertificates } from '../../../../broker/main/certificates.ts';
 import { type Cluster, startCluster } from '../../../../broker/main/cluster.ts';
 import { OwnClients } from '../../../../broker/main/dashboard/own-clients.ts';
-import type { Clock } from '../../../../proto/ports/clock.ts';
-import { silentLogger } from '../../../../proto/ports/logger.ts';
-import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
-import { nodeRandom } from '../../../../proto/ports/node/node-random.ts';
+import type { Clock } from '../../../../proto/runtime/clock.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';
 
 it('a client is not closed because the one before it could not be opened', async () => {
   await using cluster = await startCluster({ nodes: 1 });

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
 import { recordPages, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
 import { type Client, connect } from '../../../../client/index.ts';
-import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
 function page(client: Client, query: string, clock = nodeClock, left = new AbortController()) {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { followerLagsOf } from '../../../../broker/api/replica-progress.ts';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
-import { followerLagsOf } from '../../../../broker/services/replica-progress.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,

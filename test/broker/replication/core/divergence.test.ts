@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { EpochStart } from '../../../../broker/log/core/epoch-history.ts';
 import {
   compareTail,
   type EpochView,
   lastEpoch,
   truncationPoint,
 } from '../../../../broker/replication/core/divergence.ts';
+import type { EpochStart } from '../../../../broker/storage/core/epoch-history.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 
 /**

@@ -1,7 +1,7 @@
 /** The lag in time that a scrape and a description tell: by the node's clock, whatever the leader counted. */
 import { expect, test } from 'vitest';
+import { followerLagsOf } from '../../../../broker/api/replica-progress.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
-import { followerLagsOf } from '../../../../broker/services/replica-progress.ts';
 import { partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
   close,

@@ -3,13 +3,13 @@
  * late, refusals, deadlines, and a leader that loses its last batches. What must hold: no record is
  * there twice, none has overtaken another, and what was told is true.
  */
-import type { LogRules } from '../../../../broker/log/core/rules.ts';
+import type { LogRules } from '../../../../broker/storage/core/rules.ts';
 import { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import type { ProducerRules } from '../../../../client/producer/core/rules.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
-import { SeededRandom } from '../../../../proto/ports/memory/seeded-random.ts';
 import { Violation } from '../../../scenario/replication/violation.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { QueueWorld } from './queue-world.ts';
 
 const refusals = ['NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE'] as const;

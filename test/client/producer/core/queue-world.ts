@@ -1,13 +1,13 @@
-import { ProducerState } from '../../../../broker/log/core/producer-state.ts';
-import { everyRule, type LogRules } from '../../../../broker/log/core/rules.ts';
+import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
+import { everyRule, type LogRules } from '../../../../broker/storage/core/rules.ts';
 import type { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import type { QueuedBatch } from '../../../../client/producer/core/queued-batch.ts';
 import type { Acks } from '../../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { BatchBuilder } from '../../../../proto/wire/batch-builder.ts';
-import { readBatchHeader } from '../../../../proto/wire/batch-header.ts';
-import { openBatch } from '../../../../proto/wire/open-batch.ts';
-import { RecordCursor } from '../../../../proto/wire/record-cursor.ts';
+import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
+import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
+import { openBatch } from '../../../../proto/records/open-batch.ts';
+import { RecordCursor } from '../../../../proto/records/record-cursor.ts';
 
 /** What became of one record, as its sender was told. */
 export type Told = 'written' | 'not-written' | 'maybe-written';

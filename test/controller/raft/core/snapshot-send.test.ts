@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { Envelope } from '../../../../controller/raft/core/messages.ts';
 import { everyRule } from '../../../../controller/raft/core/rules.ts';
 import { logIndex } from '../../../../proto/model/offset.ts';
-import { crc32c } from '../../../../proto/wire/crc32c.ts';
+import { crc32c } from '../../../../proto/records/crc32c.ts';
 import { CoreCluster, voterOf } from '../../../scenario/raft/core-cluster.ts';
 
 const isChunk = ({ body }: Envelope): boolean => body.kind === 'snapshot-chunk';

@@ -3,8 +3,8 @@ import dns from 'node:dns';
 import { afterEach, expect, it, vi } from 'vitest';
 import { createTcpNetwork } from '../../../../proto/link/node/tcp-network.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { silentLogger } from '../../../../proto/ports/logger.ts';
-import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 
 afterEach(() => vi.restoreAllMocks());
 

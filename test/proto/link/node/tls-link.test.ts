@@ -3,7 +3,7 @@ import net from 'node:net';
 import tls from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { createTcpNetwork, type LinkCredentials } from '../../../../proto/link/node/tcp-network.ts';
-import { nodeClock } from '../../../../proto/ports/node/node-clock.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { describeLifecycle } from '../lifecycle-conformance.ts';
 import { acceptAll, type LinkWorld, recorder, recordingLogger } from '../link-world.ts';
 import { describeStreams } from '../stream-conformance.ts';

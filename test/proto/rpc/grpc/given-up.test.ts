@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { RpcChannel } from '../../../../proto/ports/rpc.ts';
+import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { deadlineMs, rejection, text } from '../rpc-bed.ts';
 import { StreamProbe } from '../stream-probe.ts';

@@ -1,7 +1,7 @@
-import type { Clock } from '../../../../proto/ports/clock.ts';
-import type { RpcChannel } from '../../../../proto/ports/rpc.ts';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
+import type { Clock } from '../../../../proto/runtime/clock.ts';
+import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import type { RpcBed } from '../rpc-bed.ts';
 import { Relay } from './relay.ts';
 

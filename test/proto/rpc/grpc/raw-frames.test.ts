@@ -1,6 +1,6 @@
 /** Row F9 of the bad-input table: frames that break HTTP/2 itself. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { RpcChannel } from '../../../../proto/ports/rpc.ts';
+import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { seededRandom } from '../../../fuzz/random.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { deadlineMs, text } from '../rpc-bed.ts';

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import protobuf from 'protobufjs/minimal.js';
 import { afterEach, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../../proto/ports/logger.ts';
-import type { RpcCodec, RpcStreamHandlers, StreamMethod } from '../../../../proto/ports/rpc.ts';
 import { healthCheck, healthWatch } from '../../../../proto/rpc/grpc/health.ts';
 import { proveRopeSupport, ropeSupport } from '../../../../proto/rpc/grpc/rope-support.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import type { RpcCodec, RpcStreamHandlers, StreamMethod } from '../../../../proto/runtime/rpc.ts';
 import { echo } from '../raw-methods.ts';
 import { deadlineMs, failure } from '../rpc-bed.ts';
 import { StreamProbe } from '../stream-probe.ts';

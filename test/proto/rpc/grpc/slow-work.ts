@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../proto/ports/clock.ts';
+import type { Clock } from '../../../../proto/runtime/clock.ts';
 import { realClock } from './grpc-bed.ts';
 
 /** Work of which each piece takes a second on its clock, counted by turns of the event loop. */

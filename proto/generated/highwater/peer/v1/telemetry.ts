@@ -85,7 +85,7 @@ export interface TrafficTotals {
   readonly producedBytes: number;
   readonly producedRecords: number;
   readonly fetchedBytes: number;
-  /** Produce requests answered, by how long it took; the bounds are those of proto/dashboard. */
+  /** Produce requests answered, by how long it took; the bounds are those of proto/console. */
   readonly produceMs: readonly number[];
 }
 

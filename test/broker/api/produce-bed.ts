@@ -1,0 +1,30 @@
+/** The produce service in front of one replica, which every name of a partition finds. */
+
+import { registerProduce } from '../../../broker/api/produce-service.ts';
+import type { WaitingBounds } from '../../../broker/api/waiting-writes.ts';
+import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
+import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { topic } from '../storage/log-world.ts';
+
+export function produceBed(
+  replica: PartitionDriver,
+  name = 'orders',
+  bounds?: WaitingBounds,
+): MemoryBed {
+  const bed = new MemoryBed();
+  const hosted = { topicId: topic, name, batchBytesMax: 2 ** 20 };
+  registerProduce(bed.server, {
+    partitions: {
+      find: () => ({ kind: 'hosted', topic: hosted, replica }),
+      leaderFacts: () => ({}),
+    },
+    authorizer: openAuthorizer,
+    clock: bed.serverClock,
+    traffic: new Traffic(),
+    bounds,
+    producerIds: undefined as never,
+  });
+  return bed;
+}

@@ -1,0 +1,22 @@
+/** The service of groups over a network in memory, where one shard has all groups. */
+import { onTestFinished } from 'vitest';
+import { registerGroups } from '../../../broker/api/group-service.ts';
+import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
+import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+
+export async function servedGroups(shard: object, image: MetadataImage) {
+  const bed = new MemoryBed();
+  onTestFinished(() => bed.close());
+  registerGroups(bed.server, {
+    coordinator: { shardOf: () => shard } as unknown as GroupCoordinator,
+    authorizer: openAuthorizer,
+    clock: bed.serverClock,
+    image: () => image,
+    isStale: () => false,
+    caughtUp: () => Promise.resolve(),
+    find: () => undefined,
+  });
+  return { bed, channel: await bed.start() };
+}

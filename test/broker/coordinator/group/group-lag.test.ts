@@ -1,0 +1,69 @@
+import { expect, it } from 'vitest';
+import {
+  emptyGroup,
+  type GroupState,
+} from '../../../../broker/coordinator/group/core/group-state.ts';
+import { keysNamed, lagFacts, lagsOf } from '../../../../broker/coordinator/group/group-lag.ts';
+import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { offset } from '../../../../proto/model/offset.ts';
+import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';
+import { callsOf } from '../../../support/calls-of.ts';
+import { leaderOfOne } from '../../replication/one-leader.ts';
+
+const partitions = Array.from({ length: 2_000 }, (_, at) =>
+  state([1, 2], { partition: partitionNumber(at) }),
+);
+const image = after(clusterOf(1, 2), topicWith(...partitions));
+
+/** Members that wait for their share of every topic. */
+function groupOf(members: number): GroupState {
+  const group = emptyGroup('readers');
+  for (let at = 0; at < members; at++)
+    group.members.set(`member ${at}`, {
+      ...{ member: `member ${at}`, instance: '', clientHost: '' },
+      subscription: { topics: [], pattern: '.*' },
+      ...{ sessionTimeoutMs: 15_000, held: new Map(), target: new Set() },
+    });
+  return group;
+}
+
+it('what a group is behind costs as much as it has partitions, however many members share them', () => {
+  const [one, many] = [groupOf(1), groupOf(1_000)];
+  expect(lagFacts(many, image)).toEqual(lagFacts(one, image));
+  expect(lagFacts(many, image)).toHaveLength(2_000);
+  const adds = (group: GroupState): number =>
+    callsOf(Set.prototype, 'add', () => lagFacts(group, image));
+  expect(adds(many)).toBeLessThan(2 * adds(one));
+});
+
+it.each<[number, unknown]>([
+  [1, expect.any(Number)],
+  [-1, undefined],
+])(
+  'a record of the timestamp %i has waited for a time only if that is one',
+  async (timestamp, lagMs) => {
+    const { world, driver, produce, commit } = await leaderOfOne();
+    await produce(1, 10, 0, timestamp);
+    await commit();
+    await world.run(driver.deleteRecords(offset(1)));
+    const facts = lagFacts(groupOf(1), image).slice(0, 1);
+    const time = { clock: world.clock, endMs: Infinity };
+    const lags = await world.run(lagsOf(facts, image, () => driver, time));
+    expect(lags).toMatchObject([{ lagRecords: 1, lagMs }]);
+  },
+);
+
+it('a topic is looked for once, however many of its partitions are named', () => {
+  let looks = 0;
+  const counting = {
+    ...image,
+    get topicIds() {
+      looks++;
+      return image.topicIds;
+    },
+  };
+  const [topic = ''] = Array.from(image.topics.values(), ({ name }) => name);
+  const place = { topicId: '' as TopicId, topic, partitions: [0, 1, 2].map(partitionNumber) };
+  expect(keysNamed(counting, [place]).size).toBe(3);
+  expect(looks).toBe(1);
+});

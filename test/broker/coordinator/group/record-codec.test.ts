@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest';
+import {
+  type GroupRecord,
+  partitionKey,
+} from '../../../../broker/coordinator/group/core/group-state.ts';
+import {
+  decodeGroupRecord,
+  encodeGroupRecord,
+} from '../../../../broker/coordinator/group/record-codec.ts';
+import { topicNumber } from './group-builders.ts';
+
+it('a member that holds more partitions than a message from outside may name is read back', () => {
+  const keys = Array.from({ length: 20_001 }, (_, at) => partitionKey(topicNumber('a'), at));
+  const record: GroupRecord = {
+    kind: 'member',
+    group: 'g',
+    member: {
+      member: 'm',
+      instance: '',
+      clientHost: '',
+      subscription: { topics: ['a'], pattern: '' },
+      sessionTimeoutMs: 10_000,
+      held: new Map(keys.map((key) => [key, { given: 1, revoked: undefined }])),
+      target: new Set(keys),
+    },
+  };
+  const { key, value } = encodeGroupRecord(record);
+  const read = decodeGroupRecord(key, value);
+  expect(read?.kind === 'member' && read.member.held.size).toBe(keys.length);
+});

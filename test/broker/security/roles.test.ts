@@ -1,0 +1,67 @@
+/** Roles that hold for some topics or groups alone. */
+import { expect, test } from 'vitest';
+import { type Operation, type Resource, rightsOf } from '../../../broker/security/authorizer.ts';
+import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
+
+const caller = { headers: { authorization: 'Bearer secret' }, certificateSubject: undefined };
+const cluster: Resource = { kind: 'cluster' };
+const topic = (name: string): Resource => ({ kind: 'topic', name });
+const group = (name: string): Resource => ({ kind: 'group', name });
+
+function ask(roles: string, operation: Operation, resource: Resource): void {
+  const authorizer = tokenAuthorizer(`secret bert ${roles}`);
+  authorizer.authorize(authorizer.principalOf(caller), operation, resource);
+}
+
+test.each<[string, Operation, Resource]>([
+  ['produce:topic:orders', 'produce', topic('orders')],
+  ['produce:topic:shop.*', 'produce', topic('shop.orders')],
+  ['produce:topic:shop*', 'produce', topic('shop')],
+  ['produce:topic:orders', 'produce', cluster],
+  ['produce:topic:orders', 'read', cluster],
+  ['produce:topic:orders', 'read', topic('wages')],
+  ['consume:topic:*', 'consume', topic('wages')],
+  ['consume:topic:orders,consume:group:billing', 'consume', group('billing')],
+  ['consume:group:team:billing', 'consume', group('team:billing')],
+  ['consume:topic:orders,consume', 'consume', topic('wages')],
+])('%s may %s on %o', (roles, operation, resource) => {
+  expect(() => ask(roles, operation, resource)).not.toThrow();
+});
+
+test.each<[string, Operation, Resource]>([
+  ['produce:topic:orders', 'produce', topic('orders-2')],
+  ['produce:topic:shop.*', 'produce', topic('shop_orders')],
+  ['produce:topic:shop.*', 'produce', topic('old.shop.orders')],
+  ['produce:topic:orders', 'consume', topic('orders')],
+  ['produce:topic:*', 'admin', cluster],
+  ['consume:topic:*', 'produce', cluster],
+  ['consume:topic:*', 'consume', cluster],
+  ['consume:topic:*', 'consume', group('billing')],
+  ['consume:group:*', 'consume', topic('orders')],
+  ['produce:topic:orders,consume:topic:wages', 'produce', topic('wages')],
+])('%s may not %s on %o', (roles, operation, resource) => {
+  expect(() => ask(roles, operation, resource)).toThrow(
+    expect.objectContaining({ code: 'PERMISSION_DENIED' }),
+  );
+});
+
+test('a refusal tells which roles the caller has', () => {
+  expect(() => ask('read,consume:topic:orders', 'consume', group('billing'))).toThrow(
+    'bert may not consume on group billing, with the roles read, consume:topic:orders',
+  );
+});
+
+test.each([
+  ...['admin:topic:orders', 'read:topic:orders', 'produce:group:billing', 'produce:orders'],
+  ...['consume:group:', 'consume:topic:', 'consume:topic:*.orders', 'consume:group:a*b'],
+  ...['consume:topic:shop/*', 'consume:topic:a:b', 'consume:cluster:x', 'read,', 'constructor'],
+])('a file is refused that says %s, which would not do what it seems to', (roles) => {
+  expect(() => tokenAuthorizer(`secret bert ${roles}`)).toThrow('tokens file, line 1: expected');
+});
+
+test('another scope is other rights, so that open streams are judged again', () => {
+  const rights = (roles: string) =>
+    rightsOf(tokenAuthorizer(`secret bert ${roles}`).principalOf(caller));
+  expect(rights('consume:topic:shop*')).not.toBe(rights('consume:topic:shop'));
+  expect(rights('read,produce,read')).toBe(rights('produce,read'));
+});

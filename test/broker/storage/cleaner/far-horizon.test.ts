@@ -1,0 +1,44 @@
+/** A horizon becomes the base timestamp of its batch. Every replica computes it, so a bad one would spoil them all. */
+import { expect, test } from 'vitest';
+import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
+import { OffsetMap } from '../../../../broker/storage/cleaner/core/offset-map.ts';
+import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
+import { layout } from '../../../../proto/records/batch-layout.ts';
+import { crc32c } from '../../../../proto/records/crc32c.ts';
+import { decodeBatches, keyedBatch } from './keyed-batches.ts';
+
+const nowMs = Date.UTC(2026, 0, 1);
+const greatest = Number.MAX_SAFE_INTEGER;
+
+/** What a pass makes of one batch, none of whose keys comes again. */
+function compacted(piece: Buffer, deleteRetentionMs: number) {
+  const header = readBatchHeader(piece, 0);
+  if (header.kind !== 'batch') throw new Error('no batch');
+  const times = { nowMs, marksGoBelow: 0, deleteRetentionMs };
+  const keys = { map: new OffsetMap(1e3), mapEnd: header.lastOffset + 1 };
+  const pass = { ...times, ...keys, remembered: new Set<number>(), stuckAt: -1 };
+  const emitted: Buffer[] = [];
+  const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
+  Array.from(filter.take({ header, piece }));
+  const records = decodeBatches(Buffer.concat(emitted)).flatMap((batch) => batch.records);
+  return { records, horizonMs: filter.nextHorizonMs };
+}
+
+test('a mark that is to stay as long as the setting allows can still be read', () => {
+  const mark = { key: 'gone', value: null, timestamp: nowMs };
+  const { records, horizonMs } = compacted(keyedBatch({ baseOffset: 0 }, [mark]), greatest);
+  expect(records).toEqual([{ ...mark, offset: 0 }]);
+  expect(horizonMs).toBeGreaterThan(Date.UTC(100_000, 0, 1));
+});
+
+test('a batch stays as it is where a record lies too far back to be counted from a horizon', () => {
+  const batch = keyedBatch({ baseOffset: 0 }, [
+    { key: 'gone', value: null, timestamp: greatest },
+    { key: 'old', value: 'v', timestamp: 0 },
+  ]);
+  // The same deltas, counted from 0.
+  batch.fill(0, layout.baseTimestamp, layout.producerId);
+  batch.writeUInt32BE(crc32c(batch.subarray(layout.attributes)), layout.crc);
+  const { records } = compacted(batch, 1_000);
+  expect(records.map(({ timestamp }) => timestamp)).toEqual([0, -greatest]);
+});

@@ -1,0 +1,83 @@
+/** A program makes a producer for each record, and the log remembers them all. */
+import { expect, test } from 'vitest';
+import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
+import { decodeProducers, encodeProducers } from '../../../../broker/storage/producer-snapshot.ts';
+import { liveBufferBytes, liveHeapBytes } from '../../../support/live-heap.ts';
+
+const settings = { expiryMs: 1_000, producersMax: 50_000 };
+
+function sent(producerId: number, baseSequence = 0, maxTimestamp = 0) {
+  const baseOffset = producerId + baseSequence;
+  return {
+    producerId,
+    producerEpoch: 0,
+    baseSequence,
+    lastOffsetDelta: 0,
+    baseOffset,
+    maxTimestamp,
+  };
+}
+
+function filled(): ProducerState {
+  const state = new ProducerState(settings);
+  for (let id = 0; id < settings.producersMax; id++) state.apply(sent(id), 0);
+  return state;
+}
+
+function woken(state: ProducerState): ProducerState {
+  return new ProducerState(settings, decodeProducers(encodeProducers(state.snapshot(0))));
+}
+
+test('producers that do not come again are no objects, neither before a rest nor behind it', () => {
+  const before = liveHeapBytes();
+  const state = filled();
+  const states = [state, woken(state)];
+  expect((liveHeapBytes() - before) / settings.producersMax).toBeLessThan(80);
+  for (const known of states) {
+    for (const id of [0, 25_000, 49_999])
+      expect(known.check(sent(id))).toMatchObject({ kind: 'duplicate', batch: { baseOffset: id } });
+  }
+});
+
+test('one that comes again keeps its batches, and is forgotten after those that did not', () => {
+  const state = filled();
+  state.apply(sent(1, 1), 0);
+  for (const id of [2 ** 32, 2 ** 32 + 2]) state.apply(sent(id), 0);
+  for (const known of [state, woken(state)]) {
+    const retries = [sent(0), sent(1), sent(1, 1), sent(2), sent(3), sent(2 ** 32)];
+    expect(retries.map((retry) => known.check(retry).kind === 'duplicate')).toEqual([
+      false,
+      true,
+      true,
+      false,
+      true,
+      true,
+    ]);
+  }
+});
+
+test('those that have expired are in no snapshot', () => {
+  const state = filled();
+  state.apply(sent(7, 1, 1_000), 0);
+  const alone = new ProducerState(settings);
+  for (const batch of [sent(7), sent(7, 1, 1_000)]) alone.apply(batch, 0);
+  expect(woken(state).check(sent(8)).kind).toBe('duplicate');
+  for (const known of [state, alone]) known.apply(sent(-1, 0, 1_001), 0);
+  expect(encodeProducers(state.snapshot(0))).toEqual(encodeProducers(alone.snapshot(0)));
+});
+
+test("the few that are left where one has expired keep no piece of Node's pool", () => {
+  const before = liveBufferBytes();
+  const states = Array.from({ length: 1_000 }, () => {
+    const first = new ProducerState(settings);
+    for (const batch of [sent(1), sent(2, 0, 1_000)]) first.apply(batch, 0);
+    const state = woken(first);
+    state.apply(sent(3, 0, 1_001), 0);
+    state.snapshot(0);
+    // What else a node does between two logs uses the piece up.
+    for (let part = 0; part < 4; part++) Buffer.allocUnsafe(Buffer.poolSize / 4);
+    return state;
+  });
+  expect((liveBufferBytes() - before) / states.length).toBeLessThan(500);
+  for (const state of states) expect(state.check(sent(2)).kind).toBe('duplicate');
+});

@@ -1,0 +1,98 @@
+/** Files that are removed while somebody reads: what is made at their place later is another file. */
+import { expect, test } from 'vitest';
+import { logName } from '../../../broker/storage/log-key.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import {
+  allOf,
+  hang,
+  nth,
+  onOperation,
+  onPath,
+  slowBy,
+} from '../../support/runtime/disk-faults.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { batch } from './batches.ts';
+import { keyOf, LogWorld } from './log-world.ts';
+
+async function uncachedWorld(): Promise<LogWorld> {
+  const world = new LogWorld();
+  world.config = { ...world.config, segmentBytes: 1000 };
+  world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
+  await world.start();
+  return world;
+}
+
+test('a segment that is written again behind a cut is kept, though a time was looked up during the cut', async () => {
+  const world = await uncachedWorld();
+  const log = await world.create();
+  const copyFrom = async (first: number): Promise<void> => {
+    for (let at = first; at < 8; at++) {
+      log.append([batch({ baseOffset: at, payload: 400, timestamp: at + 1 })]);
+      await world.settle();
+    }
+  };
+  await copyFrom(0);
+  const before = await world.run(world.files());
+  const removal = world.disk.faults.add(allOf(onOperation('remove'), onPath(/04\.log$/)), hang);
+  const cutting = log.truncateTo(offset(3), { keepAside: false });
+  await world.settle();
+  expect(removal.hitCount).toBe(1);
+  const lookup = log.findTimestamp(5).catch(() => undefined);
+  await world.settle();
+  removal.remove();
+  await world.run(cutting);
+  await lookup;
+  await copyFrom(3);
+  expect(log.storedEnd).toBe(8);
+  expect(await world.run(world.files())).toEqual(before);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(world.log().logEndOffset).toBe(8);
+});
+
+test('a log that is made anew where one was deleted under a reader keeps what it stored', async () => {
+  const world = await uncachedWorld();
+  (await world.create()).append([batch({ baseOffset: 0, payload: 100 })]);
+  await world.settle(20_000);
+  const slowRead = world.disk.faults.add(allOf(onOperation('read'), onPath(/\.log$/)), hang);
+  const request = { from: offset(0), maxBytes: 1000, upTo: offset(1) };
+  const reading = Promise.resolve(world.log().read(request)).catch(() => undefined);
+  await world.settle();
+  expect(slowRead.hitCount).toBe(1);
+  const slowCommit = world.stores.faults.add(onOperation('commit'), hang);
+  const deleting = world.directory.delete([keyOf(0)]);
+  await world.settle();
+  slowRead.remove();
+  await world.settle();
+  slowCommit.remove();
+  await world.run(deleting);
+  await reading;
+
+  const again = await world.create();
+  again.append([batch({ baseOffset: 0, payload: 200 })]);
+  await world.settle();
+  expect(again.storedEnd).toBe(1);
+  world.powerLoss(new SeededRandom(1), 'drop');
+  await world.start();
+  expect(world.log().logEndOffset).toBe(1);
+});
+
+test('a log that is made anew where one was deleted keeps its files, though a reader was opening the old one', async () => {
+  const world = await uncachedWorld();
+  await world.appendSingly(await world.create(), 4, 600);
+  await world.stop();
+  await world.start();
+  const folder = new RegExp(`${logName(keyOf(0))}$`);
+  world.disk.faults.add(allOf(onOperation('list'), onPath(folder), nth(1)), slowBy(1_000));
+  const request = { from: offset(0), maxBytes: 1000, upTo: offset(4) };
+  const reading = Promise.resolve(world.log().read(request)).catch(() => undefined);
+  await world.settle();
+  await world.run(world.directory.delete([keyOf(0)]));
+  const again = await world.create();
+  await world.appendSingly(again, 10, 600);
+  const files = await world.run(world.files());
+  expect(files.length).toBeGreaterThan(4);
+  await world.settle(2_000);
+  await reading;
+  expect(await world.run(world.files())).toEqual(files);
+});

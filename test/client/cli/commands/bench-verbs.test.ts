@@ -1,0 +1,79 @@
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Cluster, startCluster } from '../../../../broker/main/cluster.ts';
+import {
+  benchConsumeVerb,
+  benchLatencyVerb,
+  benchProduceVerb,
+} from '../../../../client/cli/commands/bench-verbs.ts';
+import type { Verb } from '../../../../client/cli/verb.ts';
+import { connect } from '../../../../client/connect.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runTyped } from '../../support/run-typed.ts';
+import { runOn } from './run-on.ts';
+
+let cluster: Cluster;
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 1 });
+  await using client = await connect({ brokers: cluster.brokers });
+  const config = { 'min.insync.replicas': '1' };
+  await client.admin.createTopic({ name: 'load', partitions: 2, replicationFactor: 1, config });
+});
+afterAll(() => cluster.close());
+
+const run = (verb: Verb, ...words: readonly string[]) => runOn(cluster.brokers, verb, ...words);
+
+test('what bench produce wrote is what bench consume reads, counted', async () => {
+  const written = await run(benchProduceVerb, 'load', '--records', '2500', '--record-bytes', '100');
+  expect(written.code).toBe(0);
+  expect(JSON.parse(written.out)).toMatchObject({ records: 2500 });
+  const read = await run(benchConsumeVerb, 'load');
+  expect(JSON.parse(read.out)).toMatchObject({ records: 2500 });
+  const some = await run(benchConsumeVerb, 'load', '--records', '70');
+  expect(JSON.parse(some.out)).toMatchObject({ records: 70 });
+});
+
+test('bench latency sends as many records as its rate and time ask for', async () => {
+  const { code, out } = await run(benchLatencyVerb, 'load', '--rate', '500', '--seconds', '1');
+  expect(code).toBe(0);
+  expect(JSON.parse(out)).toMatchObject({ records: 500, failed: 0 });
+});
+
+test('a topic that does not exist is a failure with its code, not a figure', async () => {
+  const { code, out, err } = await run(benchProduceVerb, 'nowhere', '--records', '10');
+  expect(code).toBe(1);
+  expect(out).toBe('');
+  expect(err).toContain('UNKNOWN_TOPIC');
+});
+
+test('where all calls under way fail, the first failure is told as any other', async () => {
+  const { code, err } = await run(
+    benchProduceVerb,
+    'load',
+    ...['--records', '8', '--batch', '1', '--record-bytes', '3000000'],
+  );
+  expect(code).toBe(1);
+  expect(err).toContain('RECORD_TOO_LARGE');
+});
+
+test('a size that no record can have is a mistake', async () => {
+  const { code, err } = await run(benchProduceVerb, 'load', '--record-bytes', '99999999999');
+  expect(err).toContain('--record-bytes "99999999999": expected a whole number from 1 to 8388608');
+  expect(code).toBe(2);
+});
+
+test.each([
+  ['produce', benchProduceVerb, 'load --records 10'],
+  ['latency', benchLatencyVerb, 'load'],
+])('bench %s says why nothing is acknowledged, and an interrupt ends it', async (_, verb, line) => {
+  const fake = new FakeCluster();
+  fake.elect(fake.createTopic('load'), 0, undefined);
+  const stop = new AbortController();
+  fake.clientClock.after(1_000, () => stop.abort());
+  const begunMs = fake.clientClock.now();
+  const { code, err } = await runTyped(fake, verb, line, { signal: stop.signal });
+  expect(fake.clientClock.now() - begunMs).toBeLessThan(5_000);
+  expect(err).toContain('load/0 waits: the partition has no leader');
+  expect(code).toBe(130);
+  await fake.close();
+});
