@@ -1,0 +1,167 @@
+/**
+ * Tracks the memory that clients pin on a node at three levels: node, connection and call. A
+ * per-call limit alone protects little, because one connection can open hundreds of calls.
+ *
+ * The unit is the owner's choice: bytes, or a count of similarly sized objects. So is the overflow
+ * policy. Charging an account always succeeds; the owner then reads the totals and pauses or rejects
+ * work, or passes `onOverflow` to have the budget evict calls.
+ */
+export class MemoryBudget {
+  /** The node-wide limit. Infinite for a budget that is only limited per connection or per call. */
+  readonly limit: number;
+  readonly #onOverflow: ((connection: string) => void) | undefined;
+  /** Connections with non-zero usage, oldest first. */
+  readonly #connections = new Map<string, ConnectionUsage>();
+  #used = 0;
+  #hasReportedOverflow = false;
+
+  /**
+   * @param onOverflow Turns on eviction: while usage exceeds `limit`, the newest call of the
+   * connection with the largest usage is evicted. One client therefore cannot lock out the others,
+   * and when many are slow the oldest calls still finish. The callback receives the first victim's
+   * connection, and is not called again until usage has fallen to half the limit.
+   */
+  constructor(limit = Number.POSITIVE_INFINITY, onOverflow?: (connection: string) => void) {
+    this.limit = limit;
+    this.#onOverflow = onOverflow;
+  }
+
+  /** Total usage across all connections. */
+  get used(): number {
+    return this.#used;
+  }
+
+  get isFull(): boolean {
+    return this.#used >= this.limit;
+  }
+
+  /** The number of connections with non-zero usage. */
+  get connectionCount(): number {
+    return this.#connections.size;
+  }
+
+  /**
+   * Opens the account of one call.
+   *
+   * @param connection Identifies the connection, usually by remote address and port. A function is
+   * called once, on first use.
+   * @param evict Aborts the call. The budget closes the account before calling it.
+   */
+  open(connection: string | (() => string), evict?: () => void): BudgetAccount {
+    return new Account(this.#ledger, connection, evict);
+  }
+
+  readonly #ledger: Ledger = {
+    usageOf: (id) => this.#connections.get(id)?.used ?? 0,
+    record: (account, delta) => this.#record(account, delta),
+  };
+
+  #record(account: Account, delta: number): void {
+    const id = account.connection;
+    let usage = this.#connections.get(id);
+    if (usage === undefined) {
+      usage = { used: 0, evictable: this.#onOverflow === undefined ? undefined : new Set() };
+      this.#connections.set(id, usage);
+    }
+    usage.used += delta;
+    this.#used += delta;
+    if (usage.used === 0) this.#connections.delete(id);
+    if (usage.evictable === undefined) return;
+    if (account.used > 0) usage.evictable.add(account);
+    else usage.evictable.delete(account);
+    if (this.#used <= this.limit / 2) this.#hasReportedOverflow = false;
+    if (delta > 0) this.#evictOverflow();
+  }
+
+  #evictOverflow(): void {
+    while (this.#used > this.limit) {
+      // On a tie, the newest connection loses.
+      let largest: ConnectionUsage | undefined;
+      for (const usage of this.#connections.values())
+        if (largest === undefined || usage.used >= largest.used) largest = usage;
+      const victim = [...(largest?.evictable ?? [])].at(-1);
+      if (victim === undefined) return;
+      if (!this.#hasReportedOverflow) this.#onOverflow?.(victim.connection);
+      this.#hasReportedOverflow = true;
+      victim.evict();
+    }
+  }
+}
+
+/** One call's usage of a {@link MemoryBudget}. */
+export interface BudgetAccount {
+  readonly used: number;
+  /** Usage of all calls on the same connection, including this one. */
+  readonly connectionUsed: number;
+  charge(amount: number): void;
+  release(amount: number): void;
+  /** Charges or releases the difference between `used` and `amount`. */
+  set(amount: number): void;
+  /** Releases everything and ignores later changes. Idempotent. */
+  close(): void;
+}
+
+interface ConnectionUsage {
+  used: number;
+  /** Calls with non-zero usage, oldest first. Only tracked when the budget evicts. */
+  readonly evictable: Set<Account> | undefined;
+}
+
+/** The private side of a budget that its accounts write to. */
+interface Ledger {
+  usageOf(connection: string): number;
+  record(account: Account, delta: number): void;
+}
+
+class Account implements BudgetAccount {
+  readonly #ledger: Ledger;
+  readonly #onEvict: (() => void) | undefined;
+  #connection: string | (() => string);
+  #used = 0;
+  #isClosed = false;
+
+  constructor(ledger: Ledger, connection: string | (() => string), onEvict?: () => void) {
+    this.#ledger = ledger;
+    this.#connection = connection;
+    this.#onEvict = onEvict;
+  }
+
+  /** Cached, because a closed socket no longer reports its remote address. */
+  get connection(): string {
+    if (typeof this.#connection !== 'string') this.#connection = this.#connection();
+    return this.#connection;
+  }
+
+  get used(): number {
+    return this.#used;
+  }
+
+  get connectionUsed(): number {
+    return this.#ledger.usageOf(this.connection);
+  }
+
+  charge(amount: number): void {
+    this.set(this.#used + amount);
+  }
+
+  release(amount: number): void {
+    this.set(this.#used - amount);
+  }
+
+  set(amount: number): void {
+    if (this.#isClosed || amount === this.#used) return;
+    const delta = amount - this.#used;
+    this.#used = amount;
+    this.#ledger.record(this, delta);
+  }
+
+  close(): void {
+    this.set(0);
+    this.#isClosed = true;
+  }
+
+  evict(): void {
+    this.close();
+    this.#onEvict?.();
+  }
+}

@@ -1,0 +1,57 @@
+import { describe, expect, it } from 'vitest';
+import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+
+describe('MemoryBudget', () => {
+  it('totals usage per call, connection and node', () => {
+    const budget = new MemoryBudget(10);
+    const call = budget.open('a');
+    call.charge(3);
+    budget.open('a').set(2);
+    budget.open('b').charge(5);
+    expect([call.used, call.connectionUsed, budget.used, budget.isFull]).toEqual([3, 5, 10, true]);
+    call.release(1);
+    expect([call.used, call.connectionUsed, budget.used, budget.isFull]).toEqual([2, 4, 9, false]);
+  });
+
+  it('releases a closed account, forgets its connection and ignores late changes', () => {
+    const budget = new MemoryBudget();
+    const call = budget.open('a');
+    call.charge(3);
+    expect(budget.connectionCount).toBe(1);
+    call.close();
+    call.release(3);
+    call.charge(1);
+    expect([budget.used, budget.connectionCount]).toEqual([0, 0]);
+  });
+
+  it('resolves a lazy connection ID once, on first use', () => {
+    let lookups = 0;
+    const call = new MemoryBudget().open(() => `a${lookups++}`);
+    expect(lookups).toBe(0);
+    call.charge(1);
+    call.close();
+    expect(lookups).toBe(1);
+  });
+
+  it('evicts the newest calls of the largest connection until usage fits', () => {
+    const evicted: string[] = [];
+    const budget = new MemoryBudget(10, () => {});
+    for (const name of ['first', 'second', 'third'])
+      budget.open('a', () => evicted.push(name)).charge(3);
+    budget.open('b', () => evicted.push('other')).charge(5);
+    expect(evicted).toEqual(['third', 'second']);
+    expect(budget.used).toBe(8);
+  });
+
+  it('reports an overflow again only after usage has fallen to half the limit', () => {
+    const reported: string[] = [];
+    const budget = new MemoryBudget(10, (connection) => reported.push(connection));
+    const steady = budget.open('a');
+    steady.charge(6);
+    budget.open('b').charge(7);
+    budget.open('c').charge(7);
+    steady.release(1);
+    budget.open('d').charge(7);
+    expect(reported).toEqual(['b', 'd']);
+  });
+});
