@@ -12,7 +12,7 @@ import { HighwaterError } from '../proto/model/errors.ts';
 import type { NodeId } from '../proto/model/ids.ts';
 import type { BrokerEpoch } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/runtime/clock.ts';
-import { DueTimer } from '../proto/runtime/due-timer.ts';
+import { DeadlineTimer } from '../proto/runtime/clock.ts';
 import type { PeerIdentity } from '../proto/runtime/link.ts';
 import type { Logger } from '../proto/runtime/logger.ts';
 import type { ProbeResult } from './broker-probe.ts';
@@ -61,14 +61,14 @@ export class ClusterWatch implements MetadataWatcher {
   #listenedAtMs: number;
   /** One run of decisions at a time. */
   #isDeciding = false;
-  readonly #timer: DueTimer;
+  readonly #timer: DeadlineTimer;
   #isClosed = false;
 
   constructor(options: ClusterWatchOptions) {
     this.#options = options;
     this.#image = options.machine.image;
     this.#listenedAtMs = options.clock.now();
-    this.#timer = new DueTimer(options.clock, () => this.#tick());
+    this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
     const { sessionMs, roundRules, releasedAtOnce = defaultUpkeep.releasedAtOnce } = options;
     this.#tickMs = Math.min(tickMsMax, tickShare * sessionMs);
     this.upkeep = createUpkeep({

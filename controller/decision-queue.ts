@@ -19,7 +19,7 @@ import { HighwaterError } from '../proto/model/errors.ts';
 import { limits } from '../proto/model/limits.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/runtime/clock.ts';
-import { afterTurn } from '../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../proto/runtime/time-slicing.ts';
 import type { Decided, EventDraft, Outcome, Refused } from './state/core/decision.ts';
 
 /** What the queue stands on: the committed image and a way to commit more. */
@@ -104,7 +104,7 @@ export class DecisionQueue {
       }
       await this.#runBatch();
       if (this.#isTurnOver) {
-        await afterTurn(this.#ground.clock);
+        await yieldToEventLoop(this.#ground.clock);
         this.#clientsMs = 0;
       }
     }

@@ -15,7 +15,7 @@ import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from './batches.ts';
 import { groupBytes, type LogAnswer, type LogRequest, windowBytes } from './requests.ts';
@@ -120,7 +120,7 @@ function fillWindow(
       if (log.storedEnd >= count) resolve();
     };
     // Not inside the call: the next write begins behind it, and is under way meanwhile, as that of the reference is.
-    const refillSoon = oncePerTurn(nodeClock, refill);
+    const refillSoon = oncePerTick(nodeClock, refill);
     log.listen({ onStored: refillSoon, onFailure: ({ code }) => reject(new Error(code)) });
     refill();
   });

@@ -18,7 +18,7 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { topicSettings } from '../../proto/model/topic-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { FewPerSource } from '../../proto/runtime/few-per-source.ts';
+import { FairQueue } from '../../proto/runtime/concurrency.ts';
 import type {
   RpcCallContext,
   RpcRegistry,
@@ -48,7 +48,7 @@ export interface AdminServiceOptions {
 export function registerAdmin(registry: RpcRegistry, options: AdminServiceOptions): void {
   const { authorizer, forward } = options;
   // One that measures lag holds a row for each partition while it waits for the disk (row F29).
-  const descriptions = new FewPerSource<string>();
+  const descriptions = new FairQueue<string>();
   const change = <Request extends { readonly requestId: string }, Response>(
     method: UnaryMethod<Request, Response>,
   ): void =>

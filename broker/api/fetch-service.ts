@@ -8,8 +8,8 @@ import {
 import { limits } from '../../proto/model/limits.ts';
 import { ConnectionLoad } from '../../proto/rpc/connection-load.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/runtime/rpc.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { Traffic } from '../observability/metrics/traffic.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
 import { FetchStream } from './fetch-stream.ts';
@@ -79,7 +79,7 @@ async function fetchOnce(
       watch.end();
     }
     // One write ends the wait of all who read its partition, and each goes through all that it has named.
-    await afterTurn(context);
+    await yieldToEventLoop(context);
   }
   options.traffic.fetched(gathered.bytes);
   return gathered.response();

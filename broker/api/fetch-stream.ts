@@ -13,11 +13,11 @@ import type {
   PartitionRead,
   ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
+import { retainedBytes, retainedOverhead } from '../../proto/model/buffer-retention.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { memoryBeside, memoryOf } from '../../proto/model/own-copy.ts';
 import type { LoadShare } from '../../proto/rpc/connection-load.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { RpcCallContext, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { Traffic } from '../observability/metrics/traffic.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
 import type { LogRead } from '../storage/log-reader.ts';
@@ -82,7 +82,7 @@ export class FetchStream {
     this.#options = options;
     this.#unsent = options.unsent.share();
     this.#waiting = new WaitingReads(options.unsent.share());
-    this.#schedule = oncePerTurn(options, () => this.#pump());
+    this.#schedule = oncePerTick(options, () => this.#pump());
   }
 
   readonly handlers: RpcStreamHandlers<FetchStreamRequest> = {
@@ -192,7 +192,7 @@ export class FetchStream {
         return;
       }
       const batches = reads.flatMap((read) => read.buffers);
-      const bytesBeside = memoryBeside(batches);
+      const bytesBeside = retainedOverhead(batches);
       this.#bytesBeside += bytesBeside;
       this.#unsent.hold(diskBytes);
       this.#hasRoom = this.#stream.send({ partitions, batches }, () => {
@@ -223,7 +223,7 @@ export class FetchStream {
           partitions.push(step.part);
           reads.push(step.read);
           batchBytes += step.part.batchBytes;
-          if (step.isFromDisk) diskBytes += memoryOf(step.read.buffers);
+          if (step.isFromDisk) diskBytes += retainedBytes(step.read.buffers);
           this.#credit -= step.part.batchBytes;
           this.#options.traffic.fetched(step.part.batchBytes);
           followed.isToldCaughtUp = step.part.caughtUp;

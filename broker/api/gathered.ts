@@ -9,8 +9,8 @@ import type {
   FetchResponse,
   PartitionBatches,
 } from '../../proto/generated/highwater/v1/fetch.ts';
+import { copyTogether, retainedBytes } from '../../proto/model/buffer-retention.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { memoryOf, ownCopies } from '../../proto/model/own-copy.ts';
 import type { LogRead } from '../storage/log-reader.ts';
 import { bookedFor, diskReadsMax } from './disk-reads.ts';
 import { shortenedTo } from './failed-parts.ts';
@@ -163,12 +163,12 @@ export class Gathered {
    * the tail, the message that brought it.
    */
   #keep(read: LogRead, isFromDisk: boolean): readonly Buffer[] {
-    const memory = memoryOf(read.buffers);
+    const memory = retainedBytes(read.buffers);
     if (memory <= 2 * read.bytes) {
       if (isFromDisk) this.#unsent.hold(memory);
       return read.buffers;
     }
-    const copies = ownCopies(read.buffers);
+    const copies = copyTogether(read.buffers);
     read.giveBack();
     this.#unsent.hold(read.bytes);
     return copies;

@@ -17,7 +17,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { FewPerSource } from '../../proto/runtime/few-per-source.ts';
+import { FairQueue } from '../../proto/runtime/concurrency.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/runtime/rpc.ts';
 import {
   type GroupState,
@@ -55,7 +55,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   const { coordinator, authorizer } = options;
   const done = new DoneRequests();
   // One that measures lag holds a row for each partition while it waits for the disk (row F29).
-  const descriptions = new FewPerSource<GroupShard>();
+  const descriptions = new FairQueue<GroupShard>();
   const allowed = (context: RpcCallContext, operation: Operation, group: string): void => {
     const principal = authorizer.principalOf(context);
     checkClientName('group name', group, 1);

@@ -6,7 +6,7 @@
  *
  * Invariant: batches that were appended one after the other keep no more than twice their bytes and one message.
  */
-import { ownCopy } from '../../proto/model/own-copy.ts';
+import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 
 /** Memory that an appended byte may keep. */
 const keptPerByteMax = 2;
@@ -48,5 +48,5 @@ function messageBytesOf(batches: Buffer): number {
 
 /** A batch that was made here, in no more memory than it may keep. */
 export function tightened(batch: Buffer): Buffer {
-  return batch.buffer.byteLength > keptPerByteMax * batch.length ? ownCopy(batch) : batch;
+  return batch.buffer.byteLength > keptPerByteMax * batch.length ? copyUnpooled(batch) : batch;
 }

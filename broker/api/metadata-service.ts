@@ -18,13 +18,13 @@ import { limits } from '../../proto/model/limits.ts';
 import { revision } from '../../proto/model/offset.ts';
 import { ConnectionLoad, type LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { afterTurn, oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 import type {
   RpcCallContext,
   RpcRegistry,
   RpcStream,
   RpcStreamHandlers,
 } from '../../proto/runtime/rpc.ts';
+import { oncePerTick, yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import type { ActiveController } from './active-controller.ts';
 import { awaitCommitted, awaitRevision } from './await-revision.ts';
@@ -97,7 +97,7 @@ async function reached(
   if (request.linearizable) await awaitCommitted(options, deadlineMs, signal);
   await awaitRevision(options, request.minRevision, giveUpMs, signal);
   // It arrives for all who wait at once, and each answer goes through every partition.
-  await afterTurn(context);
+  await yieldToEventLoop(context);
   // Who has given up asks again: an answer for each try would keep the next one waiting as well.
   signal.throwIfAborted();
 }
@@ -131,7 +131,7 @@ class MetadataStream {
     this.#stream = stream;
     this.#loads = loads;
     this.#options = options;
-    this.#tellSoon = oncePerTurn(turns, () => this.#tell());
+    this.#tellSoon = oncePerTick(turns, () => this.#tell());
     this.#stop = options.source.watch(() => this.#schedule());
   }
 

@@ -8,9 +8,9 @@ import type {
   PartitionRead,
   ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
+import { retainedBytes } from '../../proto/model/buffer-retention.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import { memoryOf } from '../../proto/model/own-copy.ts';
 import {
   decideRead,
   isSettled,
@@ -246,7 +246,7 @@ export class PartitionReader {
   async #awaitDisk(reading: Promise<LogRead>): Promise<number> {
     const read = await reading.catch((error: unknown) => HighwaterError.from(error));
     this.#fetched = read instanceof HighwaterError ? { error: read } : { read };
-    return read instanceof HighwaterError ? 0 : memoryOf(read.buffers);
+    return read instanceof HighwaterError ? 0 : retainedBytes(read.buffers);
   }
 
   #part(batchBytes: number, next: Offset, caughtUp: boolean): PartitionBatches {

@@ -17,9 +17,9 @@ import {
 } from '../../proto/generated/highwater/v1/produce.ts';
 import { internalPrefix } from '../../proto/metadata/topic-name.ts';
 import type { Acks } from '../../proto/model/acks.ts';
+import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { BatchFault } from '../../proto/records/batch-fault.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { checkProducedBatch } from '../../proto/records/produce-check.ts';
@@ -268,7 +268,7 @@ function batchOf(one: OneWrite): Buffer {
     throw new HighwaterError('INVALID_REQUEST', `partition ${write.partition} ${unclear}`);
   if (write.records.length > 0) return encodePlainRecords(write.records, options.clock.wall());
   const view = batches.bytes.subarray(span.at, span.end);
-  return batches.isCopied ? ownCopy(view) : view;
+  return batches.isCopied ? copyUnpooled(view) : view;
 }
 
 /** With both, or with bytes that are nobody's, a receipt would stand for two things of which one was dropped. */

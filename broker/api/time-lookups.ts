@@ -4,7 +4,7 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { FewAtOnce } from '../../proto/runtime/few-at-once.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
 
 /** Each holds a piece of a file: one question may name as many partitions as a topic has. */
@@ -15,7 +15,7 @@ export type LookUp = <Found>(find: () => Promise<Found>) => Promise<Found>;
 
 /** One for each broker. */
 export class TimeLookups {
-  readonly #line = new FewAtOnce(atOnce);
+  readonly #line = new Semaphore(atOnce);
   readonly #clock: Clock;
 
   constructor(clock: Clock) {
@@ -33,7 +33,7 @@ export class TimeLookups {
     const timer = this.#clock.after(deadlineMs / 2, end);
     signal.addEventListener('abort', end, { once: true });
     // Only a few of one call stand in the line: a question for one partition does not wait for thousands.
-    const own = new FewAtOnce(atOnce);
+    const own = new Semaphore(atOnce);
     try {
       return await answer((find) => own.run(() => this.#line.run(find, over.signal)));
     } finally {

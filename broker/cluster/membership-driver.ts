@@ -11,7 +11,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision, Term } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { DueTimer } from '../../proto/runtime/due-timer.ts';
+import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { type ControllerLinks, isPassing } from './controller-links.ts';
 import { heartbeatMsMax } from './core/lease.ts';
@@ -52,7 +52,7 @@ const restMsMax = 50;
 export class MembershipDriver {
   readonly #options: MembershipOptions;
   readonly #state: MembershipState;
-  readonly #timer: DueTimer;
+  readonly #timer: DeadlineTimer;
   #tickedMs = Number.NEGATIVE_INFINITY;
   #steppedMs: number | undefined;
   #onMayStop: ((lacking?: Lacking) => void) | undefined;
@@ -67,7 +67,7 @@ export class MembershipDriver {
     this.#options = options;
     const { links, sessionMs, heartbeatMs } = options;
     this.#state = initialMembership({ controllers: links.nodeIds, sessionMs, heartbeatMs });
-    this.#timer = new DueTimer(options.clock, () => this.#tick());
+    this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
   }
 
   get activeController(): NodeId | undefined {

@@ -15,9 +15,9 @@ import {
   replaySnapshot,
   whyUnreadable,
 } from '../../proto/metadata/replay.ts';
+import { totalLength } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { lengthOf } from '../../proto/model/length-of.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
@@ -174,7 +174,7 @@ export class MetadataFollower {
 
   #take(frame: MetadataFrame): void {
     const records = recordsIn(this.#payloads);
-    const bytes = lengthOf(this.#payloads);
+    const bytes = totalLength(this.#payloads);
     this.#payloads = [];
     if (frame.revision <= this.#image.revision) return;
     const { isSnapshot } = frame;

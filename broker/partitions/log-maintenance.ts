@@ -8,7 +8,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
 import { IoPace } from '../storage/io-pace.ts';
@@ -207,7 +207,7 @@ export class LogMaintenance {
   async #each(chore: Chore, drivers = [...this.#options.hosted.drivers()]): Promise<void> {
     let looked = 0;
     for (const driver of drivers) {
-      if (looked++ % lookedAtPerTurn === 0) await afterTurn(this.#options.clock);
+      if (looked++ % lookedAtPerTurn === 0) await yieldToEventLoop(this.#options.clock);
       if (this.#isStopped) return;
       try {
         if (chore.isDue(driver)) await chore.run(driver);

@@ -15,8 +15,8 @@ import {
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import { inTurns } from '../../proto/runtime/in-turns.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
@@ -256,7 +256,7 @@ export class PartitionTable {
     const { logs } = this.#options;
     const missing = keys.filter((key) => this.#present(key) && logs.get(key) === undefined);
     if (missing.length > 0) await this.#leaving.make(missing);
-    for await (const key of inTurns(keys, this.#options.node.clock)) {
+    for await (const key of inSlices(keys, this.#options.node.clock)) {
       const present = this.#present(key);
       const log = present && logs.get(key);
       if (log === undefined || present === undefined || this.#former.isChanging(key)) continue;

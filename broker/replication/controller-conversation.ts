@@ -14,7 +14,7 @@ import type {
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch } from '../../proto/model/offset.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { Effect, IsrProposal } from './core/effects.ts';
 import { proposalReason } from './core/proposal-reason.ts';
 import { goodPartOf, tailOf } from './good-part.ts';
@@ -47,7 +47,7 @@ export class ControllerConversation {
     this.#options = options;
     this.#proposals = new ProposalLine(options);
     this.#lag = new LagBytes(options.clock, evidenceMs);
-    this.#schedule = oncePerTurn(options.clock, () => this.#flush());
+    this.#schedule = oncePerTick(options.clock, () => this.#flush());
   }
 
   propose(driver: PartitionDriver, proposal: IsrProposal): void {

@@ -5,8 +5,8 @@ import {
   type SlotBatches,
   type SlotWatermark,
 } from '../../proto/generated/highwater/peer/v1/replication.ts';
+import { retainedOverhead } from '../../proto/model/buffer-retention.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { memoryBeside } from '../../proto/model/own-copy.ts';
 import type { LinkStream } from '../../proto/runtime/link.ts';
 import type { LogRead } from '../storage/log-reader.ts';
 
@@ -35,7 +35,7 @@ export class FeedFrame {
 
   /** Memory that its batches keep beside their own bytes: at the tail, the messages that brought them. */
   get bytesBeside(): number {
-    return memoryBeside(this.#payload);
+    return retainedOverhead(this.#payload);
   }
 
   addBatches(entry: SlotBatches, read: LogRead): void {

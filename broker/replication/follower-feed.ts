@@ -18,7 +18,7 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { LogRead } from '../storage/log-reader.ts';
 import { encodeOpenAnswer, refusedOpen } from './answer-codec.ts';
 import type { AnswerOpen } from './core/effects.ts';
@@ -57,7 +57,7 @@ export class FollowerFeed implements SlotFeed {
   constructor(options: FollowerFeedOptions) {
     this.#options = options;
     this.follower = options.follower;
-    this.#schedule = oncePerTurn(options.clock, () => this.#flush());
+    this.#schedule = oncePerTick(options.clock, () => this.#flush());
   }
 
   /** What the link calls. */

@@ -12,7 +12,7 @@ import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ControllerLinks } from '../cluster/controller-links.ts';
 import type { ProposalAnswer } from './core/inputs.ts';
 import { takeNamedOnce } from './named-once.ts';
@@ -51,7 +51,7 @@ export class ProposalLine {
 
   constructor(options: ConversationOptions) {
     this.#options = options;
-    this.#schedule = oncePerTurn(options.clock, () => this.#flush());
+    this.#schedule = oncePerTick(options.clock, () => this.#flush());
   }
 
   add(pending: PendingProposal): void {

@@ -5,8 +5,8 @@
  * logs are busy.
  */
 import type { Timer } from '../../proto/runtime/clock.ts';
-import { FewAtOnce } from '../../proto/runtime/few-at-once.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { mayRest } from './core/rest-policy.ts';
 import { bytesAbove, type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogContext } from './log-context.ts';
@@ -59,7 +59,7 @@ export class BusyLogs {
   async checkpoint(): Promise<void> {
     const share = Math.min(recoveryBytesPerLogMax, recoveryBytesMax / this.#quietRounds.size);
     const resting = this.#chooseResting();
-    const turns = new FewAtOnce(flushesAtOnce);
+    const turns = new Semaphore(flushesAtOnce);
     const checkpoint = async (life: LogLifecycle): Promise<void> => {
       const wish = resting.has(life) ? lastWishOf(life, share) : { unflushedBytesMax: share };
       await life.operation(() => checkpointLog(life, wish, turns));
@@ -80,7 +80,7 @@ export class BusyLogs {
     await sideBySide(large, checkpointsAtOnce, checkpoint);
     for (let at = 0; at < others.length; at += recordsAtOnce) {
       // Those that were only read need no commit, and would all be let go in one turn.
-      if (at > 0) await afterTurn(this.#context.clock);
+      if (at > 0) await yieldToEventLoop(this.#context.clock);
       const some = others.slice(at, at + recordsAtOnce);
       // Flushed by their checkpoints they would end one by one, each with a commit of its own.
       const leaving = some.filter((life) => resting.has(life));

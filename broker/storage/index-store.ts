@@ -26,7 +26,7 @@ import type {
   KeyValueOpener,
   KeyValueStore,
 } from '../../proto/runtime/key-value.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type IndexSnapshot, SparseIndex } from './core/sparse-index.ts';
 import { encodeLogKeyAt, type LogKey } from './log-key.ts';
 import type { SealedSegment, Segment } from './segment.ts';
@@ -109,7 +109,7 @@ export class IndexStore {
 
   /** The same for whoever goes through all segments. */
   async largestTimestampInTurn(log: LogKey, segment: IndexedSegment): Promise<number | undefined> {
-    if (++this.#headsRead % headsPerTurn === 0) await afterTurn(this.#clock);
+    if (++this.#headsRead % headsPerTurn === 0) await yieldToEventLoop(this.#clock);
     return this.largestTimestamp(log, segment);
   }
 

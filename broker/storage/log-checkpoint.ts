@@ -3,7 +3,7 @@
  * watermark and a snapshot of producer state in one commit. What lies below the recovery point is
  * not looked at after a crash.
  */
-import type { FewAtOnce } from '../../proto/runtime/few-at-once.ts';
+import type { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import { bytesBelow, writtenPlace } from './log-places.ts';
 import type { LogPlace } from './log-record.ts';
@@ -23,7 +23,7 @@ export type CheckpointWish = { readonly unflushedBytesMax: number } | 'idle';
 export async function checkpointLog(
   life: LogLifecycle,
   wish: CheckpointWish,
-  turns?: FewAtOnce,
+  turns?: Semaphore,
 ): Promise<void> {
   const { state, writer, context } = life;
   if (context.fatal() !== undefined || life.isAbandoned) return;

@@ -1,7 +1,7 @@
 /** What all logs of one data directory share. Built once by the log directory. */
 
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { FewAtOnce } from '../../proto/runtime/few-at-once.ts';
+import type { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { LogRules } from './core/rules.ts';
@@ -29,13 +29,13 @@ export interface LogContext {
   readonly handles: HandlePool;
   readonly folders: LogFolders;
   /** Logs whose files are being opened. */
-  readonly loads: FewAtOnce;
+  readonly loads: Semaphore;
   readonly buffers: ReadBuffers;
   /** Counts of bytes between offsets: each holds a piece of a file, and a whole topic is asked at once. */
-  readonly byteCounts: FewAtOnce;
+  readonly byteCounts: Semaphore;
   readonly store: LogStore;
   readonly indexes: IndexStore;
-  readonly indexScans: FewAtOnce;
+  readonly indexScans: Semaphore;
   readonly tails: TailCache;
   readonly space: DiskSpace;
   readonly flusher: FlushScheduler;

@@ -8,7 +8,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type BrokerEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { inTurns } from '../../proto/runtime/in-turns.ts';
+import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import { BackgroundWork } from './background-work.ts';
 import { BusyLogs, closeAll } from './busy-logs.ts';
 import {
@@ -275,7 +275,7 @@ export class LogDirectory {
 
   async #forget(keys: readonly LogKey[]): Promise<void> {
     // Each closes its files: thousands in one turn would cost the node its lease.
-    for await (const key of inTurns(keys, this.#context.clock)) {
+    for await (const key of inSlices(keys, this.#context.clock)) {
       const open = this.#logs.get(logName(key));
       this.#logs.delete(logName(key));
       if (open === undefined) continue;

@@ -6,12 +6,12 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { FewAtOnce } from '../../proto/runtime/few-at-once.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { eachAfterTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
@@ -275,17 +275,17 @@ async function buildContext(
     watch,
     handles: parts.handles,
     folders: new LogFolders(fs, `${path}/logs`),
-    loads: new FewAtOnce(loadsAtOnce),
+    loads: new Semaphore(loadsAtOnce),
     buffers: new ReadBuffers(limits.readBuffersBytesMax),
-    byteCounts: new FewAtOnce(byteCountsAtOnce),
+    byteCounts: new Semaphore(byteCountsAtOnce),
     store: parts.store,
     indexes: new IndexStore(options.index, options.clock, onFatal),
-    indexScans: new FewAtOnce(indexScansAtOnce),
+    indexScans: new Semaphore(indexScansAtOnce),
     tails: new TailCache(limits.tailCacheBytes),
     space,
     flusher: new FlushScheduler({ clock, journal, watch, onFatal }),
     flushBehind: new FlushBehind(clock),
-    pumpSoon: eachAfterTurn(clock, (writer) => writer.pump()),
+    pumpSoon: batchPerTick(clock, (writer) => writer.pump()),
     journal,
     unstored,
     views: new WaitingViews(limits.unstoredBytesMax / 2),

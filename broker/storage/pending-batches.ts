@@ -2,8 +2,9 @@
  * Accepted batches of one log that wait for the next write, in order. The first of them may be in the
  * journal already, and so be stored before they are written.
  */
+
+import { copyTogether } from '../../proto/model/buffer-retention.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { ownCopies } from '../../proto/model/own-copy.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import { type ActiveSegmentFacts, type RollSettings, shouldRoll } from './core/roll-policy.ts';
 import type { JournalEntry } from './journal-format.ts';
@@ -105,7 +106,7 @@ export class PendingBatches {
 
   copyViews(): void {
     const batches = this.#uncopied();
-    const copies = ownCopies(batches.map(({ bytes }) => bytes));
+    const copies = copyTogether(batches.map(({ bytes }) => bytes));
     for (const [at, batch] of batches.entries()) batch.bytes = copies[at] as Buffer;
     this.#copied = this.#journalled;
   }

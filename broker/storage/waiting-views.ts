@@ -3,7 +3,7 @@
  * wait behind the journal long after all else of that message is gone, and keep all of it. Such batches get
  * memory of their own.
  */
-import { ViewWatch } from '../../proto/model/view-watch.ts';
+import { RetentionMonitor } from '../../proto/model/buffer-retention.ts';
 
 /** The batches of one log. */
 export interface ViewHolder {
@@ -15,20 +15,20 @@ export interface ViewHolder {
 
 /** One per data directory. */
 export class WaitingViews {
-  readonly #watch: ViewWatch;
+  readonly #watch: RetentionMonitor;
   readonly #holders = new Set<ViewHolder>();
 
   constructor(spareBytes: number) {
-    this.#watch = new ViewWatch(spareBytes);
+    this.#watch = new RetentionMonitor(spareBytes);
   }
 
   /** Told only while the journal is in use: at other times every batch is written at once. */
   added(holder: ViewHolder, batch: Buffer): void {
     this.#holders.add(holder);
-    if (!this.#watch.isDueWith(batch)) return;
+    if (!this.#watch.track(batch)) return;
     for (const one of this.#holders) if (one.isEmpty) this.#holders.delete(one);
     const holders = [...this.#holders];
-    if (!this.#watch.keepTooMuch(holders.flatMap((one) => one.views()))) return;
+    if (!this.#watch.shouldCopy(holders.flatMap((one) => one.views()))) return;
     for (const one of holders) one.copyViews();
   }
 }

@@ -1,6 +1,6 @@
 /** Runs one verb: arguments in, exit code out, every failure told in one place. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import { parseArguments } from './arguments.ts';
 import { verbHelp } from './help.ts';
@@ -47,7 +47,7 @@ export async function runVerb(
   );
   // What the last write met is told in the turn after it.
   const clock = clockOf(host);
-  await afterTurn(clock);
+  await yieldToEventLoop(clock);
   const why: unknown = resultsEnd.signal.reason;
   // A reader that has left took what it wanted.
   if (!(why instanceof Error) || why instanceof OutputClosed) return code;

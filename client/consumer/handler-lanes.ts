@@ -7,8 +7,8 @@
  * busy ones are put aside there, within bounds of memory, and those behind them are looked at.
  */
 import { AsyncResource } from 'node:async_hooks';
+import { RetentionMonitor } from '../../proto/model/buffer-retention.ts';
 import { Queue } from '../../proto/model/queue.ts';
-import { ViewWatch } from '../../proto/model/view-watch.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import type { Turns } from '../reader/turns.ts';
 import { laneOfKey } from './core/key-lane.ts';
@@ -50,7 +50,7 @@ export class HandlerLanes {
   /** Lanes in front of which nothing waits. */
   #free: number;
   #waitingBytes = 0;
-  readonly #watch: ViewWatch;
+  readonly #watch: RetentionMonitor;
   #isStopped = false;
   #running = 0;
   readonly #onRoom: (() => void)[] = [];
@@ -61,7 +61,7 @@ export class HandlerLanes {
   constructor(options: HandlerLanesOptions) {
     this.#options = options;
     this.#free = options.lanes;
-    this.#watch = new ViewWatch(options.waitingBytesMax);
+    this.#watch = new RetentionMonitor(options.waitingBytesMax);
     this.#lanes = Array.from({ length: options.lanes }, () => ({
       waiting: new Queue<Waiting>(),
       paused: [],
@@ -114,11 +114,11 @@ export class HandlerLanes {
   /** The first records in front of a lane are not copied when they come: mostly they are soon handled. */
   #watchMemory({ key, value, headers }: ReadRecord): void {
     const view = value ?? key ?? headers[0]?.value;
-    if (!view || !this.#watch.isDueWith(view)) return;
+    if (!view || !this.#watch.track(view)) return;
     const byLane = this.#lanes.map(({ waiting, paused }) =>
       [...waiting, ...paused].map(({ item }) => item),
     );
-    if (!this.#watch.keepTooMuch(byLane.flat().flatMap(viewsOf))) return;
+    if (!this.#watch.shouldCopy(byLane.flat().flatMap(viewsOf))) return;
     for (const records of byLane) keepTogether(records);
   }
 

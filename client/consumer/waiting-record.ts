@@ -1,5 +1,5 @@
 /** A record that waits for its handler: what it takes of the memory, and that this is all that it keeps. */
-import { ownCopies } from '../../proto/model/own-copy.ts';
+import { copyTogether } from '../../proto/model/buffer-retention.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 
 /** The objects around the bytes of a record. */
@@ -22,7 +22,7 @@ export function keepOwnBytes(record: ReadRecord): void {
 
 /** The same for records that have waited, outside Node's pool: a few bytes may be all that is left of a piece. */
 export function keepTogether(records: readonly ReadRecord[]): void {
-  const copies = ownCopies(records.flatMap(viewsOf));
+  const copies = copyTogether(records.flatMap(viewsOf));
   let at = 0;
   for (const record of records) replaceViews(record, () => copies[at++] as Buffer);
 }

@@ -6,7 +6,7 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { WaitingGroup } from './batch-waiters.ts';
 import type { BatchReceipt } from './receipt.ts';
 import { bytesOf, type ProducerRecord } from './record.ts';
@@ -77,7 +77,7 @@ export class BulkWriter implements AsyncDisposable {
     this.#bytesInTurn += bytesOf(record);
     if (room !== undefined || this.#bytesInTurn < turnBytesMax) return room;
     this.#bytesInTurn = 0;
-    return afterTurn(this.#host.clock);
+    return yieldToEventLoop(this.#host.clock);
   }
 
   /** Resolves when everything written before is acknowledged; rejects if anything failed. */

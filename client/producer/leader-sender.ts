@@ -17,8 +17,8 @@ import { limits } from '../../proto/model/limits.ts';
 import { Numbered } from '../../proto/model/numbered.ts';
 import type { CompressionCodec } from '../../proto/records/compression/codec.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
 import { isWindowFull, mayLeave } from './core/leaving.ts';
@@ -75,7 +75,7 @@ export class LeaderSender {
     const { clock, channels, silenceMs } = options;
     this.#silence = new BrokerSilence(clock, channels.headers, silenceMs);
     this.#gathering = new Gathering(clock, () => this.pump());
-    this.#pumpSoon = oncePerTurn(clock, () => this.pump());
+    this.#pumpSoon = oncePerTick(clock, () => this.pump());
   }
 
   /** It owes an answer. */

@@ -1,6 +1,6 @@
 /** How much of what was sent together one turn places: more would hold up the event loop. */
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 
 /** A millisecond's work at most, of large records and of small ones. */
 const bytesMax = 1024 * 1024;
@@ -14,7 +14,7 @@ export class TurnShare {
 
   /** `renewed` is called in the turn after one that has placed something, or was asked to call. */
   constructor(clock: Clock, renewed: () => void) {
-    this.renewSoon = oncePerTurn(clock, () => {
+    this.renewSoon = oncePerTick(clock, () => {
       this.#bytes = 0;
       this.#count = 0;
       renewed();

@@ -11,8 +11,8 @@ import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { BrokerChannels } from '../connection/broker-channels.ts';
 import { BrokerSilence } from '../connection/broker-silence.ts';
 import { partitionKeyOf } from '../metadata/partition-names.ts';
@@ -55,7 +55,7 @@ export class FetchConnection implements CreditLine {
     this.#silence = silences.get(nodeId) ?? new BrokerSilence(clock, channels.headers, silenceMs);
     silences.set(nodeId, this.#silence);
     this.#silence.sent(clock.now());
-    this.#schedule = oncePerTurn(clock, () => this.#send());
+    this.#schedule = oncePerTick(clock, () => this.#send());
     // Another reader's flow must not stand behind this one's, so each has a connection of its own.
     this.#channel = options.channels.open(options.address, 'fetch');
     this.#stream = this.#channel.stream(

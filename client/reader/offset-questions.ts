@@ -8,7 +8,7 @@ import {
   type OffsetQuery,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { afterTurn } from '../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
 import { orAborted } from '../connection/waiting.ts';
 import { SharedPauses } from './shared-pauses.ts';
@@ -67,7 +67,7 @@ export class OffsetQuestions {
     const begun = this.#calls.get(key);
     if (begun !== undefined && begun.queries.length < questionsPerCall) return begun;
     const queries: OffsetQuery[] = [];
-    const turn = afterTurn(this.#machine.clock);
+    const turn = yieldToEventLoop(this.#machine.clock);
     const answers = turn.then(async () => {
       this.#calls.delete(key);
       const request = { partitions: queries, level };

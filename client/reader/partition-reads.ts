@@ -8,7 +8,7 @@
 import type { FetchResponse, PartitionBatches } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
-import { oncePerTurn } from '../../proto/runtime/once-per-turn.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClusterView } from '../metadata/cluster-view.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import { FetchConnections } from './fetch-connections.ts';
@@ -66,8 +66,8 @@ export class PartitionReads {
       onClose: (from, error) => this.#onClose(from, error),
     });
     this.#pauses = new SharedPauses(parts.machine, backoff, this.#stop.signal);
-    this.#replenishSoon = oncePerTurn(parts.machine.clock, () => this.replenish());
-    this.#finishSoon = oncePerTurn(parts.machine.clock, () => this.#finishIfDone());
+    this.#replenishSoon = oncePerTick(parts.machine.clock, () => this.replenish());
+    this.#finishSoon = oncePerTick(parts.machine.clock, () => this.#finishIfDone());
     this.#view = parts.metadata.view;
     this.#stopWatching = parts.metadata.onChange(() => this.#reassign());
     this.#sweepLater();

@@ -10,7 +10,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { DueTimer } from '../../proto/runtime/due-timer.ts';
+import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { ApplyEffect, SendEffect } from './core/effects.ts';
 import type { Input, InputBody, VoterChange } from './core/inputs.ts';
@@ -65,7 +65,7 @@ export class Quorum {
   #read: Promise<LogIndex> | undefined;
   #isRunning = false;
   #isStopped = false;
-  readonly #timer: DueTimer;
+  readonly #timer: DeadlineTimer;
 
   constructor(options: QuorumOptions) {
     this.#options = options;
@@ -81,7 +81,7 @@ export class Quorum {
     });
     this.#machine = new StateMachineDriver(options.machine, options.snapshotEveryBytes);
     this.#room = new SnapshotRoom(options);
-    this.#timer = new DueTimer(clock, () => this.#wake());
+    this.#timer = new DeadlineTimer(clock, () => this.#wake());
   }
 
   /** Restores the state machine and begins to take part. */

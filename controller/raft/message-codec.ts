@@ -6,8 +6,8 @@ import {
   RaftMessage,
   type RaftSnapshotHead,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
+import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
-import { ownCopy } from '../../proto/model/own-copy.ts';
 import type { LogEntry } from './core/entry.ts';
 import type { AppendRequest, Envelope, MessageBody, SnapshotHead } from './core/messages.ts';
 import { nodeIdOf, voterId } from './core/voter.ts';
@@ -170,7 +170,7 @@ function appendFromWire(value: WireAppend, payload: Uint8Array): AppendRequest {
   const entries: LogEntry[] = value.entries.map((entry) => {
     refuseEndless(entry.term);
     index = logIndex(index + 1);
-    const data = ownCopy(payload.subarray(at, at + entry.dataBytes));
+    const data = copyUnpooled(payload.subarray(at, at + entry.dataBytes));
     at += entry.dataBytes;
     return { index, term: entry.term, body: bodyFromWire(entry, data) };
   });

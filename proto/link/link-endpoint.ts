@@ -25,8 +25,8 @@ import type {
   PeerIdentity,
 } from '../runtime/link.ts';
 import type { Logger } from '../runtime/logger.ts';
-import { afterTurn } from '../runtime/once-per-turn.ts';
 import type { Random } from '../runtime/random.ts';
+import { yieldToEventLoop } from '../runtime/time-slicing.ts';
 import { createDialPacing, type DialPacing } from './dial-pacing.ts';
 import { LinkLog } from './link-log.ts';
 import { LinkPresence } from './link-presence.ts';
@@ -110,7 +110,7 @@ class Endpoint implements LinkEndpoint {
     for (const session of [...this.#sessions]) session.fail('local', 'the endpoint was closed');
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     // Every stream has been told by then.
-    await afterTurn(this.#options.clock);
+    await yieldToEventLoop(this.#options.clock);
   }
 
   #openFailed(handlers: LinkStreamHandlers, reason: LinkCloseReason): LinkStream {

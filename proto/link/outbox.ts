@@ -9,7 +9,7 @@
  */
 import { limits } from '../model/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { oncePerTurn } from '../runtime/once-per-turn.ts';
+import { oncePerTick } from '../runtime/time-slicing.ts';
 import { type CreditGrant, encodeCredit } from './frame.ts';
 import type { LinkStreamEnd, OutgoingFrame } from './link-stream.ts';
 import type { Wire } from './wire.ts';
@@ -38,7 +38,7 @@ export class Outbox {
   constructor(clock: Clock, onOverflow: () => void) {
     this.#clock = clock;
     this.#onOverflow = onOverflow;
-    this.#schedule = oncePerTurn(clock, () => this.#flush());
+    this.#schedule = oncePerTick(clock, () => this.#flush());
   }
 
   /** When the machine was last given something: the peer hears of it like of a heartbeat. */

@@ -4,8 +4,8 @@
  */
 
 import { MetadataRecord } from '../generated/highwater/metadata/v1/records.ts';
+import { totalLength } from '../model/buffer-retention.ts';
 import { HighwaterError } from '../model/errors.ts';
-import { lengthOf } from '../model/length-of.ts';
 
 export type {
   MetadataRecord,
@@ -78,7 +78,7 @@ function readVarint(bytes: Uint8Array, from: number): { value: number; next: num
 
 function framed(parts: readonly Uint8Array[]): readonly Uint8Array[] {
   const prefix: number[] = [];
-  let rest = lengthOf(parts);
+  let rest = totalLength(parts);
   for (; rest > 127; rest >>>= 7) prefix.push((rest & 127) | 128);
   prefix.push(rest);
   return [Uint8Array.from(prefix), ...parts];

@@ -4,9 +4,9 @@ import type {
   ProducerIdsAllocated,
   RequestDone,
 } from '../generated/highwater/metadata/v1/records.ts';
+import { copyUnpooled } from '../model/buffer-retention.ts';
 import { isUuid, producerId } from '../model/ids.ts';
 import { limits } from '../model/limits.ts';
-import { ownCopy } from '../model/own-copy.ts';
 import type { ImageDraft } from './draft.ts';
 
 type ClusterBody = Extract<
@@ -70,7 +70,7 @@ function remembered(draft: ImageDraft, value: RequestDone): string | undefined {
   if (answer.length > limits.requestAnswerBytesMax) return `an answer of ${answer.length} bytes`;
   if (requests.byId.has(requestId)) return `request ${requestId} was done before`;
   const revision = value.revision === 0 ? draft.revision : value.revision;
-  let byId = requests.byId.set(requestId, { answer: ownCopy(answer), revision }, owner);
+  let byId = requests.byId.set(requestId, { answer: copyUnpooled(answer), revision }, owner);
   let order = requests.order.set(requests.next, requestId, owner);
   let { first } = requests;
   for (; order.size > limits.requestsRememberedMax; first++) {

@@ -1,19 +1,50 @@
 /**
- * Time. Only implementations touch `Date`, `performance` and timers; everything else takes a Clock,
- * so that a simulated cluster runs on virtual time.
+ * The source of time and timers. Only implementations of this port use `Date`, `performance` and
+ * `setTimeout`, so a simulated cluster can run on virtual time.
  */
 export interface Clock {
-  /** Monotonic milliseconds since an arbitrary origin. Never goes back; the base of all timeouts. */
+  /** Monotonic milliseconds since an arbitrary origin. All timeouts are based on this. */
   now(): number;
-  /** Wall-clock milliseconds since 1970. May jump: used for timestamps and retention only. */
+  /** Milliseconds since the Unix epoch. May jump, so use it only for timestamps and retention. */
   wall(): number;
-  /** Calls back once, not before `ms` have passed. A stalled process calls late, never twice. */
+  /** Calls `callback` once, after at least `ms`. It runs late if the process stalls. */
   after(ms: number, callback: () => void): Timer;
-  /** Calls back once this turn's work is done: the place to coalesce what one turn produced. */
+  /** Calls `callback` at the end of the current event-loop tick, like `setImmediate`. */
   soon(callback: () => void): void;
 }
 
 export interface Timer {
-  /** After it returns the callback will not be called. Harmless when it already was. */
+  /** Prevents the callback from running. Does nothing if it has already run. */
   cancel(): void;
+}
+
+/**
+ * A single timer for the earliest of many deadlines. Later deadlines are not remembered, so `onDue`
+ * must check what has expired and arm the timer again.
+ */
+export class DeadlineTimer {
+  readonly #clock: Clock;
+  readonly #onDue: () => void;
+  #armed: { readonly atMs: number; readonly timer: Timer } | undefined;
+
+  constructor(clock: Clock, onDue: () => void) {
+    this.#clock = clock;
+    this.#onDue = onDue;
+  }
+
+  /** Ensures that `onDue` is scheduled for `atMs` or earlier. */
+  arm(atMs: number): void {
+    if (this.#armed !== undefined && this.#armed.atMs <= atMs) return;
+    this.cancel();
+    const timer = this.#clock.after(Math.max(0, atMs - this.#clock.now()), () => {
+      this.#armed = undefined;
+      this.#onDue();
+    });
+    this.#armed = { atMs, timer };
+  }
+
+  cancel(): void {
+    this.#armed?.timer.cancel();
+    this.#armed = undefined;
+  }
 }

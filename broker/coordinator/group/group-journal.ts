@@ -5,10 +5,11 @@
  * Invariant: after a failure nothing more is appended or called back as committed; the shard is to be
  * read anew, since some of what failed may be in the log all the same.
  */
+
+import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import { asMaybeWritten, HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { ownCopy } from '../../../proto/model/own-copy.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { defaultLogLimits } from '../../storage/log-config.ts';
@@ -188,7 +189,7 @@ export class GroupJournal {
   #send(builder: BatchBuilder, dones: Committed[]): void {
     if (!this.#board(dones)) return;
     // The tail cache counts the batch, and not the room that the builder had left.
-    const batch = ownCopy(builder.seal());
+    const batch = copyUnpooled(builder.seal());
     this.#pendingBytes += batch.length;
     this.#log.append(batch, (failure) => {
       this.#pendingBytes -= batch.length;

@@ -8,7 +8,7 @@ import { nextBatch } from '../../../proto/records/batch-scan.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { afterTurn } from '../../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { endOffsetOf } from '../../replication/batch-ends.ts';
 import { isCoveredByLease } from '../../replication/core/lease-cover.ts';
 import { isBelowMinimum } from '../../replication/core/produce.ts';
@@ -100,7 +100,7 @@ export function replicaGroupLog(
         for (const buffer of buffers) readRecords(buffer, onRecord);
         at = endOffsetOf(buffers);
         // What a follower has in memory is there at once, and may take longer to read than the node's lease lasts.
-        if (at < end) await afterTurn(clock);
+        if (at < end) await yieldToEventLoop(clock);
       }
       if (!isLed()) throw new HighwaterError('NOT_COORDINATOR', 'the leadership ended meanwhile');
     },

@@ -4,7 +4,7 @@
  */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { afterTurn } from '../../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { Groups } from './core/group-state.ts';
 import { topicsIn } from './core/reconcile.ts';
 import type { GroupLog } from './group-log.ts';
@@ -30,7 +30,7 @@ export async function tryPatterns(
       if (member.subscription.pattern === '') continue;
       topicsOf(member);
       if (clock.now() - sinceMs < turnMs) continue;
-      await afterTurn(clock);
+      await yieldToEventLoop(clock);
       if (!log.isLed) return;
       sinceMs = clock.now();
     }

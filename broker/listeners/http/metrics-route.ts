@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { afterTurn } from '../../../proto/runtime/once-per-turn.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { MetricsRegistry } from '../../observability/metrics/registry.ts';
 import { end, type HttpServer } from './http-server.ts';
 import { httpStatusOf } from './http-status.ts';
@@ -36,7 +36,7 @@ export function serveMetrics(
 function sharedScrapes(registry: MetricsRegistry, clock: Clock): () => Promise<string> {
   let next: Promise<string> | undefined;
   return () => {
-    next ??= afterTurn(clock).then(() => {
+    next ??= yieldToEventLoop(clock).then(() => {
       next = undefined;
       return registry.text();
     });

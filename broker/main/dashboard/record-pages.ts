@@ -9,7 +9,7 @@ import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/consol
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { FewPerSource } from '../../../proto/runtime/few-per-source.ts';
+import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 
 export interface RecordsQuestion {
   readonly topic: string;
@@ -61,7 +61,7 @@ export type ReadRecords = (
  * share: a hundred at once would all be too late.
  */
 export function recordPages(clock: Clock): ReadRecords {
-  const pages = new FewPerSource<string>();
+  const pages = new FairQueue<string>();
   return async (client, question, left) => {
     const { topic, partition, replica } = question;
     const late = new AbortController();

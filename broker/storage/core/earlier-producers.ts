@@ -2,7 +2,7 @@
  * The producers of a log that have not written since they were packed. They are found in their bytes, and only
  * ever leave: by writing again, or by being forgotten.
  */
-import { memoryBeside, ownCopy } from '../../../proto/model/own-copy.ts';
+import { copyUnpooled, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
 import {
   entryAt,
   entryEnd,
@@ -33,7 +33,7 @@ export class EarlierProducers {
 
   constructor({ count, bytes }: PackedProducers) {
     // A few producers lie in Node's pool, and each of thousands of logs would keep a whole piece of it.
-    this.#bytes = memoryBeside([bytes]) > bytes.length ? ownCopy(bytes) : bytes;
+    this.#bytes = retainedOverhead([bytes]) > bytes.length ? copyUnpooled(bytes) : bytes;
     this.#count = count;
   }
 

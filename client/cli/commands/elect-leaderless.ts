@@ -5,7 +5,7 @@
  * unless each of its replicas has answered, or is on a node that the operator has given up by name.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { FewAtOnce } from '../../../proto/runtime/few-at-once.ts';
+import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
@@ -103,7 +103,7 @@ async function electIn(
       return attempt(state);
     }
   };
-  const few = new FewAtOnce(electionsAtOnce);
+  const few = new Semaphore(electionsAtOnce);
   const { partitions } = await admin.describeTopic(topic, { signal });
   const waiting = partitions.filter(({ leader }) => leader === undefined);
   const made = await Promise.all(waiting.map((state) => few.run(() => attempt(state))));

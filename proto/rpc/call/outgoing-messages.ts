@@ -8,8 +8,8 @@
  * the bound was passed; nothing is called back from within `send`.
  */
 
+import { totalLength } from '../../model/buffer-retention.ts';
 import { type ErrorOutcome, HighwaterError } from '../../model/errors.ts';
-import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
 import type { CallTransport } from './transport.ts';
@@ -144,7 +144,7 @@ export class OutgoingMessages {
 
 /** The length of an encoded message; throws if no server would take it. */
 export function measured(parts: RpcBytes, outcome: ErrorOutcome = 'not-written'): number {
-  const bytes = lengthOf(parts);
+  const bytes = totalLength(parts);
   if (bytes > limits.rpcMessageBytesMax) {
     throw new HighwaterError('MESSAGE_TOO_LARGE', `a message of ${bytes} bytes was not sent`, {
       facts: { bytes, bytesMax: limits.rpcMessageBytesMax },

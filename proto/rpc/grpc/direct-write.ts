@@ -6,7 +6,7 @@
  * that everything but the bytes of messages stays with the library. Where the library does not let us
  * have the stream, messages go through it.
  */
-import { lengthOf } from '../../model/length-of.ts';
+import { totalLength } from '../../model/buffer-retention.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
 
 /** What is used of an HTTP/2 stream to write to it. */
@@ -92,6 +92,6 @@ function piecesOf(batch: readonly RpcBytes[]): Uint8Array[] {
 
 function frameHeaderOf(parts: RpcBytes): Buffer {
   const header = Buffer.alloc(frameHeaderBytes);
-  header.writeUInt32BE(lengthOf(parts), 1);
+  header.writeUInt32BE(totalLength(parts), 1);
   return header;
 }

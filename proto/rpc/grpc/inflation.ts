@@ -5,7 +5,7 @@
 import { promisify } from 'node:util';
 import { gunzip, inflate } from 'node:zlib';
 import { HighwaterError } from '../../model/errors.ts';
-import { FewAtOnce } from '../../runtime/few-at-once.ts';
+import { Semaphore } from '../../runtime/concurrency.ts';
 
 /** Rejects with the error that ends the call. */
 export type Inflate = (
@@ -28,7 +28,7 @@ const unsure = { outcome: 'maybe-written' } as const;
 
 /** Of one server. */
 export class Inflation {
-  readonly #turns = new FewAtOnce(atOnce);
+  readonly #turns = new Semaphore(atOnce);
 
   /** Takes the encoding out of the headers of a call, so that the library leaves its messages as they come. */
   takeOver(headers: Record<string, unknown>): Inflate | undefined {

@@ -16,8 +16,8 @@
  * library at hand calls it so is found out once, by `rope-support.ts`.
  */
 
+import { totalLength } from '../../model/buffer-retention.ts';
 import { invariant } from '../../model/invariant.ts';
-import { lengthOf } from '../../model/length-of.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
 
 const headerBytes = 5;
@@ -32,7 +32,7 @@ export class Rope {
   constructor(batch: readonly RpcBytes[]) {
     this.#batch = batch;
     let bytes = (batch.length - 1) * headerBytes;
-    for (const parts of batch) bytes += lengthOf(parts);
+    for (const parts of batch) bytes += totalLength(parts);
     this.length = bytes;
     this.byteLength = bytes;
   }
@@ -46,7 +46,7 @@ export class Rope {
     let position = 0;
     for (const parts of this.#batch) {
       frame[position] = 0;
-      frame.writeUInt32BE(lengthOf(parts), position + 1);
+      frame.writeUInt32BE(totalLength(parts), position + 1);
       position += headerBytes;
       for (const part of parts) {
         frame.set(part, position);

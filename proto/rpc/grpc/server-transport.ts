@@ -3,8 +3,8 @@
  * back-pressure is exact.
  */
 import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
+import { totalLength } from '../../model/buffer-retention.ts';
 import { HighwaterError } from '../../model/errors.ts';
-import { lengthOf } from '../../model/length-of.ts';
 import { limits } from '../../model/limits.ts';
 import { subjectOf } from '../../runtime/node/tls-rules.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
@@ -124,7 +124,7 @@ export class GrpcServerTransport implements ServerTransport {
 
   write(batch: readonly RpcBytes[], done: () => void): void {
     if (!this.#isClosed && !this.#isStream && this.#options.http2Stream !== undefined)
-      this.#answer.hold(batch.reduce((sum, parts) => sum + lengthOf(parts), 0));
+      this.#answer.hold(batch.reduce((sum, parts) => sum + totalLength(parts), 0));
     // Also where that was too much, and this call is the one that is cut.
     if (this.#isClosed) return;
     if (this.#direct === undefined) {

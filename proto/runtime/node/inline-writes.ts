@@ -9,7 +9,7 @@
  * Invariant: of the time in which a disk is slow the loop loses about one part in `restFactor`, however long
  * a single write takes. Flushes are never made here (rule B5.9).
  */
-import { lengthOf } from '../../model/length-of.ts';
+import { totalLength } from '../../model/buffer-retention.ts';
 import type { Clock } from '../clock.ts';
 
 /** A file is one of many if so many writes were made since its last one. */
@@ -42,7 +42,7 @@ export class InlineWrites {
   /** `since`: how many writes ago that file had its last one. */
   allows(buffers: readonly Uint8Array[], since: number): boolean {
     if (since <= crowd || this.#clock.now() < this.#restsUntilMs) return false;
-    return lengthOf(buffers) <= this.#bytesMax;
+    return totalLength(buffers) <= this.#bytesMax;
   }
 
   /** Makes a write that was allowed. One that fails may have taken long too. */

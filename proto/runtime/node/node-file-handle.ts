@@ -1,6 +1,6 @@
 /** An open file of the real machine: as a rule one promise per operation, and one call to the thread pool. */
 import * as fs from 'node:fs';
-import type { FewAtOnce } from '../few-at-once.ts';
+import type { Semaphore } from '../concurrency.ts';
 import { type FileHandle, FileSystemError } from '../file-system.ts';
 import { gather } from './gather.ts';
 import type { InlineWrites } from './inline-writes.ts';
@@ -11,12 +11,12 @@ export class NodeFileHandle implements FileHandle {
   /** Undefined once closed: the number may be another file's by then. */
   #descriptor: number | undefined;
   readonly #path: string;
-  readonly #gate: FewAtOnce;
+  readonly #gate: Semaphore;
   readonly #inline: InlineWrites;
   /** The number of its last write among those to all files that could have been made at once. */
   #lastWrite: number | undefined;
 
-  constructor(descriptor: number, path: string, gate: FewAtOnce, inline: InlineWrites) {
+  constructor(descriptor: number, path: string, gate: Semaphore, inline: InlineWrites) {
     this.#descriptor = descriptor;
     this.#path = path;
     this.#gate = gate;

@@ -6,7 +6,7 @@ import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { FewAtOnce } from '../few-at-once.ts';
+import { Semaphore } from '../concurrency.ts';
 import {
   type DirectoryLock,
   type FileHandle,
@@ -42,15 +42,15 @@ const threadPoolSizeDefault = 4;
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
   const { threadPoolSize = threadPoolSizeDefault, inlineBytesMax = 0 } = options;
-  const gate = new FewAtOnce(Math.max(1, Math.floor(threadPoolSize / 2)));
+  const gate = new Semaphore(Math.max(1, Math.floor(threadPoolSize / 2)));
   return new NodeFileSystem(gate, new InlineWrites(nodeClock, inlineBytesMax));
 }
 
 class NodeFileSystem implements FileSystem {
-  readonly #gate: FewAtOnce;
+  readonly #gate: Semaphore;
   readonly #inline: InlineWrites;
 
-  constructor(gate: FewAtOnce, inline: InlineWrites) {
+  constructor(gate: Semaphore, inline: InlineWrites) {
     this.#gate = gate;
     this.#inline = inline;
   }

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { memoryOf } from '../../../proto/model/own-copy.ts';
 import { dialledLeader } from './dialled-leader.ts';
 
 it('a link that stands still does not keep the message of each small batch, and is fed once it goes on', async () => {
@@ -10,7 +10,7 @@ it('a link that stands still does not keep the message of each small batch, and 
   await world.settle();
   const { payloads, goOn } = stall();
   for (let at = 0; at < 100; at++) await produce(1, 1_000, 500_000);
-  expect(memoryOf(payloads())).toBeLessThan(2 * limits.linkStreamCreditBytes);
+  expect(retainedBytes(payloads())).toBeLessThan(2 * limits.linkStreamCreditBytes);
 
   goOn();
   await world.settle();

@@ -1,7 +1,7 @@
 /** Many logs that are busy at once share the journal and one bound of memory: none is forgotten. */
 import { describe, expect, test } from 'vitest';
+import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { memoryOf } from '../../../proto/model/own-copy.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';
@@ -90,7 +90,7 @@ describe('many busy logs', () => {
     }
     const all = { from: offset(0), upTo: offset(sent.length), maxBytes: 1e6 };
     const reads = await Promise.all(logs.map((log) => Promise.resolve(log.read(all))));
-    expect(memoryOf(reads.flatMap(({ buffers }) => buffers))).toBeLessThan(unstoredBytesMax);
+    expect(retainedBytes(reads.flatMap(({ buffers }) => buffers))).toBeLessThan(unstoredBytesMax);
     expect(reads.map(({ buffers }) => buffers)).toEqual(logs.map(() => sent));
     await world.stop();
     await world.start();

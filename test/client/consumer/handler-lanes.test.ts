@@ -6,8 +6,8 @@ import type { Delivery } from '../../../client/consumer/record-source.ts';
 import { keepTogether } from '../../../client/consumer/waiting-record.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { Turns } from '../../../client/reader/turns.ts';
+import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { memoryOf } from '../../../proto/model/own-copy.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { orders } from '../support/orders-topic.ts';
 
@@ -192,7 +192,7 @@ it('a few records in front of each lane do not keep a message each', async () =>
   const fields = all.map(({ item }) => [item.key, item.value]);
   expect(fields).toEqual(all.map((_, at) => [keys[at % 8], Buffer.of(at, at)]));
   const values = all.slice(8).flatMap(({ item }) => item.value ?? []);
-  expect(memoryOf(values)).toBeLessThan(2e6);
+  expect(retainedBytes(values)).toBeLessThan(2e6);
 });
 
 it('what waits of a paused partition makes room for others, and is handled in order once it goes on', async () => {

@@ -1,6 +1,6 @@
 /** Many members of a large group come or go at once. */
 import { expect, it } from 'vitest';
-import { lengthOf } from '../../../../proto/model/length-of.ts';
+import { totalLength } from '../../../../proto/model/buffer-retention.ts';
 import { imageWithTopics, joining } from './group-builders.ts';
 import { Line, world } from './shard-world.ts';
 
@@ -30,10 +30,10 @@ async function targets({ time, log, shard }: World): Promise<number[] | undefine
 it('members that come together share one spread of the partitions, and so do those that go', async () => {
   const made = await crowded();
   expect(await targets(made)).toEqual(names.map(() => 400));
-  expect(lengthOf(made.log.batches.splice(0))).toBeLessThan(3 * groupBytes);
+  expect(totalLength(made.log.batches.splice(0))).toBeLessThan(3 * groupBytes);
   for (const name of names.slice(2)) made.shard.leave('g', name);
   expect(await targets(made)).toEqual([1_600, 1_600]);
-  expect(lengthOf(made.log.batches)).toBeLessThan(3 * groupBytes);
+  expect(totalLength(made.log.batches)).toBeLessThan(3 * groupBytes);
 });
 
 it('the next coordinator makes up for a spread that was put off, and gives away nothing that is held', async () => {

@@ -4,11 +4,10 @@ import { expect, it } from 'vitest';
 import { replicaGroupLog } from '../../../../broker/coordinator/group/group-log.ts';
 import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
+import { retainedBytes, totalLength } from '../../../../proto/model/buffer-retention.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { lengthOf } from '../../../../proto/model/length-of.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { memoryOf } from '../../../../proto/model/own-copy.ts';
 import { metadata } from '../../replication/core/builders.ts';
 import { loneReplica } from '../../replication/lone-replica.ts';
 import { scriptedLeader } from '../../replication/scripted-leader.ts';
@@ -139,7 +138,7 @@ it('commits at the tail of the log keep little more memory than their bytes', as
   for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitOf('', 0, at)));
   const batches = await driver.log.read(offset(0), { bytesMax: 1e6, below: driver.log.endOffset });
   expect(batches).toHaveLength(20);
-  expect(memoryOf(batches)).toBeLessThanOrEqual(2 * lengthOf(batches));
+  expect(retainedBytes(batches)).toBeLessThanOrEqual(2 * totalLength(batches));
 });
 
 it('a long log that is in memory is read over several turns: the node has a lease to keep', async () => {
