@@ -15,8 +15,8 @@ import type {
   RegisterBrokerRequest,
 } from '../proto/generated/highwater/peer/v1/control.ts';
 import {
-  answerControl,
   type ControlMethod,
+  controlHandler,
   controlMethods,
 } from '../proto/link/control-methods.ts';
 import type { LinkService } from '../proto/link/requests.ts';
@@ -69,16 +69,16 @@ export function controlService(options: ControlServiceOptions): LinkService {
       answerOwn(controlMethods.heartbeat, (request) => heartbeat(options, request)),
       answerOwn(controlMethods.alterPartitions, (request) => alter(options, request)),
       answerOwn(controlMethods.promiseAnswers, (request) => promises(options, request)),
-      answerControl(controlMethods.meet, () => Promise.resolve(options.identity)),
+      controlHandler(controlMethods.meet, () => Promise.resolve(options.identity)),
       answerOwn(controlMethods.allocateProducerIds, (request) => allocate(options, request)),
-      answerControl(controlMethods.readEvents, (request, { deadlineMs }) =>
+      controlHandler(controlMethods.readEvents, (request, { deadlineMs }) =>
         events(options, request, (count) => turns.take(count, deadlineMs)),
       ),
-      answerControl(controlMethods.readCommitted, () => readCommitted(options)),
-      answerControl(controlMethods.readCallers, () =>
+      controlHandler(controlMethods.readCommitted, () => readCommitted(options)),
+      controlHandler(controlMethods.readCallers, () =>
         Promise.resolve({ nodeIds: options.callers.nodeIds }),
       ),
-      answerControl(controlMethods.forward, (request) =>
+      controlHandler(controlMethods.forward, (request) =>
         forward(options, unapplied, held, request),
       ),
     ]),
@@ -90,7 +90,7 @@ function answerOwn<Request extends { readonly nodeId: NodeId }, Response>(
   method: ControlMethod<Request, Response>,
   answer: (request: Request) => Promise<Response>,
 ) {
-  return answerControl(method, (request, { peer }) => {
+  return controlHandler(method, (request, { peer }) => {
     if (request.nodeId === peer.nodeId) return answer(request);
     const text = `node ${peer.nodeId} speaks for broker ${request.nodeId}; expected its own id`;
     throw new HighwaterError('INVALID_REQUEST', text);

@@ -76,7 +76,7 @@ export class ControllerLinks {
         new HighwaterError('CONTROLLER_NOT_AVAILABLE', `controller ${at} cannot be reached now`),
       );
     }
-    if (forClients.has(method) && requests.unansweredCount >= forClientsMax) {
+    if (forClients.has(method) && requests.inFlightCount >= forClientsMax) {
       const text = `${forClientsMax} calls wait for controller ${at}`;
       return Promise.reject(new HighwaterError('OVERLOADED', text));
     }

@@ -1,7 +1,12 @@
 /** `highwater demo`: lessons in replication, played by real processes, each with a verdict. */
 import { closeSync, openSync, writeFileSync } from 'node:fs';
+import {
+  type Command,
+  type CommandContext,
+  exitCodes,
+  UsageError,
+} from '../../client/cli/command.ts';
 import { toJson } from '../../client/cli/output.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
 import type { LazyLesson } from './lesson.ts';
 import { lessons } from './lesson-table.ts';
 import { type LessonOutcome, playLesson } from './play-lesson.ts';
@@ -10,12 +15,16 @@ import { lookOf } from './story.ts';
 
 const all = 'all';
 
-export const demoVerb: Verb = {
+export const demoVerb: Command = {
   positionals: ['[lesson]'],
   options: [
-    { name: 'record', value: 'FILE', meaning: 'Write an HTML report with plots and the timeline.' },
-    { name: 'times', value: 'COUNT', meaning: 'Play so many times, and count.', default: '1' },
-    { name: 'stay', meaning: 'Keep the cluster after the verdict until Ctrl-C.' },
+    {
+      name: 'record',
+      value: 'FILE',
+      description: 'Write an HTML report with plots and the timeline.',
+    },
+    { name: 'times', value: 'COUNT', description: 'Play so many times, and count.', default: '1' },
+    { name: 'stay', description: 'Keep the cluster after the verdict until Ctrl-C.' },
   ],
   examples: [
     'highwater demo',
@@ -35,18 +44,18 @@ export const demoVerb: Verb = {
   },
 };
 
-function list({ output }: VerbInput): number {
+function list({ output }: CommandContext): number {
   output.rows(
     ['lesson', 'claim'],
     lessons.map(({ name, summary }) => ({ lesson: name, claim: summary })),
   );
-  output.say('');
-  output.say('highwater demo <lesson> plays one, highwater demo all plays them all.');
-  return exitCodes.done;
+  output.print('');
+  output.print('highwater demo <lesson> plays one, highwater demo all plays them all.');
+  return exitCodes.ok;
 }
 
 async function playAll(
-  input: VerbInput,
+  input: CommandContext,
   chosen: readonly LazyLesson[],
   times: number,
 ): Promise<number> {
@@ -69,13 +78,13 @@ async function playAll(
   }
   if (!isOne) summary(input, tally, times);
   const isGood = [...tally.values()].every(({ held }) => held === times);
-  return isGood ? exitCodes.done : exitCodes.notAsClaimed;
+  return isGood ? exitCodes.ok : exitCodes.checkFailed;
 }
 
-async function playOne(input: VerbInput, lazy: LazyLesson): Promise<LessonOutcome> {
+async function playOne(input: CommandContext, lazy: LazyLesson): Promise<LessonOutcome> {
   const { output, environment, signal } = input;
   const outcome = await playLesson(lazy, {
-    say: (line) => output.say(line),
+    say: (line) => output.print(line),
     look: lookOf(output, environment),
     environment,
     signal,
@@ -83,7 +92,7 @@ async function playOne(input: VerbInput, lazy: LazyLesson): Promise<LessonOutcom
       const record = input.option('record');
       if (record !== undefined) {
         writeFileSync(record, reportPage(told));
-        output.say(`The report: ${record}`);
+        output.print(`The report: ${record}`);
       }
       if (input.has('stay')) await lingering(input);
     },
@@ -95,20 +104,20 @@ async function playOne(input: VerbInput, lazy: LazyLesson): Promise<LessonOutcom
   return outcome;
 }
 
-async function lingering({ output, signal }: VerbInput): Promise<void> {
-  output.say('');
-  output.say('The cluster goes on. Ctrl-C stops it.');
+async function lingering({ output, signal }: CommandContext): Promise<void> {
+  output.print('');
+  output.print('The cluster goes on. Ctrl-C stops it.');
   if (!signal.aborted)
     await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
 }
 
 function summary(
-  { output }: VerbInput,
+  { output }: CommandContext,
   tally: ReadonlyMap<string, { readonly held: number; readonly slowestMs: number }>,
   times: number,
 ): void {
   if (output.isJson) return;
-  output.say('');
+  output.print('');
   output.rows(
     ['lesson', 'held', 'slowest'],
     [...tally].map(([lesson, { held, slowestMs }]) => ({
@@ -119,7 +128,7 @@ function summary(
   );
 }
 
-function timesOf(input: VerbInput): number {
+function timesOf(input: CommandContext): number {
   const text = input.option('times') ?? '1';
   if (!/^[1-9]\d{0,3}$/.test(text)) throw new UsageError(`--times ${text}: expected 1 to 9999`);
   return Number(text);

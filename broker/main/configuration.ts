@@ -3,7 +3,7 @@
  * flags. All of them are read by the same rows, and whatever is unknown or impossible stops the start.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { UsageError, type VerbInput } from '../../client/cli/verb.ts';
+import { type CommandContext, UsageError } from '../../client/cli/command.ts';
 import { isEveryAddress } from '../../proto/model/host-port.ts';
 import {
   type NodeSettings,
@@ -31,7 +31,7 @@ const serviceVariable =
   /_SERVICE_(HOST|PORT(_\w+)?)=|_PORT_\d+_[A-Z]+_(PROTO|PORT|ADDR)=|_PORT(_\d+_[A-Z]+)?=[a-z]+:\/\//;
 
 /** Reads all sources or throws a UsageError that lists everything wrong at once. */
-export function readConfiguration(input: VerbInput): NodeSettings {
+export function readConfiguration(input: CommandContext): NodeSettings {
   const given = new Map<string, string>();
   const file = input.option('config') ?? input.environment['HIGHWATER_CONFIG'];
   if (file !== undefined) overlay(given, fromFile(file));
@@ -85,7 +85,7 @@ function scalarText(path: string, name: string, value: unknown): string {
   throw new UsageError(`setting ${name} in ${path}: expected a text, a number or a boolean`);
 }
 
-function fromEnvironment(environment: VerbInput['environment']): ReadonlyMap<string, string> {
+function fromEnvironment(environment: CommandContext['environment']): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   for (const [key, value] of Object.entries(environment)) {
     if (value === undefined || !key.startsWith(prefix) || foreign.has(key)) continue;

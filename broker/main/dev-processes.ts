@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path';
-import { PeerNetwork } from '../../proto/link/node/peer-network.ts';
+import { FaultProxy } from '../../proto/link/node/fault-proxy.ts';
 import { hostAndPort } from './addresses.ts';
 import { type DevLayout, type DevNode, devSettings } from './dev-layout.ts';
 import { ProcessNode } from './fleet/process-node.ts';
@@ -12,7 +12,7 @@ import { ProcessNode } from './fleet/process-node.ts';
 export interface DevProcesses {
   readonly nodes: readonly ProcessNode[];
   /** Absent where the nodes reach each other directly. */
-  readonly network: PeerNetwork | undefined;
+  readonly network: FaultProxy | undefined;
   /** In order; a node that does not end in time is killed. */
   stop(): Promise<void>;
 }
@@ -21,10 +21,14 @@ const endMsMax = 20_000;
 
 /** Starts every node; each writes its log beside its data. */
 export async function startProcesses(layout: DevLayout, directory: string): Promise<DevProcesses> {
-  const network = layout.hasProxies ? new PeerNetwork() : undefined;
+  const network = layout.hasProxies ? new FaultProxy() : undefined;
   try {
     for (const node of layout.nodes)
-      await network?.front(node.id, hostAndPort(node.peerFound).port, hostAndPort(node.peer).port);
+      await network?.proxyPeers(
+        node.id,
+        hostAndPort(node.peerFound).port,
+        hostAndPort(node.peer).port,
+      );
   } catch (caught) {
     await network?.close();
     throw caught;
@@ -44,7 +48,7 @@ function createNode(layout: DevLayout, node: DevNode, directory: string): Proces
 
 async function stopAll(
   nodes: readonly ProcessNode[],
-  network: PeerNetwork | undefined,
+  network: FaultProxy | undefined,
 ): Promise<void> {
   network?.heal();
   // One that is paused takes no other signal.

@@ -1,7 +1,12 @@
 /** `highwater dev`: a whole cluster on this machine with its dashboard, ready to be tried. */
 import { join, resolve } from 'node:path';
+import {
+  type Command,
+  type CommandContext,
+  exitCodes,
+  UsageError,
+} from '../../client/cli/command.ts';
 import type { Output } from '../../client/cli/output.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from './cluster.ts';
@@ -14,15 +19,19 @@ import { ProcessControl } from './front/process-control.ts';
 
 const readyMsMax = 60_000;
 
-export const devVerb: Verb = {
+export const devVerb: Command = {
   isService: true,
   options: [
-    { name: 'nodes', value: 'COUNT', meaning: 'How many nodes (default 3, or what --data holds).' },
-    { name: 'processes', meaning: 'One process for each node instead of all in one.' },
+    {
+      name: 'nodes',
+      value: 'COUNT',
+      description: 'How many nodes (default 3, or what --data holds).',
+    },
+    { name: 'processes', description: 'One process for each node instead of all in one.' },
     {
       name: 'data',
       value: 'DIR',
-      meaning:
+      description:
         'Keep data here (default: ./data with --processes, else a temporary directory that goes with the cluster).',
     },
   ],
@@ -30,10 +39,10 @@ export const devVerb: Verb = {
   run: (input) => (input.has('processes') ? runProcesses(input) : runInProcess(input)),
 };
 
-async function runInProcess(input: VerbInput): Promise<number> {
+async function runInProcess(input: CommandContext): Promise<number> {
   const began = performance.now();
   await using cluster = await startInProcess(input);
-  if (cluster === undefined) return exitCodes.done;
+  if (cluster === undefined) return exitCodes.ok;
   const front = await startFront(new InProcessControl(cluster), cluster.frontPort).catch(
     (caught: unknown) => {
       const data = input.option('data');
@@ -50,11 +59,11 @@ async function runInProcess(input: VerbInput): Promise<number> {
   await aborted(input.signal);
   tellStopping(input.output);
   await front.close();
-  return exitCodes.done;
+  return exitCodes.ok;
 }
 
 /** Undefined if it was stopped before it was ready. */
-async function startInProcess(input: VerbInput): Promise<Cluster | undefined> {
+async function startInProcess(input: CommandContext): Promise<Cluster | undefined> {
   const count = nodeCount(input);
   const data = input.option('data');
   const options = {
@@ -77,7 +86,7 @@ async function startInProcess(input: VerbInput): Promise<Cluster | undefined> {
   }
 }
 
-async function runProcesses(input: VerbInput): Promise<number> {
+async function runProcesses(input: CommandContext): Promise<number> {
   const directory = resolve(input.option('data') ?? './data');
   const count = nodeCount(input);
   const layout = await devLayout(directory, { count, port: usualPort, hasProxies: true });
@@ -102,7 +111,7 @@ async function runProcesses(input: VerbInput): Promise<number> {
 }
 
 async function serveProcesses(
-  { output, signal }: VerbInput,
+  { output, signal }: CommandContext,
   layout: DevLayout,
   { nodes, network }: DevProcesses,
 ): Promise<number> {
@@ -122,7 +131,7 @@ async function serveProcesses(
   await aborted(signal);
   tellStopping(output);
   await front.close();
-  return exitCodes.done;
+  return exitCodes.ok;
 }
 
 /** It was stopped before it was ready, or a node could not start: what it said last is why. */
@@ -130,7 +139,7 @@ function tellFailure(
   output: Output,
   why: { readonly node: ProcessNode; readonly code: number | null } | 'late' | undefined,
 ): number {
-  if (why === undefined) return exitCodes.done;
+  if (why === undefined) return exitCodes.ok;
   if (why === 'late') output.note('the nodes are not ready after a minute; their logs say why');
   else {
     const { node, code } = why;
@@ -173,22 +182,22 @@ function tell(output: Output, { dashboard, brokers, ms }: Running): void {
   const [first = ''] = brokers;
   // The usual port is what the commands try by themselves.
   const at = first === `127.0.0.1:${usualPort}` ? '' : ` --brokers ${first}`;
-  output.say(`Dashboard  ${dashboard}`);
-  output.say(`Brokers    ${brokers.join(' ')}`);
-  output.say(
+  output.print(`Dashboard  ${dashboard}`);
+  output.print(`Brokers    ${brokers.join(' ')}`);
+  output.print(
     `           ${brokers.length === 1 ? 'one node is' : `${brokers.length} nodes are`} ready after ${(ms / 1000).toFixed(1)} s`,
   );
-  output.say('');
-  output.say('Try, in another terminal:');
-  output.say(`  npx highwater topic create orders --partitions 3${at}`);
-  output.say(`  seq 1 1000 | npx highwater produce orders${at}`);
-  output.say(`  npx highwater consume orders --from earliest${at}`);
-  output.say('');
-  output.say('Then kill a node with its button in the dashboard. Ctrl-C stops everything.');
+  output.print('');
+  output.print('Try, in another terminal:');
+  output.print(`  npx highwater topic create orders --partitions 3${at}`);
+  output.print(`  seq 1 1000 | npx highwater produce orders${at}`);
+  output.print(`  npx highwater consume orders --from earliest${at}`);
+  output.print('');
+  output.print('Then kill a node with its button in the dashboard. Ctrl-C stops everything.');
   if (output.isJson) output.value({ dashboard, brokers });
 }
 
-function nodeCount(input: VerbInput): number | undefined {
+function nodeCount(input: CommandContext): number | undefined {
   const text = input.option('nodes');
   if (text === undefined) return undefined;
   if (!/^[1-9]$/.test(text)) throw new UsageError(`--nodes ${text}: expected 1 to 9`);

@@ -8,7 +8,7 @@
  * proposer keeps its proposal, so a crash anywhere ends in the same cluster.
  */
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { answerControl, callControl, controlMethods } from '../../proto/link/control-methods.ts';
+import { callControl, controlHandler, controlMethods } from '../../proto/link/control-methods.ts';
 import { acceptRequests, type LinkRequests, openRequests } from '../../proto/link/requests.ts';
 import { defaultLinkTimings } from '../../proto/link/timings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -48,8 +48,8 @@ export async function joinOrForm(options: FormationOptions): Promise<void> {
     'control',
     () => ({
       calls: new Map([
-        answerControl(controlMethods.meet, (request) => meeting.answer(request)),
-        answerControl(controlMethods.register, refuseBroker),
+        controlHandler(controlMethods.meet, (request) => meeting.answer(request)),
+        controlHandler(controlMethods.register, refuseBroker),
       ]),
     }),
     { clock, logger },

@@ -1,6 +1,11 @@
 /** `highwater log dump` and `highwater log verify`: the files of a stopped node, read and checked. */
 import { resolve } from 'node:path';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
+import {
+  type Command,
+  type CommandContext,
+  exitCodes,
+  UsageError,
+} from '../../client/cli/command.ts';
 import { dataFile } from '../../proto/runtime/node/lmdb-environment.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
@@ -18,11 +23,11 @@ import { type LogKey, logName, parseLogName } from '../storage/log-key.ts';
 const dataOption = {
   name: 'data',
   value: 'DIR',
-  meaning: 'Data directory of a stopped node.',
+  description: 'Data directory of a stopped node.',
   default: './data',
 };
 
-export const logVerifyVerb: Verb = {
+export const logVerifyVerb: Command = {
   positionals: ['[log...]'],
   options: [dataOption],
   examples: [
@@ -45,14 +50,14 @@ export const logVerifyVerb: Verb = {
         );
       input.output.value({ logs, batches, bytes, torn, faults: faults.length });
       if (signal.aborted) return exitCodes.interrupted;
-      return faults.length === 0 ? exitCodes.done : exitCodes.notAsClaimed;
+      return faults.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
     }),
 };
 
 /** Between two lines of progress. */
 const progressMs = 1_000;
 
-function tellProgress({ output }: VerbInput): (sofar: VerifyReport) => void {
+function tellProgress({ output }: CommandContext): (sofar: VerifyReport) => void {
   let toldMs = performance.now();
   return ({ logs, batches, bytes, faults }) => {
     const nowMs = performance.now();
@@ -65,13 +70,13 @@ function tellProgress({ output }: VerbInput): (sofar: VerifyReport) => void {
   };
 }
 
-export const logDumpVerb: Verb = {
+export const logDumpVerb: Command = {
   positionals: ['[log]'],
   options: [
     dataOption,
-    { name: 'records', meaning: 'Print records instead of batches.' },
-    { name: 'from', value: 'OFFSET', meaning: 'First offset.', default: '0' },
-    { name: 'to', value: 'OFFSET', meaning: 'Offset to stop before (default: the end).' },
+    { name: 'records', description: 'Print records instead of batches.' },
+    { name: 'from', value: 'OFFSET', description: 'First offset.', default: '0' },
+    { name: 'to', value: 'OFFSET', description: 'Offset to stop before (default: the end).' },
   ],
   examples: [
     'highwater log dump --data ./data/node-1',
@@ -86,7 +91,7 @@ export const logDumpVerb: Verb = {
           ['log'],
           keys.map((key) => ({ log: logName(key) })),
         );
-        return exitCodes.done;
+        return exitCodes.ok;
       }
       const to = input.option('to');
       const request = {
@@ -98,17 +103,17 @@ export const logDumpVerb: Verb = {
       };
       if (request.from > request.to)
         throw new UsageError(`--from ${request.from} is behind --to ${request.to}`);
-      let code: number = exitCodes.done;
+      let code: number = exitCodes.ok;
       await dumpLog(directory, request, (line) => {
         input.signal.throwIfAborted();
-        if ('bad' in line) code = exitCodes.notAsClaimed;
+        if ('bad' in line) code = exitCodes.checkFailed;
         // What a record lacks is left out: any word for it could be its value.
         const fields = Object.entries(line).flatMap(([key, value]) =>
           value === null ? [] : [[key, value] as const],
         );
         if (input.output.isJson) input.output.value(Object.fromEntries(fields));
         else
-          input.output.say(
+          input.output.print(
             fields.map(([key, value]) => `${key}=${printable(String(value))}`).join(' '),
           );
       });
@@ -125,7 +130,7 @@ function printable(text: string): string {
 }
 
 function open(
-  input: VerbInput,
+  input: CommandContext,
   work: (directory: StoppedDirectory) => Promise<number>,
 ): Promise<number> {
   const fs = nodeFileSystem({});

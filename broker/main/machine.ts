@@ -128,7 +128,7 @@ export function createNodeMachine(
       logger: node,
       clock,
       isSharedWithClients: isSharedWithClients(settings),
-      bounds: shares.link,
+      connectionLimits: shares.link,
     }),
     createRpcServer: (isReady, identify) =>
       createServer(tls, { logger: node, clock, isReady, identify, bounds: shares.rpc }),

@@ -210,7 +210,7 @@ class NodeStart {
     this.#endpoint = createLinkEndpoint({
       ...this.#machine,
       identity: { ...ids, ...featureLevels },
-      named: parseQuorum(this.#text('quorum')),
+      configuredPeers: parseQuorum(this.#text('quorum')),
       timings: { hangUpMs: this.#number('session-ms') },
     });
     return this.#endpoint;

@@ -1,6 +1,11 @@
 /** `highwater cluster recover`: goes on with one surviving controller after a majority was lost. */
 import { resolve } from 'node:path';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
+import {
+  type Command,
+  type CommandContext,
+  exitCodes,
+  UsageError,
+} from '../../client/cli/command.ts';
 import { goOnAlone, type Survey, surveyController } from '../../controller/lost-quorum.ts';
 import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../controller/raft/store-load.ts';
@@ -15,15 +20,20 @@ import { logTables } from '../storage/log-store.ts';
 import { hostAndPort } from './addresses.ts';
 import { hasVotes, votesLost } from './formation-file.ts';
 
-export const clusterRecoverVerb: Verb = {
+export const clusterRecoverVerb: Command = {
   options: [
-    { name: 'data', value: 'DIR', meaning: 'Data directory of the survivor.', default: './data' },
+    {
+      name: 'data',
+      value: 'DIR',
+      description: 'Data directory of the survivor.',
+      default: './data',
+    },
     {
       name: 'address',
       value: 'HOST:PORT',
-      meaning: 'Where it listens for its peers, if that is not where it did.',
+      description: 'Where it listens for its peers, if that is not where it did.',
     },
-    { name: 'accept-loss', meaning: 'Do it; without this only what may be lost is printed.' },
+    { name: 'accept-loss', description: 'Do it; without this only what may be lost is printed.' },
   ],
   examples: [
     'highwater cluster recover --data ./data/node-1',
@@ -35,19 +45,23 @@ export const clusterRecoverVerb: Verb = {
       tell(input, survey, identity);
       const self = survivor(survey, identity, input.option('address'));
       if (!input.has('accept-loss')) {
-        input.output.say('\nNothing was changed. To go on in spite of it: --accept-loss');
-        return exitCodes.done;
+        input.output.print('\nNothing was changed. To go on in spite of it: --accept-loss');
+        return exitCodes.ok;
       }
       await goOnAlone(store, self);
-      input.output.say(
+      input.output.print(
         `\nNode ${identity.nodeId} is the only voter from here on. Start it, empty the directories of all other\n` +
           'controllers before they are started, and add them with: highwater cluster voters add',
       );
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-function tell({ output }: VerbInput, survey: Survey, { nodeId, clusterId }: DirectoryIdentity) {
+function tell(
+  { output }: CommandContext,
+  survey: Survey,
+  { nodeId, clusterId }: DirectoryIdentity,
+) {
   const { term, lastTerm, lastIndex, damagedFrom, voters, image } = survey;
   output.value({
     cluster: clusterId,
@@ -61,7 +75,7 @@ function tell({ output }: VerbInput, survey: Survey, { nodeId, clusterId }: Dire
     topics: image.topics.size,
     partitions: image.partitionCount,
   });
-  output.say(`
+  output.print(`
 Use this only if a majority of the voters ${voters.map((voter) => voter.nodeId).join(', ')} lost their storage for good.
 While they can be started, start them instead: nothing is lost then.
 

@@ -5,24 +5,29 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../../client/cli/verb.ts';
+import {
+  type Command,
+  type CommandContext,
+  exitCodes,
+  UsageError,
+} from '../../client/cli/command.ts';
 import { packagePath } from './package-files.ts';
 
-export const benchFailoverVerb: Verb = repositoryBench('failover');
-export const benchCompareVerb: Verb = repositoryBench('compare');
+export const benchFailoverVerb: Command = repositoryBench('failover');
+export const benchCompareVerb: Command = repositoryBench('compare');
 
-function repositoryBench(name: 'failover' | 'compare'): Verb {
+function repositoryBench(name: 'failover' | 'compare'): Command {
   return {
     options: [
-      { name: 'quick', meaning: 'Fewer samples, the same figures.' },
-      { name: 'data', value: 'DIR', meaning: 'Where the data goes: a real disk.' },
+      { name: 'quick', description: 'Fewer samples, the same figures.' },
+      { name: 'data', value: 'DIR', description: 'Where the data goes: a real disk.' },
     ],
     examples: [`highwater bench ${name} --quick`],
     run: (input) => runBench(name, input),
   };
 }
 
-async function runBench(name: string, input: VerbInput): Promise<number> {
+async function runBench(name: string, input: CommandContext): Promise<number> {
   if (!existsSync(packagePath('bench/main.ts')))
     throw new UsageError(
       `bench ${name} is part of the repository and not of the package: clone it, then npm ci && npm run bench -- ${name}`,

@@ -1,5 +1,5 @@
 /** `highwater server`: one node, until it is told to stop. */
-import { exitCodes, type Verb, type VerbInput } from '../../client/cli/verb.ts';
+import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
 import { type NodeSettings, nodeSettings } from '../../proto/model/node-settings.ts';
 import { readConfiguration } from './configuration.ts';
 import { allowGarbage } from './garbage-collection.ts';
@@ -7,21 +7,21 @@ import { createNodeMachine, type Machine, type NodeMachine } from './machine.ts'
 import { sharesOf } from './memory-shares.ts';
 import { startNode } from './node.ts';
 
-export const serverVerb: Verb = {
+export const serverVerb: Command = {
   isService: true,
   options: [
     {
       name: 'config',
       value: 'FILE',
-      meaning: 'Settings as one JSON object (default highwater.json if it exists).',
+      description: 'Settings as one JSON object (default highwater.json if it exists).',
     },
     ...nodeSettings.map((row) =>
       row.form.kind === 'boolean'
-        ? { name: row.name, meaning: row.meaning }
+        ? { name: row.name, description: row.meaning }
         : {
             name: row.name,
             value: 'VALUE',
-            meaning: `${row.meaning}${row.default === undefined || row.default === '' ? '' : ` [${row.default}]`}`,
+            description: `${row.meaning}${row.default === undefined || row.default === '' ? '' : ` [${row.default}]`}`,
           },
     ),
   ],
@@ -59,7 +59,7 @@ export async function serve(
   {
     signal,
     output,
-  }: Pick<VerbInput, 'signal'> & { readonly output: Pick<VerbInput['output'], 'value'> },
+  }: Pick<CommandContext, 'signal'> & { readonly output: Pick<CommandContext['output'], 'value'> },
 ): Promise<number> {
   allowGarbage(sharesOf(Number(settings.get('memory-bytes'))).garbageBytes);
   const node = await startNode(settings, machine, signal);
@@ -77,7 +77,7 @@ export async function serve(
     process.exit(exitCodes.failed);
   }
   machine.flushLog();
-  return exitCodes.done;
+  return exitCodes.ok;
 }
 
 function aborted(signal: AbortSignal): Promise<void> {

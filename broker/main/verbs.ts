@@ -1,8 +1,8 @@
 /** Every verb of the command line, in the order of the help. */
-import type { LazyVerb } from '../../client/cli/command-line.ts';
+import type { LazyCommand } from '../../client/cli/command-line.ts';
 import { compiledAhead } from './compiled-ahead.ts';
 
-export const verbs: readonly LazyVerb[] = [
+export const verbs: readonly LazyCommand[] = [
   {
     name: 'dev',
     summary: 'Run a whole cluster on this machine, with its dashboard.',
@@ -21,99 +21,103 @@ export const verbs: readonly LazyVerb[] = [
   {
     name: 'topic create',
     summary: 'Create a topic.',
-    load: async () => (await import('../../client/cli/commands/topic-verbs.ts')).topicCreateVerb,
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicCreateCommand,
   },
   {
     name: 'topic list',
     summary: 'List the topics.',
-    load: async () => (await import('../../client/cli/commands/topic-verbs.ts')).topicListVerb,
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicListCommand,
   },
   {
     name: 'topic describe',
     summary: 'Show the partitions and settings of a topic.',
-    load: async () => (await import('../../client/cli/commands/topic-verbs.ts')).topicDescribeVerb,
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicDescribeCommand,
   },
   {
     name: 'topic alter',
     summary: 'Change the settings of a topic, or give it more partitions.',
-    load: async () => (await import('../../client/cli/commands/topic-verbs.ts')).topicAlterVerb,
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicAlterCommand,
   },
   {
     name: 'topic delete',
     summary: 'Delete a topic, or the old records of one partition.',
-    load: async () => (await import('../../client/cli/commands/topic-verbs.ts')).topicDeleteVerb,
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicDeleteCommand,
   },
   {
     name: 'produce',
     summary: 'Write the lines of standard input as records.',
-    load: async () => (await import('../../client/cli/commands/produce-verb.ts')).produceVerb,
+    load: async () => (await import('../../client/cli/commands/produce.ts')).produceCommand,
   },
   {
     name: 'consume',
     summary: 'Print the records of a topic.',
-    load: async () => (await import('../../client/cli/commands/consume-verb.ts')).consumeVerb,
+    load: async () => (await import('../../client/cli/commands/consume.ts')).consumeCommand,
   },
   {
     name: 'group list',
     summary: 'List the consumer groups.',
-    load: async () => (await import('../../client/cli/commands/group-verbs.ts')).groupListVerb,
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupListCommand,
   },
   {
     name: 'group describe',
     summary: 'Show the members of a group and how far behind it is.',
-    load: async () => (await import('../../client/cli/commands/group-verbs.ts')).groupDescribeVerb,
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupDescribeCommand,
   },
   {
     name: 'group reset',
     summary: 'Move the committed offsets of a group that has no members.',
-    load: async () => (await import('../../client/cli/commands/group-verbs.ts')).groupResetVerb,
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupResetCommand,
   },
   {
     name: 'group delete',
     summary: 'Delete a group that has no members, with its committed offsets.',
-    load: async () => (await import('../../client/cli/commands/group-verbs.ts')).groupDeleteVerb,
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupDeleteCommand,
   },
   {
     name: 'cluster describe',
     summary: 'Show the brokers, the voters and the health of all partitions.',
-    load: async () =>
-      (await import('../../client/cli/commands/cluster-verbs.ts')).clusterDescribeVerb,
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterDescribeCommand,
   },
   {
     name: 'cluster events',
     summary: 'Tell what happened in the cluster and why.',
-    load: async () => (await import('../../client/cli/commands/events-verb.ts')).clusterEventsVerb,
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-events.ts')).clusterEventsCommand,
   },
   {
     name: 'cluster drain',
     summary: 'Move leaderships away from a broker, before it is stopped.',
-    load: async () => (await import('../../client/cli/commands/drain-verb.ts')).clusterDrainVerb,
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-drain.ts')).clusterDrainCommand,
   },
   {
     name: 'cluster remove',
     summary: 'Move all replicas away from a broker and unregister it.',
-    load: async () => (await import('../../client/cli/commands/remove-verb.ts')).clusterRemoveVerb,
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-remove.ts')).clusterRemoveCommand,
   },
   {
     name: 'cluster elect',
     summary: 'Elect another leader of a partition, or of all that have none.',
-    load: async () => (await import('../../client/cli/commands/elect-verb.ts')).clusterElectVerb,
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-elect.ts')).clusterElectCommand,
   },
   {
     name: 'cluster reassign',
     summary: 'Place the replicas of a partition on other brokers.',
-    load: async () =>
-      (await import('../../client/cli/commands/cluster-verbs.ts')).clusterReassignVerb,
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterReassignCommand,
   },
   {
     name: 'cluster spread',
     summary: 'Move replicas until each broker holds its share, as after one has joined.',
-    load: async () => (await import('../../client/cli/commands/spread-verb.ts')).clusterSpreadVerb,
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-spread.ts')).clusterSpreadCommand,
   },
   {
     name: 'cluster voters',
     summary: 'List the voters of the controllers, add or remove one, or move the active part.',
-    load: async () => (await import('../../client/cli/commands/voters-verb.ts')).clusterVotersVerb,
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-voters.ts')).clusterVotersCommand,
   },
   {
     name: 'cluster recover',
@@ -123,8 +127,7 @@ export const verbs: readonly LazyVerb[] = [
   {
     name: 'cluster features',
     summary: 'Show the feature level in use, or take a higher one into use.',
-    load: async () =>
-      (await import('../../client/cli/commands/cluster-verbs.ts')).clusterFeaturesVerb,
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterFeaturesCommand,
   },
   {
     name: 'log dump',
@@ -139,17 +142,17 @@ export const verbs: readonly LazyVerb[] = [
   {
     name: 'bench produce',
     summary: 'Write random records as fast as they are acknowledged.',
-    load: async () => (await import('../../client/cli/commands/bench-verbs.ts')).benchProduceVerb,
+    load: async () => (await import('../../client/cli/commands/bench.ts')).benchProduceCommand,
   },
   {
     name: 'bench consume',
     summary: 'Read a topic from its start, as fast as it comes.',
-    load: async () => (await import('../../client/cli/commands/bench-verbs.ts')).benchConsumeVerb,
+    load: async () => (await import('../../client/cli/commands/bench.ts')).benchConsumeCommand,
   },
   {
     name: 'bench latency',
     summary: 'Write at a steady rate; percentiles from the intended send to the acknowledgement.',
-    load: async () => (await import('../../client/cli/commands/bench-verbs.ts')).benchLatencyVerb,
+    load: async () => (await import('../../client/cli/commands/bench.ts')).benchLatencyCommand,
   },
   {
     name: 'bench failover',
@@ -166,6 +169,6 @@ export const verbs: readonly LazyVerb[] = [
     name: 'completion',
     summary: 'Print a script that completes verbs and options in a shell.',
     load: async () =>
-      (await import('../../client/cli/commands/completion-verb.ts')).completionVerb(verbs),
+      (await import('../../client/cli/commands/completion.ts')).completionCommand(verbs),
   },
 ];

@@ -1,12 +1,12 @@
 /** From typed words to a verb's input: exact, helpful about mistakes, and never guessing. */
 import { parseArgs } from 'node:util';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
-import { UsageError, type Verb, type VerbOption } from './verb.ts';
+import { type Command, type CommandOption, UsageError } from './command.ts';
 
 /** Options that every verb has. */
-export const commonOptions: readonly VerbOption[] = [
-  { name: 'json', meaning: 'Print one JSON value a line instead of tables.' },
-  { name: 'help', short: 'h', meaning: 'Print this help.' },
+export const commonOptions: readonly CommandOption[] = [
+  { name: 'json', description: 'Print one JSON value a line instead of tables.' },
+  { name: 'help', short: 'h', description: 'Print this help.' },
 ];
 
 export interface ParsedArguments {
@@ -15,7 +15,7 @@ export interface ParsedArguments {
 }
 
 /** Parses the words after the verb. */
-export function parseArguments(verb: Verb, words: readonly string[]): ParsedArguments {
+export function parseArguments(verb: Command, words: readonly string[]): ParsedArguments {
   const options = [...verb.options, ...commonOptions];
   const { tokens } = parseArgs({
     args: [...words],
@@ -51,7 +51,11 @@ export function parseArguments(verb: Verb, words: readonly string[]): ParsedArgu
 }
 
 /** `--token $EMPTY --dry-run` would take the dry run for the token, and do what was only to be shown. */
-function checkNoOption(option: VerbOption, value: string, options: readonly VerbOption[]): void {
+function checkNoOption(
+  option: CommandOption,
+  value: string,
+  options: readonly CommandOption[],
+): void {
   const [word] = value.split('=');
   const isOption = options.some(
     ({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`),
@@ -62,7 +66,7 @@ function checkNoOption(option: VerbOption, value: string, options: readonly Verb
     );
 }
 
-function valueOf(option: VerbOption, value: string | undefined): string {
+function valueOf(option: CommandOption, value: string | undefined): string {
   if (option.value === undefined) {
     if (value !== undefined) throw new UsageError(`--${option.name} takes no value`);
     return 'true';
@@ -72,8 +76,8 @@ function valueOf(option: VerbOption, value: string | undefined): string {
 }
 
 function checkCounts(
-  verb: Verb,
-  options: readonly VerbOption[],
+  verb: Command,
+  options: readonly CommandOption[],
   positionals: readonly string[],
   values: ReadonlyMap<string, readonly string[]>,
 ): void {
@@ -93,7 +97,7 @@ function checkCounts(
   }
 }
 
-function nearest(name: string, options: readonly VerbOption[]): string {
+function nearest(name: string, options: readonly CommandOption[]): string {
   const near = nearestWord(
     name,
     options.map((option) => option.name),

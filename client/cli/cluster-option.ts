@@ -6,48 +6,48 @@ import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
 import { isHostPort } from '../connection/checked-input.ts';
+import { type CommandContext, type CommandOption, clockOf, UsageError } from './command.ts';
 import { outageNotes } from './outage-notes.ts';
-import { clockOf, UsageError, type VerbInput, type VerbOption } from './verb.ts';
 
 /** Options of every verb that speaks to a cluster. */
-export const clusterOptions: readonly VerbOption[] = [
+export const clusterOptions: readonly CommandOption[] = [
   {
     name: 'brokers',
     value: 'HOST:PORT,…',
-    meaning: 'Some brokers of the cluster (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
+    description: 'Some brokers of the cluster (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
   },
   {
     name: 'token',
     value: 'TOKEN',
-    meaning: 'Bearer token. Prefer $HIGHWATER_TOKEN: an option shows in the process list.',
+    description: 'Bearer token. Prefer $HIGHWATER_TOKEN: an option shows in the process list.',
   },
   {
     name: 'timeout',
     value: 'MS',
-    meaning: 'How long to look for a broker that answers.',
+    description: 'How long to look for a broker that answers.',
     default: '5000',
   },
   {
     name: 'tls-ca',
     value: 'FILE',
-    meaning: 'Authority (PEM) of the brokers; turns TLS on (default $HIGHWATER_CLIENT_TLS_CA).',
+    description: 'Authority (PEM) of the brokers; turns TLS on (default $HIGHWATER_CLIENT_TLS_CA).',
   },
   {
     name: 'tls-cert',
     value: 'FILE',
-    meaning:
+    description:
       'Own certificate (PEM), where brokers ask for one (default $HIGHWATER_CLIENT_TLS_CERT).',
   },
   {
     name: 'tls-key',
     value: 'FILE',
-    meaning: 'Key (PEM) of the own certificate (default $HIGHWATER_CLIENT_TLS_KEY).',
+    description: 'Key (PEM) of the own certificate (default $HIGHWATER_CLIENT_TLS_KEY).',
   },
 ];
 
 /** Opens a client, runs, and closes it whatever happens. */
 export async function withClient<Result>(
-  input: VerbInput,
+  input: CommandContext,
   run: (client: Client) => Promise<Result>,
 ): Promise<Result> {
   const { environment } = input;
@@ -65,7 +65,7 @@ export async function withClient<Result>(
     brokers,
     signal: input.signal,
     clientId: 'highwater-cli',
-    connectTimeoutMs: wholeNumber(input, 'timeout', 1) ?? 5_000,
+    connectTimeoutMs: integerOption(input, 'timeout', 1) ?? 5_000,
     ...(token === undefined ? {} : { token }),
   };
   const client = await (input.machine === undefined
@@ -86,7 +86,10 @@ export async function withClient<Result>(
 const doubtMs = 4_000;
 
 /** Calls are tried again for half a minute: whoever is on call should not look at nothing for that long. */
-async function noteLostQuorum({ admin }: Client, { output, signal }: VerbInput): Promise<void> {
+async function noteLostQuorum(
+  { admin }: Client,
+  { output, signal }: CommandContext,
+): Promise<void> {
   // What keeps this from being answered is for the verb's own calls to tell.
   const cluster = await admin.describeCluster({ signal }).catch(() => undefined);
   if (cluster !== undefined && cluster.controller === undefined)
@@ -96,13 +99,17 @@ async function noteLostQuorum({ admin }: Client, { output, signal }: VerbInput):
 }
 
 /** A whole number from `min`, or a mistake of the user. */
-export function wholeNumber(input: VerbInput, name: string, min: number): number | undefined {
+export function integerOption(
+  input: CommandContext,
+  name: string,
+  min: number,
+): number | undefined {
   const text = input.option(name);
-  return text === undefined ? undefined : wholeText(text, `--${name}`, min);
+  return text === undefined ? undefined : parseInteger(text, `--${name}`, min);
 }
 
 /** The same for any word that the user typed. */
-export function wholeText(text: string, what: string, min: number): number {
+export function parseInteger(text: string, what: string, min: number): number {
   const value = Number(text);
   if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(value) || value < min)
     throw new UsageError(`${what} ${JSON.stringify(text)}: expected a whole number from ${min}`);
@@ -110,20 +117,20 @@ export function wholeText(text: string, what: string, min: number): number {
 }
 
 /** A node's id. Of a larger number a request would carry the last 32 bits, which may be those of a node. */
-export function nodeText(text: string, what: string): number {
-  return boundedText(text, what, limits.nodeIdMax);
+export function parseNodeId(text: string, what: string): number {
+  return parseBoundedInteger(text, what, limits.nodeIdMax);
 }
 
 /** A whole number from 1 to `max`. */
-export function boundedText(text: string, what: string, max: number): number {
-  const value = wholeText(text, what, 1);
+export function parseBoundedInteger(text: string, what: string, max: number): number {
+  const value = parseInteger(text, what, 1);
   if (value <= max) return value;
   throw new UsageError(`${what} "${text}": expected a whole number from 1 to ${max}`);
 }
 
 /** One of several words. */
-export function choiceOf<Choice extends string>(
-  input: VerbInput,
+export function choiceOption<Choice extends string>(
+  input: CommandContext,
   name: string,
   choices: readonly Choice[],
 ): Choice | undefined {
@@ -138,7 +145,7 @@ export function choiceOf<Choice extends string>(
 }
 
 /** NAME=VALUE words, a name perhaps more than once; `what` names the option in a mistake. */
-export function pairsOf(words: readonly string[], what: string): [string, string][] {
+export function parsePairs(words: readonly string[], what: string): [string, string][] {
   return words.map((word) => {
     const at = word.indexOf('=');
     if (at < 1) throw new UsageError(`${what} ${JSON.stringify(word)}: expected NAME=VALUE`);
@@ -146,7 +153,7 @@ export function pairsOf(words: readonly string[], what: string): [string, string
   });
 }
 
-function tlsOf(input: VerbInput): ClientTls | undefined {
+function tlsOf(input: CommandContext): ClientTls | undefined {
   // Templates of containers set what they have no value for to nothing; a node reads its own so too.
   const variable = (name: string): string | undefined =>
     input.environment[name] === '' ? undefined : input.environment[name];

@@ -1,6 +1,6 @@
 /** Shell completion, made from the table of verbs: words of verbs first, then options. */
 import { commonOptions } from './arguments.ts';
-import type { NamedVerb } from './verb.ts';
+import type { NamedCommand } from './command.ts';
 
 /** Shells for which there is a script. */
 export const shells = ['bash', 'zsh', 'fish'] as const;
@@ -21,7 +21,7 @@ interface Place {
 }
 
 /** The script for one shell. */
-export function completionScript(shell: Shell, verbs: readonly NamedVerb[]): string {
+export function completionScript(shell: Shell, verbs: readonly NamedCommand[]): string {
   const places = placesOf(verbs);
   switch (shell) {
     case 'bash':
@@ -34,7 +34,7 @@ export function completionScript(shell: Shell, verbs: readonly NamedVerb[]): str
 }
 
 /** The longest first, so that the first that fits is the right one; the beginning is last. */
-function placesOf(verbs: readonly NamedVerb[]): Place[] {
+function placesOf(verbs: readonly NamedCommand[]): Place[] {
   const places: Place[] = verbs.map((verb) => ({ after: verb.name, choices: optionsOf(verb) }));
   const families = new Set(verbs.filter(isOfFamily).map((verb) => firstWord(verb)));
   for (const family of families) {
@@ -54,16 +54,16 @@ function placesOf(verbs: readonly NamedVerb[]): Place[] {
   return [...places, { after: '', choices: unique }];
 }
 
-function isOfFamily({ name }: NamedVerb): boolean {
+function isOfFamily({ name }: NamedCommand): boolean {
   return name.includes(' ');
 }
 
-function firstWord({ name }: NamedVerb): string {
+function firstWord({ name }: NamedCommand): string {
   return name.split(' ')[0] ?? name;
 }
 
-function optionsOf(verb: NamedVerb): Choice[] {
-  return [...verb.options, ...commonOptions].map(({ name, meaning, value }) =>
+function optionsOf(verb: NamedCommand): Choice[] {
+  return [...verb.options, ...commonOptions].map(({ name, description: meaning, value }) =>
     choice(`--${name}`, meaning, value !== undefined),
   );
 }

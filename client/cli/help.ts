@@ -1,9 +1,9 @@
 /** The text of `--help`, for the whole command line and for one verb. */
 import { commonOptions } from './arguments.ts';
-import type { NamedVerb, VerbSummary } from './verb.ts';
+import type { CommandSummary, NamedCommand } from './command.ts';
 
 /** The help of the whole command line. */
-export function overviewHelp(verbs: readonly VerbSummary[]): string {
+export function overviewHelp(verbs: readonly CommandSummary[]): string {
   const width = Math.max(...verbs.map((verb) => verb.name.length));
   return [
     'highwater: a partitioned, replicated log broker',
@@ -22,14 +22,14 @@ export function overviewHelp(verbs: readonly VerbSummary[]): string {
 }
 
 /** The help of one verb. */
-export function verbHelp(verb: NamedVerb): string {
+export function commandHelp(verb: NamedCommand): string {
   const usage = ['highwater', verb.name, ...(verb.positionals ?? []), '[options]'].join(' ');
   const rows = [...verb.options, ...commonOptions].map((option) => {
     const short = option.short === undefined ? '' : `-${option.short}, `;
     const left = `${short}--${option.name}${option.value === undefined ? '' : ` ${option.value}`}`;
     const more =
       option.default === undefined || option.default === '' ? '' : ` (default ${option.default})`;
-    return { left, right: `${option.meaning}${more}` };
+    return { left, right: `${option.description}${more}` };
   });
   const width = Math.max(...rows.map((row) => row.left.length));
   return [

@@ -3,11 +3,11 @@ import type { Client } from '../client.ts';
 import { askedOf } from '../reader/partition-reads-options.ts';
 import type { Reader } from '../reader/reader.ts';
 import { type ReaderOptions, readerSettings } from '../reader/reader-options.ts';
+import type { CommandContext } from './command.ts';
 import { eachSecond } from './each-second.ts';
-import type { VerbInput } from './verb.ts';
 
 /** Until it is disposed of, tells of a partition once for each time that it is found to have lost its leader. */
-export function leaderNotes(input: VerbInput, topic: string, reader: Reader): Disposable {
+export function leaderNotes(input: CommandContext, topic: string, reader: Reader): Disposable {
   let told = new Set<number>();
   return eachSecond(input, () => {
     const missing = reader.withoutLeader;
@@ -24,7 +24,11 @@ export function leaderNotes(input: VerbInput, topic: string, reader: Reader): Di
 }
 
 /** Until it is disposed of, tells once for each time that the node which is asked is found fenced. */
-export function fencedNotes(input: VerbInput, options: ReaderOptions, client: Client): Disposable {
+export function fencedNotes(
+  input: CommandContext,
+  options: ReaderOptions,
+  client: Client,
+): Disposable {
   const node = askedOf(readerSettings(options));
   let isTold = false;
   return eachSecond(input, () => {

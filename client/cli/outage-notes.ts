@@ -1,10 +1,10 @@
 /** What a verb says while no broker answers: a client tries again in silence, and who follows would see only that nothing comes. */
 import type { Client } from '../client.ts';
+import type { CommandContext } from './command.ts';
 import { eachSecond } from './each-second.ts';
-import type { VerbInput } from './verb.ts';
 
 /** Until it is disposed of, tells of the beginning and the end of each outage. */
-export function outageNotes(input: VerbInput, client: Client): Disposable {
+export function outageNotes(input: CommandContext, client: Client): Disposable {
   let isTold = false;
   return eachSecond(input, () => {
     const { outage } = client;

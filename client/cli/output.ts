@@ -11,7 +11,7 @@ export interface Output {
   /** A single result. */
   value(value: Row): void;
   /** A line for people only; not printed as JSON. */
-  say(line: string): void;
+  print(line: string): void;
   /** Raw bytes of a result, such as records in a pipe. Resolves when more may be written. */
   write(bytes: Uint8Array | string): Promise<void>;
   /** A line on standard error: progress, warnings, errors. */
@@ -77,7 +77,7 @@ export function createOutput(
       if (isJson) out.write(`${toJson(value)}\n`);
       else out.write(`${pairs(value)}\n`);
     },
-    say(line) {
+    print(line) {
       if (!isJson) out.write(`${line}\n`);
     },
     async write(bytes) {

@@ -8,8 +8,8 @@ import { isUtf8 } from 'node:buffer';
 import type { RecordHeaders } from '../../proto/records/record-writer.ts';
 import type { ProducerRecord } from '../producer/record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
+import { UsageError } from './command.ts';
 import { memberText } from './member-text.ts';
-import { UsageError } from './verb.ts';
 
 /** What a record may have. Topic and offset say where one was consumed, as does a partition beside them. */
 const fieldNames = [

@@ -1,13 +1,13 @@
 /** What is piped in or typed, until the caller gives up: also while a terminal, or another program, says nothing. */
 import { fstatSync } from 'node:fs';
 import { orAborted } from '../connection/waiting.ts';
-import { UsageError, type VerbInput } from './verb.ts';
+import { type CommandContext, UsageError } from './command.ts';
 
 /** Throws CANCELLED once the signal aborts: what came last may be half a line. */
 export async function* standardInput({
   stdin = process.stdin,
   signal,
-}: Pick<VerbInput, 'stdin' | 'signal'>): AsyncGenerator<Uint8Array> {
+}: Pick<CommandContext, 'stdin' | 'signal'>): AsyncGenerator<Uint8Array> {
   // Node makes an empty stream of it.
   if (stdin === process.stdin && fstatSync(process.stdin.fd).isDirectory())
     throw new UsageError('standard input is a directory: expected a file, a pipe or a terminal');

@@ -1,6 +1,6 @@
 /** What the verbs that write do about records that nobody acknowledges. */
 import type { ProducerRetry } from '../producer/producer-options.ts';
-import type { VerbInput } from './verb.ts';
+import type { CommandContext } from './command.ts';
 
 const waitNoteMs = 5_000;
 
@@ -8,7 +8,7 @@ const waitNoteMs = 5_000;
 export const interruptedMs = 2_000;
 
 /** Says now and then why records wait: an acknowledgement may take two minutes. */
-export function waitNotes({ output }: VerbInput): (retry: ProducerRetry) => void {
+export function waitNotes({ output }: CommandContext): (retry: ProducerRetry) => void {
   let toldMs = Number.NEGATIVE_INFINITY;
   return ({ topic, partition, error }) => {
     const nowMs = performance.now();

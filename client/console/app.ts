@@ -1,5 +1,5 @@
 /** The page: one stream in, one view on, and whatever changed drawn once for each frame. */
-import type { ControlsAnswer } from '../../proto/console/messages.ts';
+import type { ControlsResponse } from '../../proto/console/messages.ts';
 import { ask } from './api.ts';
 import { ConnectionBanner } from './connection-banner.ts';
 import { applyMessage } from './core/cluster-state.ts';
@@ -94,7 +94,7 @@ function open(): void {
 async function followControls(): Promise<void> {
   for (;;) {
     try {
-      const { nodes } = await ask<ControlsAnswer>('/api/controls');
+      const { nodes } = await ask<ControlsResponse>('/api/controls');
       state.controls = new Map(nodes.map((node) => [node.id, node]));
       drawSoon();
     } catch {

@@ -1,5 +1,5 @@
 /** Groups: who is in them, what each member holds, and how far they are behind. */
-import type { GroupsAnswer, GroupView } from '../../proto/console/messages.ts';
+import type { GroupsResponse, GroupView } from '../../proto/console/messages.ts';
 import { ask } from './api.ts';
 import { count, lagWords, milliseconds, plural } from './core/words.ts';
 import { fill, make, setText } from './element.ts';
@@ -15,7 +15,7 @@ export function createGroupsPage(): View {
   const { signal } = closed;
   const load = async (): Promise<void> => {
     try {
-      const { count: all, groups } = await ask<GroupsAnswer>('/api/groups', { signal });
+      const { count: all, groups } = await ask<GroupsResponse>('/api/groups', { signal });
       const shown = all > groups.length ? `, the first ${groups.length} of them here` : '';
       setText(status, all === 0 ? 'There are no groups yet.' : `${plural(all, 'group')}${shown}`);
       fill(list, ...groups.map(groupSection));

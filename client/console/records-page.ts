@@ -1,5 +1,5 @@
 /** The topic browser: a page of records from any place of a partition, from its leader or any replica. */
-import type { FieldView, RecordsAnswer, RecordView } from '../../proto/console/messages.ts';
+import type { FieldView, RecordsResponse, RecordView } from '../../proto/console/messages.ts';
 import { ask } from './api.ts';
 import { plural } from './core/words.ts';
 import { fill, make, setText } from './element.ts';
@@ -89,7 +89,7 @@ class RecordBrowser {
     this.#question = new AbortController();
     const { signal } = this.#question;
     try {
-      const { records, isCut } = await ask<RecordsAnswer>(`/api/records?${query.toString()}`, {
+      const { records, isCut } = await ask<RecordsResponse>(`/api/records?${query.toString()}`, {
         signal,
       });
       if (signal.aborted) return;

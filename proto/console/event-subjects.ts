@@ -3,10 +3,10 @@
 const many = /^\d+ partitions, such as /;
 
 /** No topic has a space in its name, so this is never the name of a partition. */
-export function subjectOfMany(count: number, first: string): string {
+export function summarySubject(count: number, first: string): string {
   return `${count} partitions, such as ${first}`;
 }
 
-export function isOfMany(subject: string): boolean {
+export function isSummarySubject(subject: string): boolean {
   return many.test(subject);
 }

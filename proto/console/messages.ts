@@ -47,11 +47,11 @@ export interface NodeRow {
   readonly heardMs: number | null;
   /** Where its own dashboard is; empty if it has none. */
   readonly http: string;
-  readonly figures: NodeFigures | null;
+  readonly figures: NodeStats | null;
 }
 
 /** Totals are since the process began. */
-export interface NodeFigures {
+export interface NodeStats {
   readonly isReady: boolean;
   readonly residentBytes: number;
   readonly loopDelayUs: number;
@@ -123,7 +123,7 @@ export interface EventRow {
 export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
 
 /** Answer of /api/records. */
-export interface RecordsAnswer {
+export interface RecordsResponse {
   readonly records: readonly RecordView[];
   /** The answer ended at its bound of records or bytes, not at the watermark. */
   readonly isCut: boolean;
@@ -149,7 +149,7 @@ export interface FieldView {
 }
 
 /** Answer of /api/groups. */
-export interface GroupsAnswer {
+export interface GroupsResponse {
   /** How many there are. */
   readonly count: number;
   /** The first of them, by name. */
@@ -175,7 +175,7 @@ export interface GroupView {
 export type NodeAction = 'kill' | 'pause' | 'resume' | 'isolate' | 'slow' | 'heal' | 'restart';
 
 /** Answer of /api/controls: who offers what, at present. */
-export interface ControlsAnswer {
+export interface ControlsResponse {
   readonly nodes: readonly ControlledNode[];
 }
 

@@ -76,7 +76,7 @@ export async function callControl<Request, Response>(
 }
 
 /** A table entry that answers a method. */
-export function answerControl<Request, Response>(
+export function controlHandler<Request, Response>(
   { number, request, response }: ControlMethod<Request, Response>,
   answer: (message: Request, call: LinkCall) => Promise<Response>,
 ): readonly [number, LinkCallHandler] {

@@ -41,12 +41,12 @@ export function createDialPacing(timings: LinkTimings, clock: Clock, random: Ran
     },
     ended(to, upMs) {
       const key = keyOf(to);
-      if (upMs >= timings.backoffMsMax) {
+      if (upMs >= timings.maxBackoffMs) {
         failing.delete(key);
         return;
       }
       const count = Math.min((failing.get(key)?.count ?? 0) + 1, 16);
-      const full = Math.min(timings.backoffMsMin * 2 ** (count - 1), timings.backoffMsMax);
+      const full = Math.min(timings.minBackoffMs * 2 ** (count - 1), timings.maxBackoffMs);
       // Between half and all of it, so that peers that failed together do not come back together.
       const wait = full / 2 + random.below(Math.ceil(full / 2) + 1);
       failing.set(key, { node: to.nodeId, count, notBefore: clock.now() + Math.min(wait, full) });

@@ -45,7 +45,7 @@ export interface LinkEndpointOptions {
   readonly logger: Logger;
   readonly timings?: Partial<LinkTimings>;
   /** Of the settings: where a node is looked for that is not where the cluster knows it. */
-  readonly named?: readonly PeerAddress[];
+  readonly configuredPeers?: readonly PeerAddress[];
 }
 
 export function createLinkEndpoint(options: LinkEndpointOptions): LinkEndpoint {
@@ -71,7 +71,7 @@ class Endpoint implements LinkEndpoint {
     this.#options = options;
     this.#timings = { ...defaultLinkTimings, ...options.timings };
     this.#pacing = createDialPacing(this.#timings, options.clock, options.random);
-    this.#whereabouts = new Whereabouts(options.named ?? []);
+    this.#whereabouts = new Whereabouts(options.configuredPeers ?? []);
     this.#presence = new LinkPresence(options.clock, options.identity.nodeId);
     this.#log = new LinkLog(options.clock, options.logger);
     this.#loop = createLoopNetwork(options.clock, (wire) => this.#accept(wire));

@@ -37,7 +37,7 @@ export interface LinkMessage {
 }
 
 /** A message to send; the parts of the payload are not copied. */
-export interface LinkMessageOut {
+export interface OutgoingLinkMessage {
   readonly header: Uint8Array;
   readonly payload?: readonly Uint8Array[];
 }
@@ -49,7 +49,7 @@ export interface LinkCall extends LinkMessage {
 }
 
 /** Answers a call. What it throws as a HighwaterError is thrown at the caller; anything else is INTERNAL there. */
-export type LinkCallHandler = (call: LinkCall) => Promise<LinkMessageOut>;
+export type LinkCallHandler = (call: LinkCall) => Promise<OutgoingLinkMessage>;
 /** Takes a notice; the payload's credit goes back when it returns. */
 export type LinkNoticeHandler = (notice: LinkMessage, peer: PeerIdentity) => void;
 
@@ -64,10 +64,10 @@ export interface LinkService {
 
 export interface LinkRequests {
   /** Calls that are not answered yet, also beyond their deadline: so long they count at the other side. */
-  readonly unansweredCount: number;
-  call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage>;
+  readonly inFlightCount: number;
+  call(method: number, message: OutgoingLinkMessage, deadlineMs: number): Promise<LinkMessage>;
   /** False: wait before sending more bulk; the notice itself is accepted. */
-  notify(method: number, message: LinkMessageOut): boolean;
+  notify(method: number, message: OutgoingLinkMessage): boolean;
   /** Fails what waits with CONNECTION_LOST. */
   close(): void;
 }
@@ -123,7 +123,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   /** What was sent before still leaves then, even if the link comes up only later. */
   #isClosedHere = false;
   #closed: LinkCloseReason | undefined;
-  unansweredCount = 0;
+  inFlightCount = 0;
   stream: LinkStream | undefined;
   service: LinkService;
   /** Known once the link is up. */
@@ -134,7 +134,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     this.#options = options;
   }
 
-  call(method: number, message: LinkMessageOut, deadlineMs: number): Promise<LinkMessage> {
+  call(method: number, message: OutgoingLinkMessage, deadlineMs: number): Promise<LinkMessage> {
     if (this.#closed !== undefined) return Promise.reject(lost(this.#closed, false));
     const fault = faultOf(message, this.#isBlocked, 'not-written');
     if (fault !== undefined) return Promise.reject(fault);
@@ -151,12 +151,12 @@ class Requests implements LinkRequests, LinkStreamHandlers {
         reject(new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${Math.round(ms)} ms`));
       });
       this.#waiting.set(callId, { timer, resolve, reject });
-      this.unansweredCount += 1;
+      this.inFlightCount += 1;
       this.#send({ kind: envelopeKind.call, method, callId, deadlineMs: ms }, message);
     });
   }
 
-  notify(method: number, message: LinkMessageOut): boolean {
+  notify(method: number, message: OutgoingLinkMessage): boolean {
     return this.#send({ kind: envelopeKind.notice, method, callId: 0, deadlineMs: 0 }, message);
   }
 
@@ -204,7 +204,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     const error = envelope.kind === envelopeKind.error ? decodeError(message.header) : undefined;
     const call = this.#waiting.get(envelope.callId);
     this.#waiting.delete(envelope.callId);
-    this.unansweredCount -= 1;
+    this.inFlightCount -= 1;
     this.stream?.consumed(message.payload.length);
     if (call === undefined) return; // It came after the deadline.
     call.timer.cancel();
@@ -230,7 +230,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     const reply: Envelope = { kind: envelopeKind.reply, method: 0, callId, deadlineMs: 0 };
     const call: LinkCall = { ...message, peer: this.#knownPeer(), deadlineMs };
     // Inside a promise, so that what a handler throws at once is an answer too.
-    new Promise<LinkMessageOut>((resolve) => resolve(handler(call))).then(
+    new Promise<OutgoingLinkMessage>((resolve) => resolve(handler(call))).then(
       (answer) =>
         finish(() => {
           const fault = faultOf(answer, this.#isBlocked, 'maybe-written');
@@ -249,7 +249,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     return new HighwaterError('OVERLOADED', 'too many calls are being answered');
   }
 
-  #send(envelope: Envelope, message: LinkMessageOut): boolean {
+  #send(envelope: Envelope, message: OutgoingLinkMessage): boolean {
     const header = encodeEnvelope(envelope, message.header);
     const hasRoom = this.stream?.send(header, message.payload) ?? false;
     this.#isBlocked = !hasRoom;

@@ -16,9 +16,9 @@ export interface LinkTimings {
    */
   readonly hangUpMs: number;
   /** The wait before the second attempt in a row; each further failure doubles it. */
-  readonly backoffMsMin: number;
+  readonly minBackoffMs: number;
   /** The longest wait, and how long a link must have been up to count as a success. */
-  readonly backoffMsMax: number;
+  readonly maxBackoffMs: number;
 }
 
 export const defaultLinkTimings: LinkTimings = {
@@ -27,6 +27,6 @@ export const defaultLinkTimings: LinkTimings = {
   heartbeatMs: 500,
   silentMs: 2_000,
   hangUpMs: 0,
-  backoffMsMin: 25,
-  backoffMsMax: 500,
+  minBackoffMs: 25,
+  maxBackoffMs: 500,
 };

@@ -1,7 +1,7 @@
 /** What `cluster elect` says of a partition without a leader, and whom it takes, against what the replicas hold. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../client/cli/commands/elect-verb.ts';
-import { topicAlterVerb } from '../../client/cli/commands/topic-verbs.ts';
+import { clusterElectCommand } from '../../client/cli/commands/cluster-elect.ts';
+import { topicAlterCommand } from '../../client/cli/commands/topic.ts';
 import { runTyped } from '../client/support/run-typed.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 
@@ -35,7 +35,7 @@ async function threeReplicas(config: Readonly<Record<string, string>>) {
     ...{ time, first, second, third, write },
     storedAt: (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0,
     preview: async () => (await run(client.admin.elect(partition, { dryRun: true }))).candidates,
-    type: (line: string, verb = clusterElectVerb) => runTyped(place, verb, line),
+    type: (line: string, verb = clusterElectCommand) => runTyped(place, verb, line),
   };
 }
 
@@ -166,7 +166,7 @@ it('a lone survivor is said to be below the minimum, and what is advised ends th
   const advice = /fewer than min.insync.replicas \(2\).* highwater topic alter (t \S+ \S+) /.exec(
     err,
   );
-  expect(await type(advice?.[1] ?? err, topicAlterVerb)).toMatchObject({ code: 0 });
+  expect(await type(advice?.[1] ?? err, topicAlterCommand)).toMatchObject({ code: 0 });
   await write(1, 'all');
 });
 

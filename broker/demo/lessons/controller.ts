@@ -127,7 +127,7 @@ async function judgeBytes(
   const { network } = cluster.processes;
   let passed = 0;
   for (const id of controllers)
-    for (const { id: broker } of cluster.brokers) passed += network.passed(broker, id);
+    for (const { id: broker } of cluster.brokers) passed += network.bytesForwarded(broker, id);
   const share = (100 * passed) / payload;
   story.look(
     `${(payload / 1e6).toFixed(1)} MB of records; ${(passed / 1e3).toFixed(0)} KB from brokers to controllers, heartbeats and all.`,

@@ -4,7 +4,7 @@
  * record is readable at a follower than it is acknowledged, whole and with a slow follower.
  */
 import { type Client, Session } from '../../../client/index.ts';
-import { clientsSide } from '../../../proto/link/node/peer-network.ts';
+import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
 import { leaderWithIsr } from '../../main/fleet/cluster-view.ts';
 import { AgeMeter } from '../age-meter.ts';
 import type { Lesson } from '../lesson.ts';
@@ -56,7 +56,7 @@ async function shareReads(
   story.chapter(
     `${(bulkRecords * bulkValueBytes) / 1e6} MB are written. Each node gives out ${bytesPerSecond / 1e3} KB/s; three readers read.`,
   );
-  for (const { id } of cluster.brokers) processes.network.slow(id, clientsSide, bytesPerSecond);
+  for (const { id } of cluster.brokers) processes.network.slow(id, clientNodeId, bytesPerSecond);
   const nodes = cluster.brokers.map(({ id }) => id);
   const one = await readRate(
     client,

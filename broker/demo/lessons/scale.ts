@@ -4,7 +4,7 @@
  * not help a leader, more leaders do.
  */
 import type { Client } from '../../../client/index.ts';
-import { clientsSide } from '../../../proto/link/node/peer-network.ts';
+import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
 import { leaderWithIsr } from '../../main/fleet/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 
@@ -58,7 +58,7 @@ export const scaleLesson: Lesson = {
     story.chapter(
       `Each node takes ${bytesPerSecond / 1e3} KB/s from its clients. A producer sends all it can at acks=all.`,
     );
-    for (const { id } of cluster.brokers) processes.network.slow(clientsSide, id, bytesPerSecond);
+    for (const { id } of cluster.brokers) processes.network.slow(clientNodeId, id, bytesPerSecond);
     const rate = new Map<string, number>();
     for (const layout of Object.values(layouts)) {
       const bytes = await writeRate(client, layout);

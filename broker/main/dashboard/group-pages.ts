@@ -2,7 +2,7 @@
 import type { CallLimits } from '../../../client/admin/admin-calls.ts';
 import type { GroupInfo } from '../../../client/admin/group-admin.ts';
 import type { Client } from '../../../client/client.ts';
-import type { GroupsAnswer, GroupView } from '../../../proto/console/messages.ts';
+import type { GroupsResponse, GroupView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 
@@ -62,7 +62,7 @@ export async function readGroups(
   client: Client,
   clock: Clock,
   left: AbortSignal,
-): Promise<GroupsAnswer> {
+): Promise<GroupsResponse> {
   const limits = { timeoutMs, signal: left };
   const [list, { partitions }] = await Promise.all([
     client.groups.list(limits),

@@ -5,7 +5,7 @@
 import type { Client } from '../../../client/client.ts';
 import { moveToAsked } from '../../../client/reader/read-record.ts';
 import type { ReadStart } from '../../../client/reader/start-offsets.ts';
-import type { FieldView, RecordsAnswer, RecordView } from '../../../proto/console/messages.ts';
+import type { FieldView, RecordsResponse, RecordView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -54,7 +54,7 @@ export type ReadRecords = (
   client: Client,
   question: RecordsQuestion,
   left: AbortSignal,
-) => Promise<RecordsAnswer>;
+) => Promise<RecordsResponse>;
 
 /**
  * Of one partition few pages are read at a time (row F7). Each reader fetches megabytes, on a connection that they
@@ -85,7 +85,7 @@ async function readPage(
   client: Client,
   question: RecordsQuestion,
   signal: AbortSignal,
-): Promise<RecordsAnswer> {
+): Promise<RecordsResponse> {
   const { topic, partition, from, count, replica } = question;
   const reader = client.reader({
     topic,

@@ -6,7 +6,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PeerNetwork } from '../../../proto/link/node/peer-network.ts';
+import { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { freePorts } from '../free-ports.ts';
 import { ProcessNode } from './process-node.ts';
@@ -52,12 +52,12 @@ export class ProcessCluster {
   readonly nodes: readonly ProcessNode[];
   readonly directory: string;
   /** Has a say only where the cluster has proxies. */
-  readonly network: PeerNetwork;
+  readonly network: FaultProxy;
   readonly #brokers: readonly string[];
 
   private constructor(
     directory: string,
-    network: PeerNetwork,
+    network: FaultProxy,
     nodes: readonly ProcessNode[],
     brokers: readonly string[],
   ) {
@@ -71,16 +71,16 @@ export class ProcessCluster {
   static async start(options: ProcessClusterOptions): Promise<ProcessCluster> {
     const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'highwater-')));
     const places = await placesOf(options);
-    const network = new PeerNetwork();
+    const network = new FaultProxy();
     const quorum = places
       .filter(({ isController }) => isController)
       .map(({ id, peerFound }) => `${id}@127.0.0.1:${peerFound}`)
       .join(',');
     for (const place of places) {
       if (place.peerFound !== place.peerListen)
-        await network.front(place.id, place.peerFound, place.peerListen);
+        await network.proxyPeers(place.id, place.peerFound, place.peerListen);
       if (place.found !== place.listen)
-        await network.frontClients(place.id, place.found, place.listen);
+        await network.proxyClients(place.id, place.found, place.listen);
     }
     const nodes = places.map(
       (place) =>

@@ -7,7 +7,7 @@
  * cannot send without being asked for leave, which is never given, and from this very origin.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { ControlsAnswer, NodeAction } from '../../../proto/console/messages.ts';
+import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { httpStatusOf } from '../../listeners/http/http-status.ts';
 import { requestTurns } from '../../listeners/http/request-turns.ts';
@@ -81,7 +81,7 @@ async function answer(
     return serveJson(response, 200, {});
   }
   if (pathname === '/api/controls')
-    return serveJson(response, 200, { nodes: control.nodes() } satisfies ControlsAnswer);
+    return serveJson(response, 200, { nodes: control.nodes() } satisfies ControlsResponse);
   if (relayed.includes(pathname)) {
     const via = searchParams.get('via');
     const question = {

@@ -3,7 +3,7 @@
  * the proxies between them. Clients reach an isolated node as before: it is cut off from the others.
  */
 import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
-import type { PeerNetwork } from '../../../proto/link/node/peer-network.ts';
+import type { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ProcessNode } from '../fleet/process-node.ts';
 import { type ClusterControl, type Condition, offersOf } from './cluster-control.ts';
@@ -13,11 +13,11 @@ const slowBytesPerSecond = 64 * 1024;
 
 export class ProcessControl implements ClusterControl {
   readonly #nodes: readonly ProcessNode[];
-  readonly #network: PeerNetwork | undefined;
+  readonly #network: FaultProxy | undefined;
   readonly #conditions = new Map<number, Condition>();
 
   /** `network` is absent where nodes reach each other directly. */
-  constructor(nodes: readonly ProcessNode[], network: PeerNetwork | undefined) {
+  constructor(nodes: readonly ProcessNode[], network: FaultProxy | undefined) {
     this.#nodes = nodes;
     this.#network = network;
   }

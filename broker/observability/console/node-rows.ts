@@ -1,5 +1,5 @@
 /** One row for each broker and each voter: what the controllers say of it, and what it says itself. */
-import type { NodeFigures, NodeRow } from '../../../proto/console/messages.ts';
+import type { NodeRow, NodeStats } from '../../../proto/console/messages.ts';
 import type { ReadTelemetryResponse } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { hostPort } from '../../../proto/model/host-port.ts';
@@ -53,7 +53,7 @@ function voterStanding({ image, controller }: ClusterMoment, id: NodeId): NodeRo
   return controller === id ? 'active' : 'voter';
 }
 
-function figuresOf(told: ReadTelemetryResponse): NodeFigures {
+function figuresOf(told: ReadTelemetryResponse): NodeStats {
   const { ready, residentBytes, loopDelayUs, traffic } = told;
   return {
     isReady: ready,

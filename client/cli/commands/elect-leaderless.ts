@@ -10,10 +10,10 @@ import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { withClient } from '../cluster-option.ts';
+import { type CommandContext, exitCodes, UsageError } from '../command.ts';
 import type { Output } from '../output.ts';
-import { exitCodes, UsageError, type VerbInput } from '../verb.ts';
 import { belowMinimum } from './below-minimum.ts';
-import { nodeList } from './topic-verbs.ts';
+import { nodeList } from './topic.ts';
 
 const electionsAtOnce = 32;
 
@@ -27,7 +27,7 @@ interface Attempt {
   readonly isElected: boolean;
 }
 
-export function electLeaderless(input: VerbInput): Promise<number> {
+export function electLeaderless(input: CommandContext): Promise<number> {
   const givenUp = checkedGivenUp(input);
   const { output, signal } = input;
   const [named] = input.positionals;
@@ -51,15 +51,15 @@ export function electLeaderless(input: VerbInput): Promise<number> {
     }
     const left = attempts.filter(({ state }) => state.leader === undefined);
     if (attempts.length === 0)
-      output.say(`Every partition of ${named ?? 'the cluster'} has a leader.`);
+      output.print(`Every partition of ${named ?? 'the cluster'} has a leader.`);
     else if (input.has('dry-run')) tellCandidates(output, left);
     else tellLeaders(output, attempts);
     tellLeft(output, left);
-    return input.has('dry-run') || left.length === 0 ? exitCodes.done : exitCodes.failed;
+    return input.has('dry-run') || left.length === 0 ? exitCodes.ok : exitCodes.failed;
   });
 }
 
-function checkedGivenUp(input: VerbInput): number[] {
+function checkedGivenUp(input: CommandContext): number[] {
   if (!input.has('dry-run') && !input.has('unclean'))
     throw new UsageError(
       '--leaderless goes with --dry-run or --unclean: what can be elected without a loss is so by itself',
@@ -70,7 +70,7 @@ function checkedGivenUp(input: VerbInput): number[] {
 }
 
 /** Those of `--without`, if that is given. */
-export function givenUpNodes(input: VerbInput): number[] | undefined {
+export function givenUpNodes(input: CommandContext): number[] | undefined {
   const nodes = input.option('without');
   return nodes === undefined ? undefined : nodeList(nodes, '--without');
 }
@@ -79,7 +79,7 @@ async function electIn(
   { admin }: Client,
   topic: string,
   givenUp: readonly number[],
-  input: VerbInput,
+  input: CommandContext,
 ): Promise<Attempt[]> {
   const { signal } = input;
   const attempt = async (state: PartitionInfo): Promise<Attempt> => {

@@ -3,7 +3,7 @@
  * one line with a count, so that a failover of a thousand partitions is read in a glance.
  */
 
-import { isOfMany } from '../../../proto/console/event-subjects.ts';
+import { isSummarySubject } from '../../../proto/console/event-subjects.ts';
 import type { EventRow } from '../../../proto/console/messages.ts';
 
 export interface EventGroup {
@@ -60,7 +60,9 @@ export function toneOf({ kind, evidence }: EventRow): EventTone {
 
 /** Whether it is of this partition, or of many or of a node, which may have to do with any; no topic has a space in its name. */
 export function concerns({ subject }: EventRow, partition: string): boolean {
-  return subject === partition || isOfMany(subject) || /^(broker|controller) /.test(subject);
+  return (
+    subject === partition || isSummarySubject(subject) || /^(broker|controller) /.test(subject)
+  );
 }
 
 /** What happened in two or three words: `leader-elected` → Leader elected. */
@@ -72,7 +74,7 @@ export function kindWords({ kind, evidence }: EventRow): string {
 
 /** One event in a sentence: the reason, and for the sets what became of them. */
 export function reasonWords({ kind, subject, reason, evidence }: EventRow): string {
-  if (isOfMany(subject)) return reasons[reason] ?? reason;
+  if (isSummarySubject(subject)) return reasons[reason] ?? reason;
   if (kind === 'isr-changed')
     return `${reason === '' ? '' : `${reason}: `}${evidence['before'] ?? ''} → ${evidence['isr'] ?? ''}`;
   const leader = evidence['leader'];

@@ -2,8 +2,8 @@
  * Rates and latencies of the cluster from the totals that nodes tell. A node that restarted begins its
  * totals anew: what shrank counts from zero.
  */
-import { latencyAt } from '../../../proto/console/latency-bounds.ts';
-import type { NodeFigures, NodeRow } from '../../../proto/console/messages.ts';
+import { latencyPercentile } from '../../../proto/console/latency-buckets.ts';
+import type { NodeRow, NodeStats } from '../../../proto/console/messages.ts';
 
 export interface RateSample {
   /** Wall clock of the serving node, milliseconds. */
@@ -19,7 +19,7 @@ export interface RateSample {
 export interface RateMeter {
   samples: RateSample[];
   lastWallMs: number;
-  readonly last: Map<number, NodeFigures>;
+  readonly last: Map<number, NodeStats>;
 }
 
 /** Two minutes, a sample each second. */
@@ -64,8 +64,8 @@ export function measure(meter: RateMeter, nodes: readonly NodeRow[], wallMs: num
     writtenBytesPerSecond: sum.bytes / seconds,
     writtenRecordsPerSecond: sum.records / seconds,
     readBytesPerSecond: sum.read / seconds,
-    p50Ms: latencyAt(sum.counts, 0.5),
-    p99Ms: latencyAt(sum.counts, 0.99),
+    p50Ms: latencyPercentile(sum.counts, 0.5),
+    p99Ms: latencyPercentile(sum.counts, 0.99),
   });
   meter.samples.splice(0, Math.max(0, meter.samples.length - samplesMax));
   return true;

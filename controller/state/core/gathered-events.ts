@@ -2,7 +2,7 @@
  * What happens to many partitions in one change for one reason is one event: thousands would push
  * everything older out of the flight recorder, and a log of thousands of lines tells nobody what happened.
  */
-import { subjectOfMany } from '../../../proto/console/event-subjects.ts';
+import { summarySubject } from '../../../proto/console/event-subjects.ts';
 import type { EventDraft } from './decision.ts';
 
 /** As many are still told one by one. */
@@ -32,7 +32,7 @@ function eventOfMany(events: readonly EventDraft[]): EventDraft {
   const { kind, reason, subject } = first;
   const evidence: Record<string, string | number> = { partitions: namesOf(events) };
   for (const name of Object.keys(first.evidence)) evidence[name] = valuesOf(events, name);
-  return { kind, subject: subjectOfMany(events.length, subject), reason, evidence };
+  return { kind, subject: summarySubject(events.length, subject), reason, evidence };
 }
 
 /** Such as `2` where it is the same for all, or `2 or 3`. */

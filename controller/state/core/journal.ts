@@ -2,7 +2,7 @@
  * The flight recorder: what was decided, why, and on which evidence. Bounded in bytes, the oldest events
  * go first; a reader that was too slow sees the gap in the numbers.
  */
-import { isOfMany } from '../../../proto/console/event-subjects.ts';
+import { isSummarySubject } from '../../../proto/console/event-subjects.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
 import type { EventDraft } from './decision.ts';
@@ -137,7 +137,7 @@ function matches(event: JournalEvent, { kind, subject }: JournalQuery): boolean 
     (kind === undefined || event.kind === kind) &&
     (subject === undefined ||
       event.subject === subject ||
-      (subject.includes('/') && isOfMany(event.subject)))
+      (subject.includes('/') && isSummarySubject(event.subject)))
   );
 }
 

@@ -38,7 +38,7 @@ export interface TcpNetworkOptions {
   /** The authority signs clients as well: only a certificate that names a server's use is a node's. */
   readonly isSharedWithClients?: boolean;
   /** Where they differ from proto/model/limits.ts. */
-  readonly bounds?: Pick<ConnectionBounds, 'connectionsMax' | 'addressMax'>;
+  readonly connectionLimits?: Pick<ConnectionBounds, 'connectionsMax' | 'addressMax'>;
 }
 
 export interface TcpNetwork extends WireNetwork {
@@ -73,7 +73,7 @@ type Accept = (wire: Wire) => WireHandlers;
 
 function listen(
   server: net.Server,
-  { clock, logger, bounds }: TcpNetworkOptions,
+  { clock, logger, connectionLimits: bounds }: TcpNetworkOptions,
   at: { readonly host: string; readonly port: number },
 ): Promise<WireListener> {
   shareConnections(server, {

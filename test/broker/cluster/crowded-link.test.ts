@@ -3,7 +3,7 @@ import {
   HeartbeatRequest,
   HeartbeatResponse,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -15,8 +15,8 @@ const empty = Buffer.alloc(0);
 
 /** A controller that answers heartbeats, and keeps clients waiting. */
 const calls = new Map([
-  answerControl(controlMethods.heartbeat, async () => HeartbeatResponse.decode(empty)),
-  answerControl(controlMethods.readCommitted, () => new Promise(() => undefined)),
+  controlHandler(controlMethods.heartbeat, async () => HeartbeatResponse.decode(empty)),
+  controlHandler(controlMethods.readCommitted, () => new Promise(() => undefined)),
 ]);
 
 it('however many clients wait for the controller, a heartbeat reaches it', async () => {

@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
@@ -15,7 +15,7 @@ it('a broker that is refused says once why, and goes on asking, with what it has
   const { clock } = world.time;
   let refusal: ErrorCode = 'NOT_CONTROLLER';
   let asked = 0;
-  const refuse = answerControl(controlMethods.register, async () => {
+  const refuse = controlHandler(controlMethods.register, async () => {
     asked++;
     throw new HighwaterError(refusal, `because of ${refusal}`);
   });

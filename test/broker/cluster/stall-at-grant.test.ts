@@ -3,7 +3,7 @@ import {
   HeartbeatResponse,
   RegisterBrokerResponse,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
@@ -18,11 +18,11 @@ const empty = Buffer.alloc(0);
 
 /** An active controller that grants whatever is asked for. */
 const calls = new Map([
-  answerControl(controlMethods.register, async () => ({
+  controlHandler(controlMethods.register, async () => ({
     ...RegisterBrokerResponse.decode(empty),
     brokerEpoch: brokerEpoch(1),
   })),
-  answerControl(controlMethods.heartbeat, async () => ({
+  controlHandler(controlMethods.heartbeat, async () => ({
     ...HeartbeatResponse.decode(empty),
     isActive: true,
     renewsLease: true,

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { readConfiguration } from '../../../broker/main/configuration.ts';
-import { UsageError, type VerbInput } from '../../../client/cli/verb.ts';
+import { type CommandContext, UsageError } from '../../../client/cli/command.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 
 it('a variable that is no setting is refused', () => {
@@ -91,11 +91,11 @@ async function fileWith(text: string): Promise<string> {
 }
 
 function readIn(
-  environment: VerbInput['environment'],
+  environment: CommandContext['environment'],
   flags: Readonly<Record<string, string>> = {},
 ): ReturnType<typeof readConfiguration> {
   return readConfiguration({
     environment,
     option: (name) => flags[name],
-  } as Pick<VerbInput, 'environment' | 'option'> as VerbInput);
+  } as Pick<CommandContext, 'environment' | 'option'> as CommandContext);
 }

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../broker/main/cluster.ts';
 import { devLayout } from '../../../broker/main/dev-layout.ts';
 import { devVerb } from '../../../broker/main/dev-verb.ts';
-import { runVerb } from '../../../client/cli/run-verb.ts';
+import { runCommand } from '../../../client/cli/run-command.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 
@@ -39,7 +39,7 @@ async function stoppedDev(root: string, words: readonly string[] = []): Promise<
   };
   const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
   const verb = { name: 'dev', summary: '', ...devVerb };
-  return `${await runVerb(verb, [...words, '--data', root], host)} ${said}`;
+  return `${await runCommand(verb, [...words, '--data', root], host)} ${said}`;
 }
 
 it('a directory is not started as another cluster than it holds', async () => {

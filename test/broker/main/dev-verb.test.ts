@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { devLayout } from '../../../broker/main/dev-layout.ts';
 import { devVerb } from '../../../broker/main/dev-verb.ts';
-import { runVerb } from '../../../client/cli/run-verb.ts';
+import { runCommand } from '../../../client/cli/run-command.ts';
 import { connect } from '../../../client/connect.ts';
 import { failDisk } from './failing-disk.ts';
 
@@ -24,7 +24,7 @@ function runDev(data: string) {
   });
   const stop = new AbortController();
   const host = { out: sink('out'), err: sink('err'), signal: stop.signal, environment: {} };
-  const code = runVerb({ name: 'dev', summary: '', ...devVerb }, ['--data', data], host);
+  const code = runCommand({ name: 'dev', summary: '', ...devVerb }, ['--data', data], host);
   onTestFinished(async () => {
     stop.abort();
     await code;

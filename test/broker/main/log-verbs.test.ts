@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { logDumpVerb, logVerifyVerb } from '../../../broker/main/log-verbs.ts';
-import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
-import { runVerb } from '../../../client/cli/run-verb.ts';
-import type { Verb } from '../../../client/cli/verb.ts';
+import type { Command } from '../../../client/cli/command.ts';
+import { consumeCommand } from '../../../client/cli/commands/consume.ts';
+import { runCommand } from '../../../client/cli/run-command.ts';
 import { connect } from '../../../client/connect.ts';
 import { startLoneNode } from './lone-node.ts';
 
@@ -25,7 +25,7 @@ async function stoppedWithRecords() {
   return { data, log: `${topicId}-0` };
 }
 
-async function run(verb: Verb, ...words: readonly string[]) {
+async function run(verb: Command, ...words: readonly string[]) {
   let said = '';
   const sink = {
     write(text: Uint8Array | string) {
@@ -35,7 +35,7 @@ async function run(verb: Verb, ...words: readonly string[]) {
     once() {},
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment: {} };
-  const code = await runVerb({ name: 'log', summary: '', ...verb }, words, host);
+  const code = await runCommand({ name: 'log', summary: '', ...verb }, words, host);
   return { code, said };
 }
 
@@ -89,7 +89,7 @@ it('a damaged index store keeps neither a check nor the node from its work', asy
   await spoil();
   const node = await startLoneNode(data);
   const words = ['orders', '--from', '0', '--max', '1', '--brokers', node.addresses.grpc];
-  const { said } = await run(consumeVerb, ...words);
+  const { said } = await run(consumeCommand, ...words);
   await node.stop();
   expect(said).toContain('offset=1');
 });

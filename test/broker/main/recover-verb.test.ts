@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { clusterRecoverVerb } from '../../../broker/main/recover-verb.ts';
-import { runVerb } from '../../../client/cli/run-verb.ts';
+import { runCommand } from '../../../client/cli/run-command.ts';
 import { startLoneNode } from './lone-node.ts';
 
 let data: string;
@@ -28,7 +28,7 @@ async function recover(...words: readonly string[]) {
     environment: {},
   };
   const verb = { name: 'cluster recover', summary: '', ...clusterRecoverVerb };
-  const code = await runVerb(verb, ['--data', data, ...words], host);
+  const code = await runCommand(verb, ['--data', data, ...words], host);
   return { code, err };
 }
 

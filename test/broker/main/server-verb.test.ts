@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { freePorts } from '../../../broker/main/free-ports.ts';
 import { serverVerb } from '../../../broker/main/server-verb.ts';
-import { runVerb } from '../../../client/cli/run-verb.ts';
+import { runCommand } from '../../../client/cli/run-command.ts';
 
 it('a node that is told to stop while it waits for the others has not failed', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-stop-'));
@@ -21,7 +21,7 @@ it('a node that is told to stop while it waits for the others has not failed', a
   };
   const words = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
   const host = { out: sink, err: sink, signal: stop.signal, environment: {} };
-  const code = runVerb({ name: 'server', summary: '', ...serverVerb }, words, host);
+  const code = runCommand({ name: 'server', summary: '', ...serverVerb }, words, host);
   const isAlive = () =>
     fetch(`http://127.0.0.1:${http}/healthz`).then(
       (answer) => answer.ok,
@@ -41,6 +41,6 @@ it('a start that fails is told also where the node was told to stop meanwhile', 
   };
   const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
   const words = ['--data', '/dev/null/nowhere', '--log-level', 'silent'];
-  expect(await runVerb({ name: 'server', summary: '', ...serverVerb }, words, host)).toBe(1);
+  expect(await runCommand({ name: 'server', summary: '', ...serverVerb }, words, host)).toBe(1);
   expect(said).toContain('ENOTDIR');
 });

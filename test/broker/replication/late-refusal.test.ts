@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
@@ -20,7 +20,7 @@ async function slowController() {
   const [own, controller] = [await net.node(1), await net.node(2)];
   const link = { clock: net.time.clock, logger: silentLogger };
   const unanswered: ((code: string) => void)[] = [];
-  const alter = answerControl(controlMethods.alterPartitions, async ({ partitions }) => {
+  const alter = controlHandler(controlMethods.alterPartitions, async ({ partitions }) => {
     const code = await new Promise<string>((answer) => unanswered.push(answer));
     const sets = { isr: [], semiSyncMembers: [], semiSyncReplicas: 0 };
     return {

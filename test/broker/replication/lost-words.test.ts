@@ -7,7 +7,7 @@ import type {
   PartitionProposal,
   ProposalAnswer,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
@@ -28,7 +28,7 @@ async function leaderThatHears(replies: Reply[]) {
   const [own, controller] = [await world.node(1), await world.node(9)];
   const link = { clock: world.time.clock, logger: silentLogger };
   const heard: PartitionProposal[] = [];
-  const alter = answerControl(controlMethods.alterPartitions, ({ partitions }) => {
+  const alter = controlHandler(controlMethods.alterPartitions, ({ partitions }) => {
     const reply = replies[heard.length];
     heard.push(...partitions);
     if (reply === 'throws') return Promise.reject(new HighwaterError('SHUTTING_DOWN', 'it stops'));

@@ -4,7 +4,7 @@ import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { underWayMax } from '../../../broker/replication/proposal-line.ts';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -37,7 +37,7 @@ it('a leader that loses the followers of very many partitions shrinks all of the
   const [own, controller] = [await world.node(1), await world.node(2)];
   const link = { clock: world.time.clock, logger: silentLogger };
   let heard = 0;
-  const alter = answerControl(controlMethods.alterPartitions, async ({ partitions }) => {
+  const alter = controlHandler(controlMethods.alterPartitions, async ({ partitions }) => {
     heard += partitions.length;
     await new Promise<void>((commit) => link.clock.after(1_000, commit));
     return {

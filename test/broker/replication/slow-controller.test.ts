@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
 import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import { answerControl, controlMethods } from '../../../proto/link/control-methods.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset } from '../../../proto/model/offset.ts';
@@ -23,7 +23,7 @@ it('answers to rounds are not repeated to a controller that has not taken those 
     takeAll = resolve;
   });
   const answer = (count: () => void, done: Promise<void>) =>
-    answerControl(controlMethods.promiseAnswers, async ({ answers }) => {
+    controlHandler(controlMethods.promiseAnswers, async ({ answers }) => {
       count();
       for (const { storedEnd } of answers) ends.add(storedEnd);
       await done;

@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { verbs } from '../../../broker/main/verbs.ts';
-import { loadVerb } from '../../../client/cli/command-line.ts';
+import { loadCommand } from '../../../client/cli/command-line.ts';
 import { completionScript } from '../../../client/cli/completion.ts';
 
-const loaded = await Promise.all(verbs.map(loadVerb));
+const loaded = await Promise.all(verbs.map(loadCommand));
 
 /** What bash offers after these words; the last one is being typed. */
 function offered(...words: string[]): string[] {

@@ -1,7 +1,7 @@
 /** What `consume` says while a partition has no leader, or the node that it reads from is fenced. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
-import { produceVerb } from '../../../client/cli/commands/produce-verb.ts';
+import { consumeCommand } from '../../../client/cli/commands/consume.ts';
+import { produceCommand } from '../../../client/cli/commands/produce.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
 
@@ -10,7 +10,7 @@ let topic: FakeTopic;
 beforeEach(async () => {
   cluster = new FakeCluster();
   topic = cluster.createTopic('orders', 3);
-  await runTyped(cluster, produceVerb, 'orders --partition 0', 'a\n');
+  await runTyped(cluster, produceCommand, 'orders --partition 0', 'a\n');
 });
 afterEach(() => cluster.close());
 
@@ -22,7 +22,7 @@ function withoutLeader(partition: number, fromMs: number, toMs: number): void {
 it('partitions that keep it from beginning are told once, in one line', async () => {
   withoutLeader(1, 0, 20_000);
   withoutLeader(2, 0, 20_000);
-  expect(await runTyped(cluster, consumeVerb, 'orders')).toEqual({
+  expect(await runTyped(cluster, consumeCommand, 'orders')).toEqual({
     code: 0,
     out: 'a\n',
     err: 'orders/1 and 1 more wait: the partitions have no leader [LEADER_NOT_AVAILABLE]; trying again\n',
@@ -36,7 +36,7 @@ it('who follows is told each time that a leader is missed, and only of what is r
   const stop = new AbortController();
   cluster.clientClock.after(30_000, () => stop.abort());
   const line = 'orders --partition 0 --follow';
-  const { err } = await runTyped(cluster, consumeVerb, line, { signal: stop.signal });
+  const { err } = await runTyped(cluster, consumeCommand, line, { signal: stop.signal });
   expect(err).toBe(
     'orders/0 waits: the partition has no leader [LEADER_NOT_AVAILABLE]; trying again\n'.repeat(2),
   );
@@ -59,7 +59,7 @@ it('a fenced node that is read from is told of once, and read when it is back', 
     cluster.goOn(3);
     cluster.changed();
   });
-  expect(await runTyped(cluster, consumeVerb, 'orders --partition 0 --read-from 3')).toEqual({
+  expect(await runTyped(cluster, consumeCommand, 'orders --partition 0 --read-from 3')).toEqual({
     code: 0,
     out: 'a\n',
     err: 'orders waits for node 3, which is fenced; --read-from nearest takes another replica\n',
@@ -73,7 +73,7 @@ it.each(['--read-from 2', '--read-from 3 --level leader'])(
     const stop = new AbortController();
     cluster.clientClock.after(5_000, () => stop.abort());
     const line = `orders --partition 0 --follow ${choice}`;
-    const typed = await runTyped(cluster, consumeVerb, line, { signal: stop.signal });
+    const typed = await runTyped(cluster, consumeCommand, line, { signal: stop.signal });
     expect(typed).toMatchObject({ out: 'a\n', err: '' });
   },
 );

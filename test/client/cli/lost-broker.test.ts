@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { clusterOptions, withClient } from '../../../client/cli/cluster-option.ts';
-import type { Verb } from '../../../client/cli/verb.ts';
+import type { Command } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
@@ -9,7 +9,7 @@ let cluster: FakeCluster;
 afterEach(() => cluster.close());
 
 /** Meets the cluster, and then needs a broker that is down. */
-const verb: Verb = {
+const verb: Command = {
   options: clusterOptions,
   examples: [],
   run: (input) =>

@@ -1,6 +1,6 @@
 /** What a verb that follows says while no broker answers. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
+import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
 
@@ -19,7 +19,7 @@ async function saidWithout(...brokers: number[]): Promise<string> {
     cluster.clientClock.after(90_000, () => cluster.goOn(id));
   }
   cluster.clientClock.after(120_000, () => stop.abort());
-  return (await runTyped(cluster, consumeVerb, 'orders --follow', { signal: stop.signal })).err;
+  return (await runTyped(cluster, consumeCommand, 'orders --follow', { signal: stop.signal })).err;
 }
 
 it('the beginning and the end of an outage are told once each', async () => {

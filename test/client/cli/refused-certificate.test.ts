@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
-import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
-import { runVerb } from '../../../client/cli/run-verb.ts';
+import { consumeCommand } from '../../../client/cli/commands/consume.ts';
+import { runCommand } from '../../../client/cli/run-command.ts';
 import { GrpcBed } from '../../proto/rpc/grpc/grpc-bed.ts';
 
 const path = (name: string): string =>
@@ -29,8 +29,8 @@ async function toldWith(authority: string, certificate?: string): Promise<string
     HIGHWATER_CLIENT_TLS_KEY: certificate && path(`${certificate}.key`),
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment };
-  const verb = { name: 'consume', summary: '', ...consumeVerb };
-  const code = await runVerb(verb, ['orders', '--timeout', '1000'], host);
+  const verb = { name: 'consume', summary: '', ...consumeCommand };
+  const code = await runCommand(verb, ['orders', '--timeout', '1000'], host);
   await bed.close();
   expect(code).toBe(authority === '' ? 2 : 3);
   return told;

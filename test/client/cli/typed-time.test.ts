@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
-import { consumeVerb } from '../../../client/cli/commands/consume-verb.ts';
-import { groupResetVerb } from '../../../client/cli/commands/group-verbs.ts';
+import { consumeCommand } from '../../../client/cli/commands/consume.ts';
+import { groupResetCommand } from '../../../client/cli/commands/group.ts';
 import { typedTime } from '../../../client/cli/typed-time.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
@@ -33,9 +33,9 @@ it.each([
 it('a place that is mistyped is told, and not taken for a day of 2001', async () => {
   cluster = new FakeCluster();
   cluster.createTopic('orders');
-  const read = await runTyped(cluster, consumeVerb, 'orders --from last:10');
+  const read = await runTyped(cluster, consumeCommand, 'orders --from last:10');
   expect(read).toMatchObject({ code: 2, out: '' });
-  const moved = await runTyped(cluster, groupResetVerb, 'billing orders --to time:latest-10');
+  const moved = await runTyped(cluster, groupResetCommand, 'billing orders --to time:latest-10');
   expect(moved).toMatchObject({ code: 2, out: '' });
   expect(cluster.commits).toEqual([]);
 });

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { verbs } from '../../../broker/main/verbs.ts';
 import { parseArguments } from '../../../client/cli/arguments.ts';
-import { loadVerb, runCommandLine } from '../../../client/cli/command-line.ts';
-import { verbHelp } from '../../../client/cli/help.ts';
+import { loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
+import { commandHelp } from '../../../client/cli/help.ts';
 
 // Here, where no test's time runs: the code of all verbs is most of the product.
-const loadedVerbs = await Promise.all(verbs.map(loadVerb));
+const loadedVerbs = await Promise.all(verbs.map(loadCommand));
 const certificates = 'test/proto/rpc/grpc/certificates';
 const [own, other] = [`${certificates}/alice`, `${certificates}/server`];
 
@@ -36,7 +36,7 @@ async function typedWith(environment: NodeJS.ProcessEnv, ...words: string[]) {
 describe('every verb', () => {
   it('has help with an example', () => {
     for (const verb of loadedVerbs) {
-      expect(verbHelp(verb)).toContain(`Usage: highwater ${verb.name}`);
+      expect(commandHelp(verb)).toContain(`Usage: highwater ${verb.name}`);
       expect(verb.examples.length, verb.name).toBeGreaterThan(0);
     }
   });

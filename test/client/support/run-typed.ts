@@ -1,5 +1,5 @@
-import { runVerb, type VerbHost } from '../../../client/cli/run-verb.ts';
-import type { Verb } from '../../../client/cli/verb.ts';
+import type { Command } from '../../../client/cli/command.ts';
+import { type CommandHost, runCommand } from '../../../client/cli/run-command.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /** What a verb has printed, and how it ended. */
@@ -15,9 +15,9 @@ export interface Typed {
  */
 export async function runTyped(
   cluster: Pick<FakeCluster, 'addresses' | 'clientMachine' | 'run'>,
-  verb: Verb,
+  verb: Command,
   line: string,
-  input: string | Partial<Pick<VerbHost, 'stdin' | 'signal' | 'out'>> = '',
+  input: string | Partial<Pick<CommandHost, 'stdin' | 'signal' | 'out'>> = '',
 ): Promise<Typed> {
   const text = { out: '', err: '' };
   const sink = (name: keyof typeof text) => ({
@@ -32,7 +32,7 @@ export async function runTyped(
   }
   const given = typeof input === 'string' ? { stdin: piped(input) } : input;
   const words = line.split(' ').filter((word) => word !== '');
-  const running = runVerb({ name: 'verb', summary: '', ...verb }, words, {
+  const running = runCommand({ name: 'verb', summary: '', ...verb }, words, {
     out: sink('out'),
     err: sink('err'),
     signal: new AbortController().signal,

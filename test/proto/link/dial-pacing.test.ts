@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { acceptAll, recorder } from './link-world.ts';
 import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 
-const timings = { backoffMsMin: 10_000, backoffMsMax: 10_000 };
+const timings = { minBackoffMs: 10_000, maxBackoffMs: 10_000 };
 
 let world: MemoryWorld;
 beforeEach(() => {
@@ -31,7 +31,7 @@ test.each(['before', 'after'])(
     await world.settle();
     expect(seen.opened).toEqual([b.identity]);
     // The wait that was cut short leads to no second dial.
-    await world.time.advance(timings.backoffMsMax);
+    await world.time.advance(timings.maxBackoffMs);
     expect(a.lines.filter(({ event }) => event === 'link-up')).toHaveLength(2);
   },
 );

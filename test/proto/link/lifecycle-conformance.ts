@@ -20,7 +20,7 @@ export function describeLifecycle(
     });
 
     test('nobody listening is refused, and re-opened streams are paced', async () => {
-      const a = await world.node(1, { timings: { backoffMsMin: 5, backoffMsMax: 40 } });
+      const a = await world.node(1, { timings: { minBackoffMs: 5, maxBackoffMs: 40 } });
       const reasons: string[] = [];
       const open = (): void => {
         const seen = recorder();

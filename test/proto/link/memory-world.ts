@@ -37,7 +37,7 @@ export function createMemoryWorld(seed: number | string = 1): MemoryWorld {
         random: random.fork(`node ${number} ${incarnations}`),
         logger: recordingLogger(lines),
         timings: options.timings ?? {},
-        named: options.named ?? [],
+        configuredPeers: options.named ?? [],
       });
       // A crashed process closes nothing.
       closing.push(() => (clock.isStopped ? Promise.resolve() : endpoint.close()));

@@ -24,7 +24,7 @@ export function createTcpWorld(credentials?: (node: number) => LinkCredentials):
         random: new SeededRandom(number),
         logger,
         timings: options.timings ?? {},
-        named: options.named ?? [],
+        configuredPeers: options.named ?? [],
       });
       closing.push(() => endpoint.close());
       const host = '127.0.0.1';

@@ -1,6 +1,6 @@
 /** A drain is looked at while a partition is between two leaders, and may go back to the first. */
 import { expect, it } from 'vitest';
-import { clusterDrainVerb } from '../../../client/cli/commands/drain-verb.ts';
+import { clusterDrainCommand } from '../../../client/cli/commands/cluster-drain.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -12,7 +12,7 @@ async function withTopic(replicas: readonly number[]) {
   await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
   const clientMachine = () => cluster.clientMachine('operator');
   const drain = (through: number) =>
-    runTyped({ addresses: [`host-${through}:9092`], clientMachine, run }, clusterDrainVerb, '2');
+    runTyped({ addresses: [`host-${through}:9092`], clientMachine, run }, clusterDrainCommand, '2');
   return { world, cluster, client, drain, leader: () => cluster.partitions()[0]?.state.leader };
 }
 

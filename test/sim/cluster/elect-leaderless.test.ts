@@ -1,6 +1,6 @@
 /** `cluster elect --leaderless`, where one node is lost for good and another only restarts. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { pause } from '../../../client/connection/waiting.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
@@ -16,7 +16,7 @@ async function threeBrokers() {
     const machine = cluster.clientMachine(`operator-${commands++}`);
     const clientMachine = () => ({ ...machine, connector: through(machine.connector) });
     const place = { addresses: [...cluster.addresses], clientMachine, run };
-    return runTyped(place, clusterElectVerb, `--leaderless ${line}`);
+    return runTyped(place, clusterElectCommand, `--leaderless ${line}`);
   };
   return { time, cluster, client, run, type };
 }

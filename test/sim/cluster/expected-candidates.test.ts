@@ -1,6 +1,6 @@
 /** `cluster elect --without` through a node of an earlier version, which drops the expected candidates. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -18,7 +18,7 @@ it('gives up no node that was not named', async () => {
   const clientMachine = () => ({ ...machine, connector: dropping(machine.connector) });
   const operator = { addresses: ['host-1:9092'], clientMachine, run };
   const elect = (lost: string) =>
-    runTyped(operator, clusterElectVerb, `t/0 --unclean --without ${lost}`);
+    runTyped(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
   expect((await elect('2')).err).toContain('broker 3,4 has not answered');
   cluster.node(4)?.start();
   await world.time.advance(4_000);

@@ -1,12 +1,12 @@
 /** What the verbs say of moves and elections that wait, against production nodes. */
 import { expect, it } from 'vitest';
 import { followerLagsOf } from '../../../broker/api/replica-progress.ts';
-import { clusterReassignVerb } from '../../../client/cli/commands/cluster-verbs.ts';
-import { clusterDrainVerb } from '../../../client/cli/commands/drain-verb.ts';
-import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
-import { clusterRemoveVerb } from '../../../client/cli/commands/remove-verb.ts';
-import { clusterSpreadVerb } from '../../../client/cli/commands/spread-verb.ts';
-import type { Verb } from '../../../client/cli/verb.ts';
+import type { Command } from '../../../client/cli/command.ts';
+import { clusterReassignCommand } from '../../../client/cli/commands/cluster.ts';
+import { clusterDrainCommand } from '../../../client/cli/commands/cluster-drain.ts';
+import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
+import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remove.ts';
+import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
@@ -27,7 +27,7 @@ async function clusterWith(replicas: readonly number[]) {
     clientMachine: () => cluster.clientMachine(`operator-${commands++}`),
     run,
   };
-  const type = (verb: Verb, line: string) => runTyped(place, verb, line);
+  const type = (verb: Command, line: string) => runTyped(place, verb, line);
   return { time: world.time, cluster, admin: client.admin, run, type };
 }
 
@@ -37,13 +37,13 @@ it('a dry run of an election says who has not answered, also where nobody has', 
     cluster.node(id)?.kill();
     await time.advance(1_500);
   }
-  const none = await type(clusterElectVerb, 't/0 --dry-run');
+  const none = await type(clusterElectCommand, 't/0 --dry-run');
   expect(none.out).not.toContain('There is a leader');
   expect(none.err).toContain('t/0 has no leader, and node 2, 3 has not answered');
   cluster.node(3)?.loseDisk();
   cluster.node(3)?.start();
   await time.advance(2_000);
-  const one = await type(clusterElectVerb, 't/0 --dry-run');
+  const one = await type(clusterElectCommand, 't/0 --dry-run');
   expect(one.out).toContain('its storage may lack what it had');
   expect(one.err).toContain('node 2 has not answered');
 });
@@ -57,11 +57,11 @@ it('an election without a leader says what it waits for, and an unclean one who 
   cluster.node(3)?.loseDisk();
   cluster.node(3)?.start();
   await time.advance(2_000);
-  const careful = await type(clusterElectVerb, 't/0');
+  const careful = await type(clusterElectCommand, 't/0');
   expect(careful.err).toMatch(/^t\/0 has no leader; waiting .*--dry-run.*--unclean/);
   expect(careful.code).toBe(1);
-  expect((await type(clusterElectVerb, 't/0 --unclean --dry-run')).out).not.toContain('leads');
-  const unclean = await type(clusterElectVerb, 't/0 --unclean');
+  expect((await type(clusterElectCommand, 't/0 --unclean --dry-run')).out).not.toContain('leads');
+  const unclean = await type(clusterElectCommand, 't/0 --unclean');
   expect(unclean.code).toBe(0);
   expect(unclean.err).toMatch(/^t\/0 has 1 of its replicas[^\n]*\n$/);
   expect(unclean.out).toContain('node 3 leads t/0 now');
@@ -69,7 +69,7 @@ it('an election without a leader says what it waits for, and an unclean one who 
 
 it('an election ends when the node that was asked for leads', async () => {
   const { admin, run, type } = await clusterWith([2, 3, 4]);
-  const elected = await type(clusterElectVerb, 't/0 --leader 3');
+  const elected = await type(clusterElectCommand, 't/0 --leader 3');
   expect(elected).toEqual({ code: 0, out: 'node 3 leads t/0 now\n', err: '' });
   expect((await run(admin.describeTopic('t'))).partitions[0]?.leader).toBe(3);
 });
@@ -77,7 +77,7 @@ it('an election ends when the node that was asked for leads', async () => {
 it('an election that another node has won fails, and says who leads', async () => {
   const { cluster, type } = await clusterWith([2, 3, 4]);
   cluster.world.network.cut(nodeId(1), nodeId(3));
-  const { code, out, err } = await type(clusterElectVerb, 't/0 --leader 3');
+  const { code, out, err } = await type(clusterElectCommand, 't/0 --leader 3');
   expect(err).toMatch(/^node 3 does not lead t\/0 after 10 s: node [24] does/);
   expect({ code, out }).toEqual({ code: 1, out: '' });
 });
@@ -86,16 +86,16 @@ it('a change that waits says so where no controller is active, and only there', 
   const { time, cluster, type } = await clusterWith([2, 3]);
   cluster.node(3)?.kill();
   await time.advance(1_500);
-  expect((await type(clusterElectVerb, 't/0 --leader 3')).err).not.toContain('controller');
+  expect((await type(clusterElectCommand, 't/0 --leader 3')).err).not.toContain('controller');
   cluster.node(1)?.kill();
-  const { err } = await type(clusterReassignVerb, 't/0 4');
+  const { err } = await type(clusterReassignCommand, 't/0 4');
   expect(err).toMatch(/^No controller is active.* waits/);
 });
 
 it('a dry run of an election promises a hand-over only where there would be one', async () => {
   const { time, cluster, admin, run, type } = await clusterWith([2, 3, 4]);
   const dryRun = async (node: number) =>
-    (await type(clusterElectVerb, `t/0 --leader ${node} --dry-run`)).out;
+    (await type(clusterElectCommand, `t/0 --leader ${node} --dry-run`)).out;
   expect(await dryRun(3)).toContain('it hands over in order');
   await run(admin.drain(3));
   expect(await dryRun(3)).toContain('it would not hand over: node 3 is drained');
@@ -111,8 +111,8 @@ it('a dry run of an election promises a hand-over only where there would be one'
 it('a move that is cancelled is not said to have begun', async () => {
   const { cluster, type } = await clusterWith([2]);
   cluster.world.network.cut(nodeId(2), nodeId(3));
-  expect((await type(clusterReassignVerb, 't/0 3')).out).toBe('t/0: the move has begun\n');
-  expect((await type(clusterReassignVerb, 't/0 --cancel')).out).toBe(
+  expect((await type(clusterReassignCommand, 't/0 3')).out).toBe('t/0: the move has begun\n');
+  expect((await type(clusterReassignCommand, 't/0 --cancel')).out).toBe(
     't/0: the move is taken back\n',
   );
 });
@@ -133,7 +133,7 @@ it('a drain ends where only a replica that is being dropped is in sync beside th
   cluster.node(3)?.kill();
   await time.advance(1_500);
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
-  const { code, err } = await type(clusterDrainVerb, '2');
+  const { code, err } = await type(clusterDrainCommand, '2');
   expect(err).toContain('t/0: replicas on 2, 3, 4; in sync 2, 4');
   expect(code).toBe(1);
 });
@@ -144,10 +144,10 @@ it('a removal and a spread end and say why where the disk that is to take a repl
   if (disk === undefined) throw new Error('there is a fourth node');
   const { capacityBytes } = disk;
   disk.capacityBytes = disk.usedBytes;
-  const { code, err } = await type(clusterRemoveVerb, '3');
+  const { code, err } = await type(clusterRemoveCommand, '3');
   expect(err).toContain('t/0: replicas on 2, 4, 3; waits for room on the disk of node 4');
   expect(code).toBe(1);
-  const spread = await type(clusterSpreadVerb, '');
+  const spread = await type(clusterSpreadCommand, '');
   expect(spread.err).toContain('t/0: waits for room on the disk of node 4');
   expect(spread.code).toBe(1);
   disk.capacityBytes = capacityBytes;
@@ -165,7 +165,7 @@ it('a spread begins no more moves to a disk that it knows to be full', async () 
   const { disk } = cluster.node(4) ?? {};
   if (disk === undefined) throw new Error('there is a fourth node');
   disk.capacityBytes = disk.usedBytes;
-  expect((await type(clusterSpreadVerb, '--moves 2')).code).toBe(1);
+  expect((await type(clusterSpreadCommand, '--moves 2')).code).toBe(1);
   expect(await run(admin.reassignments())).toHaveLength(2);
 });
 
@@ -173,7 +173,7 @@ it('a removal ends and says why where only a drained node could lead', async () 
   const { admin, run, type } = await clusterWith([2]);
   await run(admin.drain(3));
   await run(admin.reassign({ topic: 't', partition: 0 }, [3]));
-  const { code, err } = await type(clusterRemoveVerb, '2');
+  const { code, err } = await type(clusterRemoveCommand, '2');
   expect(err).toContain('t/0: replicas on 3, 2; waits for node 3 to lead, which is drained');
   expect(code).toBe(1);
 });
@@ -202,7 +202,7 @@ it('a removal ends and says why where a partition has no leader though all nodes
   cluster.node(2)?.loseDisk();
   cluster.node(2)?.start();
   await time.advance(3_000);
-  const { code, err } = await type(clusterRemoveVerb, '2');
+  const { code, err } = await type(clusterRemoveCommand, '2');
   expect(err).toContain('has no leader: highwater cluster elect t/0 --dry-run');
   expect(code).toBe(1);
 });
@@ -216,7 +216,7 @@ it('a spread says which partitions without a leader keep brokers from their shar
   cluster.node(2)?.start();
   await time.advance(3_000);
   for (const [line, code] of Object.entries({ '--dry-run': 0, '': 1 })) {
-    const told = await type(clusterSpreadVerb, line);
+    const told = await type(clusterSpreadCommand, line);
     expect(told.out).not.toContain('holds its share');
     expect(told.err).toMatch(
       /^Not every broker holds its share: ([tu]\/\d+,? ){5}and \d more cannot move without a leader/,
@@ -240,7 +240,7 @@ it('a removal whose new replica cannot reach the leader says once whom it waits 
   const { network } = cluster.world;
   network.cutBoth(nodeId(2), nodeId(4));
   time.clockFor('repair').after(30_000, () => network.healAll());
-  const { code, err } = await type(clusterRemoveVerb, '3');
+  const { code, err } = await type(clusterRemoveCommand, '3');
   expect(err.match(/t\/0, led by node 2, waits for a move: 4 to catch up/g)).toHaveLength(1);
   expect(err).toContain('link-failed');
   expect(code).toBe(0);

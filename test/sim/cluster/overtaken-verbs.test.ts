@@ -1,9 +1,9 @@
 /** A verb waits for something while another operator changes it. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
-import { clusterRemoveVerb } from '../../../client/cli/commands/remove-verb.ts';
-import { clusterSpreadVerb } from '../../../client/cli/commands/spread-verb.ts';
-import type { Verb } from '../../../client/cli/verb.ts';
+import type { Command } from '../../../client/cli/command.ts';
+import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
+import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remove.ts';
+import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -17,7 +17,7 @@ async function withTopic(assignment: readonly (readonly number[])[]) {
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', assignment }));
   const clientMachine = () => cluster.clientMachine('operator');
-  const typed = (verb: Verb, line: string) =>
+  const typed = (verb: Command, line: string) =>
     runTyped({ addresses: ['host-4:9092'], clientMachine, run }, verb, line);
   const delay = (from: number, to: number, latencyMs: number) =>
     network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
@@ -30,7 +30,7 @@ it('cluster elect waits for the hand-over where its broker had not heard of the 
   delay(1, 4, 300);
   await run(client.admin.elect(first, { leader: 3 }));
   await time.runUntil(() => states()[0]?.leader === 3, 1_000);
-  const told = await typed(clusterElectVerb, 't/0 --leader 2');
+  const told = await typed(clusterElectCommand, 't/0 --leader 2');
   expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 now\n' });
 });
 
@@ -39,7 +39,7 @@ it('cluster elect takes back a hand-over away from the node that is to lead', as
   delay(1, 2, 200);
   void client.admin.elect(first, { leader: 3 });
   await time.runUntil(() => states()[0]?.successor === 3, 1_000);
-  const told = await typed(clusterElectVerb, 't/0 --leader 2');
+  const told = await typed(clusterElectCommand, 't/0 --leader 2');
   expect(told).toMatchObject({ code: 0, out: 'node 2 leads t/0 already\n' });
   await time.advance(3_000);
   expect(states()).toMatchObject([{ leader: 2, successor: undefined }]);
@@ -51,7 +51,7 @@ it('cluster elect refuses a leader that hands over since it is drained', async (
   delay(1, 2, 200);
   void client.admin.drain(2);
   await time.runUntil(() => states()[0]?.successor === 3, 1_000);
-  const { code, err } = await typed(clusterElectVerb, 't/0 --leader 2');
+  const { code, err } = await typed(clusterElectCommand, 't/0 --leader 2');
   expect(err).toContain('broker 2 is drained; undo that first');
   expect(code).not.toBe(0);
 });
@@ -65,7 +65,7 @@ it('cluster spread plans again where a move that it counted on is cancelled', as
     void client.admin.reassign(first, []);
     delay(2, 4, 1);
   });
-  const { code, err } = await typed(clusterSpreadVerb, '');
+  const { code, err } = await typed(clusterSpreadCommand, '');
   expect(err).toMatch(
     /^t\/0: on its way to 4 already\nt\/0: taken back or replaced; it is on 2, 0 left\n/,
   );
@@ -80,7 +80,7 @@ it('cluster remove ends where the removal was turned into a drain between two lo
   time.clock.after(100, () => {
     void client.admin.drain(2, { undo: true }).then(() => client.admin.drain(2));
   });
-  const { code, err } = await typed(clusterRemoveVerb, '2');
+  const { code, err } = await typed(clusterRemoveCommand, '2');
   expect(err).toContain('Somebody has ended the removal');
   expect(code).toBe(1);
 });
@@ -93,6 +93,6 @@ it('cluster spread moves partitions that are between two leaders', async () => {
   delay(1, 3, 400);
   for (const partition of [0, 1]) void client.admin.elect({ topic: 't', partition }, { leader: 3 });
   await time.runUntil(() => states().every(({ leader }) => leader === undefined), 1_000);
-  expect(await typed(clusterSpreadVerb, '')).toMatchObject({ code: 0 });
+  expect(await typed(clusterSpreadCommand, '')).toMatchObject({ code: 0 });
   expect(new Set(states().flatMap(({ replicas }) => replicas))).toEqual(new Set([2, 3, 4]));
 });

@@ -1,6 +1,6 @@
 /** A round waits for a replica that never answers, on a broker that runs. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -24,7 +24,7 @@ async function withSilentSuccessor() {
   await time.advance(2_000);
   const clientMachine = () => cluster.clientMachine('operator');
   const operator = { addresses: ['host-4:9092'], clientMachine, run };
-  const elect = (line: string) => runTyped(operator, clusterElectVerb, line);
+  const elect = (line: string) => runTyped(operator, clusterElectCommand, line);
   return { time, cluster, state, elect };
 }
 

@@ -1,6 +1,6 @@
 /** An unclean election is asked for during a round that is about to end cleanly. */
 import { expect, it } from 'vitest';
-import { clusterElectVerb } from '../../../client/cli/commands/elect-verb.ts';
+import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -26,7 +26,7 @@ it.each(['t/0 --unclean', 't --leaderless --without 2,3 --unclean'])(
 
     const clientMachine = () => cluster.clientMachine('operator');
     const operator = { addresses: ['host-4:9092'], clientMachine, run };
-    expect(await runTyped(operator, clusterElectVerb, line)).toMatchObject({ code: 0 });
+    expect(await runTyped(operator, clusterElectCommand, line)).toMatchObject({ code: 0 });
     expect((await send()).offset).toBe(2n);
     expect(state()).toMatchObject({ leader: 3, uncleanEpoch: undefined });
   },

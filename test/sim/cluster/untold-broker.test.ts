@@ -1,6 +1,6 @@
 /** A broker has started anew, and no controller has told it anything since. */
 import { expect, it } from 'vitest';
-import { clusterDescribeVerb } from '../../../client/cli/commands/cluster-verbs.ts';
+import { clusterDescribeCommand } from '../../../client/cli/commands/cluster.ts';
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { rejection } from '../../client/support/rejection.ts';
@@ -60,7 +60,7 @@ it('a verb does not conclude from it that no controller is active', async () => 
     clientMachine: () => cluster.clientMachine('operator'),
     run: <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000),
   };
-  const { err } = await runTyped(place, clusterDescribeVerb, '');
+  const { err } = await runTyped(place, clusterDescribeCommand, '');
   expect(err).not.toContain('No controller is active');
   expect(err).toContain('/readyz');
 });

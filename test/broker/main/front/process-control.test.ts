@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ProcessNode } from '../../../../broker/main/fleet/process-node.ts';
 import { ProcessControl } from '../../../../broker/main/front/process-control.ts';
-import { PeerNetwork } from '../../../../proto/link/node/peer-network.ts';
+import { FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
 
 /** A network that remembers which of its directions are slow. */
-class WatchedNetwork extends PeerNetwork {
+class WatchedNetwork extends FaultProxy {
   readonly slowed = new Set<string>();
 
   override slow(from: number, to: number, bytesPerSecond: number): void {

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Cluster, startCluster } from '../../../../broker/main/cluster.ts';
+import type { Command } from '../../../../client/cli/command.ts';
 import {
-  benchConsumeVerb,
-  benchLatencyVerb,
-  benchProduceVerb,
-} from '../../../../client/cli/commands/bench-verbs.ts';
-import type { Verb } from '../../../../client/cli/verb.ts';
+  benchConsumeCommand,
+  benchLatencyCommand,
+  benchProduceCommand,
+} from '../../../../client/cli/commands/bench.ts';
 import { connect } from '../../../../client/connect.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runTyped } from '../../support/run-typed.ts';
@@ -21,26 +21,33 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-const run = (verb: Verb, ...words: readonly string[]) => runOn(cluster.brokers, verb, ...words);
+const run = (verb: Command, ...words: readonly string[]) => runOn(cluster.brokers, verb, ...words);
 
 test('what bench produce wrote is what bench consume reads, counted', async () => {
-  const written = await run(benchProduceVerb, 'load', '--records', '2500', '--record-bytes', '100');
+  const written = await run(
+    benchProduceCommand,
+    'load',
+    '--records',
+    '2500',
+    '--record-bytes',
+    '100',
+  );
   expect(written.code).toBe(0);
   expect(JSON.parse(written.out)).toMatchObject({ records: 2500 });
-  const read = await run(benchConsumeVerb, 'load');
+  const read = await run(benchConsumeCommand, 'load');
   expect(JSON.parse(read.out)).toMatchObject({ records: 2500 });
-  const some = await run(benchConsumeVerb, 'load', '--records', '70');
+  const some = await run(benchConsumeCommand, 'load', '--records', '70');
   expect(JSON.parse(some.out)).toMatchObject({ records: 70 });
 });
 
 test('bench latency sends as many records as its rate and time ask for', async () => {
-  const { code, out } = await run(benchLatencyVerb, 'load', '--rate', '500', '--seconds', '1');
+  const { code, out } = await run(benchLatencyCommand, 'load', '--rate', '500', '--seconds', '1');
   expect(code).toBe(0);
   expect(JSON.parse(out)).toMatchObject({ records: 500, failed: 0 });
 });
 
 test('a topic that does not exist is a failure with its code, not a figure', async () => {
-  const { code, out, err } = await run(benchProduceVerb, 'nowhere', '--records', '10');
+  const { code, out, err } = await run(benchProduceCommand, 'nowhere', '--records', '10');
   expect(code).toBe(1);
   expect(out).toBe('');
   expect(err).toContain('UNKNOWN_TOPIC');
@@ -48,7 +55,7 @@ test('a topic that does not exist is a failure with its code, not a figure', asy
 
 test('where all calls under way fail, the first failure is told as any other', async () => {
   const { code, err } = await run(
-    benchProduceVerb,
+    benchProduceCommand,
     'load',
     ...['--records', '8', '--batch', '1', '--record-bytes', '3000000'],
   );
@@ -57,14 +64,14 @@ test('where all calls under way fail, the first failure is told as any other', a
 });
 
 test('a size that no record can have is a mistake', async () => {
-  const { code, err } = await run(benchProduceVerb, 'load', '--record-bytes', '99999999999');
+  const { code, err } = await run(benchProduceCommand, 'load', '--record-bytes', '99999999999');
   expect(err).toContain('--record-bytes "99999999999": expected a whole number from 1 to 8388608');
   expect(code).toBe(2);
 });
 
 test.each([
-  ['produce', benchProduceVerb, 'load --records 10'],
-  ['latency', benchLatencyVerb, 'load'],
+  ['produce', benchProduceCommand, 'load --records 10'],
+  ['latency', benchLatencyCommand, 'load'],
 ])('bench %s says why nothing is acknowledged, and an interrupt ends it', async (_, verb, line) => {
   const fake = new FakeCluster();
   fake.elect(fake.createTopic('load'), 0, undefined);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
-import { groupResetVerb } from '../../../../client/cli/commands/group-verbs.ts';
+import { groupResetCommand } from '../../../../client/cli/commands/group.ts';
 import { connect } from '../../../../client/connect.ts';
 import { runForPeople, runOn } from './run-on.ts';
 
@@ -10,7 +10,7 @@ test('a dry run of a reset says that the members of the group have to leave firs
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   await client.producer().send({ topic: 'orders', value: 'pen' });
   const words = ['billing', 'orders', '--to', 'latest', '--dry-run'];
-  const dryRun = () => runForPeople(cluster.brokers, groupResetVerb, ...words);
+  const dryRun = () => runForPeople(cluster.brokers, groupResetCommand, ...words);
   expect(await dryRun()).toMatchObject({ code: 0, err: '' });
   await using consumer = client.consumer({
     group: 'billing',
@@ -30,7 +30,9 @@ test('a group is reset to an offset, to its last records, or to a time', async (
   for (const at of [0, 1, 2, 3])
     await producer.send({ topic: 'orders', value: 'pen', timestamp: first + at });
   const reset = async (to: string): Promise<unknown> =>
-    JSON.parse((await runOn(cluster.brokers, groupResetVerb, 'billing', 'orders', '--to', to)).out);
+    JSON.parse(
+      (await runOn(cluster.brokers, groupResetCommand, 'billing', 'orders', '--to', to)).out,
+    );
   expect(await reset('1')).toMatchObject({ to: 1 });
   expect(await reset('last:1')).toMatchObject({ from: 1, to: 3 });
   expect(await reset(`time:${new Date(first + 2).toISOString()}`)).toMatchObject({

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { consumeVerb } from '../../../../client/cli/commands/consume-verb.ts';
-import { produceVerb } from '../../../../client/cli/commands/produce-verb.ts';
+import { consumeCommand } from '../../../../client/cli/commands/consume.ts';
+import { produceCommand } from '../../../../client/cli/commands/produce.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runTyped } from '../../support/run-typed.ts';
 
@@ -17,10 +17,10 @@ const valuesIn = (topic: string) =>
 
 it('what was consumed is copied to a topic of fewer partitions, by its keys', async () => {
   const lines = '{"value":"a","key":"k","partition":3}\n{"value":"b","key":"k","partition":2}\n';
-  await runTyped(cluster, produceVerb, 'orders --format ndjson', lines);
+  await runTyped(cluster, produceCommand, 'orders --format ndjson', lines);
   expect(valuesIn('orders')).toEqual([[], [], ['b'], ['a']]);
-  const { out } = await runTyped(cluster, consumeVerb, 'orders --json');
-  const { code } = await runTyped(cluster, produceVerb, 'copy --format ndjson', out);
+  const { out } = await runTyped(cluster, consumeCommand, 'orders --json');
+  const { code } = await runTyped(cluster, produceCommand, 'copy --format ndjson', out);
   expect(code).toBe(0);
   const counts = valuesIn('copy')?.map((values) => values.length);
   expect(counts?.toSorted((a, b) => a - b)).toEqual([0, 2]);
@@ -28,20 +28,20 @@ it('what was consumed is copied to a topic of fewer partitions, by its keys', as
 
 it('a line that cannot be sent is named, as one that cannot be read', async () => {
   const lines = '{"value":"a"}\n\n{"value":"b","partition":2}\n';
-  const { code, err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', lines);
+  const { code, err } = await runTyped(cluster, produceCommand, 'copy --format ndjson', lines);
   expect(err).toMatch(/^1 records were written.*\n.*: line 3: copy has partitions 0 to 1/);
   expect(code).toBe(1);
 });
 
 it('records that were written behind one that failed are not counted as before it', async () => {
   const lines = '{"value":"a"}\n{"value":"b","partition":2}\n{"value":"c"}\n';
-  const { err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', lines);
+  const { err } = await runTyped(cluster, produceCommand, 'copy --format ndjson', lines);
   expect(valuesIn('copy')?.flat().toSorted()).toEqual(['a', 'c']);
   expect(err).toMatch(/^2 records were written, not always the first ones, and 1 not acknowledged/);
 });
 
 it('at acks none it does not end by saying that records are written', async () => {
-  const { err } = await runTyped(cluster, produceVerb, 'copy --acks none', 'a\nb\n');
+  const { err } = await runTyped(cluster, produceCommand, 'copy --acks none', 'a\nb\n');
   expect(err).toBe('2 records sent to copy, unacknowledged\n');
 });
 
@@ -51,7 +51,7 @@ it('at acks semi-sync it says how many records the leader alone has acknowledged
   const lines = [0, 1, 1].map((partition) => `{"value":"a","partition":${partition}}\n`).join('');
   const { err } = await runTyped(
     cluster,
-    produceVerb,
+    produceCommand,
     'thin --format ndjson --acks semi-sync',
     lines,
   );
@@ -59,18 +59,18 @@ it('at acks semi-sync it says how many records the leader alone has acknowledged
 });
 
 it('a header that is given twice is written twice', async () => {
-  await runTyped(cluster, produceVerb, 'copy --headers a=1 --headers a=2', 'v\n');
-  const { out } = await runTyped(cluster, consumeVerb, 'copy --json');
+  await runTyped(cluster, produceCommand, 'copy --headers a=1 --headers a=2', 'v\n');
+  const { out } = await runTyped(cluster, consumeCommand, 'copy --json');
   expect(out).toContain('"headers":[["a","1"],["a","2"]]');
 });
 
 it('a line without the separator is refused by its number, unless --key gives it a key', async () => {
   const lines = 'k:v\nplain\n';
   const typed = 'copy --partition 0 --key-separator :';
-  const { code, err } = await runTyped(cluster, produceVerb, typed, lines);
+  const { code, err } = await runTyped(cluster, produceCommand, typed, lines);
   expect(err).toMatch(/^1 records were .*\n.*: line 2: expected "KEY:VALUE", but it has no ":"/);
   expect(code).toBe(2);
-  expect(await runTyped(cluster, produceVerb, `${typed} --key k`, lines)).toMatchObject({
+  expect(await runTyped(cluster, produceCommand, `${typed} --key k`, lines)).toMatchObject({
     code: 0,
   });
   expect(valuesIn('copy')?.[0]).toEqual(['v', 'v', 'plain']);
@@ -78,7 +78,7 @@ it('a line without the separator is refused by its number, unless --key gives it
 
 it('a separator that would separate nothing is refused before anything is sent', async () => {
   for (const typed of ['copy --key-separator=', 'copy --format ndjson --key-separator :']) {
-    const { code, err } = await runTyped(cluster, produceVerb, typed, '{"value":"a"}\n');
+    const { code, err } = await runTyped(cluster, produceCommand, typed, '{"value":"a"}\n');
     expect(err).toContain('--key-separator: ');
     expect(code).toBe(2);
   }
@@ -86,15 +86,15 @@ it('a separator that would separate nothing is refused before anything is sent',
 });
 
 it('a carriage return is part of a value, and space between records of JSON', async () => {
-  await runTyped(cluster, produceVerb, 'copy --partition 0', 'a\r\nb\r\n');
+  await runTyped(cluster, produceCommand, 'copy --partition 0', 'a\r\nb\r\n');
   const lines = '{"value":"c"}\r\n\r\n{"value":"d"}\r\n';
-  await runTyped(cluster, produceVerb, 'copy --partition 0 --format ndjson', lines);
+  await runTyped(cluster, produceCommand, 'copy --partition 0 --format ndjson', lines);
   expect(valuesIn('copy')?.[0]).toEqual(['a\r', 'b\r', 'c', 'd']);
 });
 
 it('a topic that does not exist is a failure without any input too', async () => {
-  expect(await runTyped(cluster, produceVerb, 'copy')).toMatchObject({ code: 0 });
-  const { code, err } = await runTyped(cluster, produceVerb, 'cpoy');
+  expect(await runTyped(cluster, produceCommand, 'copy')).toMatchObject({ code: 0 });
+  const { code, err } = await runTyped(cluster, produceCommand, 'cpoy');
   expect(err).toContain('[UNKNOWN_TOPIC]');
   expect(code).toBe(1);
 });
@@ -107,7 +107,7 @@ it('an interrupt ends it while its input is silent, and the lines that it has re
     await new Promise(() => undefined);
   }
   const given = { stdin: typing(), signal: stop.signal };
-  const { code, err } = await runTyped(cluster, produceVerb, 'copy --partition 0', given);
+  const { code, err } = await runTyped(cluster, produceCommand, 'copy --partition 0', given);
   expect(err).toBe('2 records written to copy\n');
   expect(valuesIn('copy')).toEqual([['a', 'b'], []]);
   expect(code).toBe(130);
@@ -123,7 +123,7 @@ it('an interrupt ends it while nobody acknowledges, and it tells of how many rec
   }
   const given = { stdin: piped(), signal: stop.signal };
   const begunMs = cluster.clientClock.now();
-  const { code, err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', given);
+  const { code, err } = await runTyped(cluster, produceCommand, 'copy --format ndjson', given);
   expect(err.split('\n')).toEqual([
     'copy/1 waits: the partition has no leader [LEADER_NOT_AVAILABLE]; trying again',
     '1 records written to copy, 1 not acknowledged: they may be written or not',
@@ -143,7 +143,7 @@ it('an interrupt ends it while it waits for room', async () => {
   }
   const given = { stdin: endless(), signal: stop.signal };
   const begunMs = cluster.clientClock.now();
-  const { code, err } = await runTyped(cluster, produceVerb, 'copy --partition 0', given);
+  const { code, err } = await runTyped(cluster, produceCommand, 'copy --partition 0', given);
   expect(err).toMatch(/^0 records written to copy, \d+ not acknowledged/m);
   expect(code).toBe(130);
   expect(cluster.clientClock.now() - begunMs).toBeLessThan(5_000);
@@ -154,7 +154,7 @@ it('a line of ndjson that is not UTF-8 is refused, not written with other bytes'
     yield Buffer.from('{"value":"tea"}\n{"value":"café"}\n', 'latin1');
   }
   const typed = 'copy --partition 0 --format ndjson';
-  const { code, err } = await runTyped(cluster, produceVerb, typed, { stdin: latin1() });
+  const { code, err } = await runTyped(cluster, produceCommand, typed, { stdin: latin1() });
   expect(valuesIn('copy')?.[0]).toEqual(['tea']);
   expect(err).toContain('line 2: this is not UTF-8');
   expect(code).toBe(2);
@@ -166,17 +166,17 @@ it('half a character in a text of ndjson is refused too', async () => {
     '{"headers":{"a":"\\ud800"}}',
     '{"headers":{"\\ud800":""}}',
   ]) {
-    const { code, err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', line);
+    const { code, err } = await runTyped(cluster, produceCommand, 'copy --format ndjson', line);
     expect(err).toMatch(/line 1: .* has half a character/);
     expect(code).toBe(2);
   }
-  await runTyped(cluster, produceVerb, 'copy --format ndjson', '{"value":"\\ud83c\\udf0a"}');
+  await runTyped(cluster, produceCommand, 'copy --format ndjson', '{"value":"\\ud83c\\udf0a"}');
   expect(valuesIn('copy')?.flat()).toEqual(['🌊']);
 });
 
 it('the name of a header that is refused does not command the terminal', async () => {
   const line = '{"headers":{"\\u001b[2J":1}}';
-  const { err } = await runTyped(cluster, produceVerb, 'copy --format ndjson', line);
+  const { err } = await runTyped(cluster, produceCommand, 'copy --format ndjson', line);
   expect(err).toContain('line 1: header "\\u001b[2J" is a text');
 });
 
@@ -188,7 +188,7 @@ it('a record that fails ends it while its input is silent, and it says why', asy
     await new Promise(() => undefined);
   }
   const given = { stdin: following(), signal: stop.signal };
-  const { code, err } = await runTyped(cluster, produceVerb, 'cpoy', given);
+  const { code, err } = await runTyped(cluster, produceCommand, 'cpoy', given);
   expect(err).toMatch(/and 1 not acknowledged:\n.*\[UNKNOWN_TOPIC]/);
   expect(code).toBe(1);
 });
@@ -200,7 +200,7 @@ it('a line that no record could hold is refused before its end has come', async 
     for (let sent = 0; sent < 64; sent++) yield zeros;
     throw new Error('a gigabyte was kept');
   }
-  const { code, err } = await runTyped(cluster, produceVerb, 'copy', { stdin: image() });
+  const { code, err } = await runTyped(cluster, produceCommand, 'copy', { stdin: image() });
   expect(err).toMatch(/^2 records were written before this:\n.*line 3: .*\[RECORD_TOO_LARGE]/m);
   expect(code).toBe(1);
 });

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { clusterRemoveVerb } from '../../../../client/cli/commands/remove-verb.ts';
+import { clusterRemoveCommand } from '../../../../client/cli/commands/cluster-remove.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runTyped } from '../../support/run-typed.ts';
@@ -16,7 +16,7 @@ afterEach(() => cluster.close());
 
 const partitions = () => cluster.topics.get('orders')?.partitions ?? [];
 const remove = (line: string, signal = new AbortController().signal) =>
-  runTyped(cluster, clusterRemoveVerb, line, { signal });
+  runTyped(cluster, clusterRemoveCommand, line, { signal });
 
 it('a removal returns once its node holds nothing', async () => {
   expect(await remove('2 --json')).toEqual({

@@ -1,15 +1,15 @@
-import { runVerb } from '../../../../client/cli/run-verb.ts';
-import type { Verb } from '../../../../client/cli/verb.ts';
+import type { Command } from '../../../../client/cli/command.ts';
+import { runCommand } from '../../../../client/cli/run-command.ts';
 
 /** Runs a verb against a cluster as a program does: its exit code, and what it wrote. */
-export function runOn(brokers: readonly string[], verb: Verb, ...words: readonly string[]) {
+export function runOn(brokers: readonly string[], verb: Command, ...words: readonly string[]) {
   return runForPeople(brokers, verb, ...words, '--json');
 }
 
 /** The same with tables. */
 export async function runForPeople(
   brokers: readonly string[],
-  verb: Verb,
+  verb: Command,
   ...words: readonly string[]
 ) {
   const text = { out: '', err: '' };
@@ -21,7 +21,7 @@ export async function runForPeople(
     once: () => undefined,
   });
   const named = { name: 'verb', summary: '', ...verb };
-  const code = await runVerb(named, [...words, '--brokers', brokers.join(',')], {
+  const code = await runCommand(named, [...words, '--brokers', brokers.join(',')], {
     out: sink('out'),
     err: sink('err'),
     signal: new AbortController().signal,

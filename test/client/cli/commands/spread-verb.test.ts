@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { clusterSpreadVerb } from '../../../../client/cli/commands/spread-verb.ts';
+import { clusterSpreadCommand } from '../../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
@@ -19,7 +19,7 @@ afterEach(() => cluster.close());
 const partitions = () => cluster.topics.get('orders')?.partitions ?? [];
 const places = () => partitions().map(({ replicas }) => replicas?.join(','));
 const spread = (line: string, signal = new AbortController().signal) =>
-  runTyped(cluster, clusterSpreadVerb, line, { signal });
+  runTyped(cluster, clusterSpreadCommand, line, { signal });
 
 it('a new broker takes its share, and there is nothing to move after that', async () => {
   const { code, out, err } = await spread('--json');

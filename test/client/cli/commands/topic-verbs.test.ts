@@ -1,11 +1,11 @@
 import { afterEach, expect, it } from 'vitest';
 import { startCluster } from '../../../../broker/main/cluster.ts';
 import {
-  topicAlterVerb,
-  topicCreateVerb,
-  topicDescribeVerb,
-  topicListVerb,
-} from '../../../../client/cli/commands/topic-verbs.ts';
+  topicAlterCommand,
+  topicCreateCommand,
+  topicDescribeCommand,
+  topicListCommand,
+} from '../../../../client/cli/commands/topic.ts';
 import { connect } from '../../../../client/connect.ts';
 import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runTyped } from '../../support/run-typed.ts';
@@ -18,7 +18,11 @@ it.each(['--partitions 6', '--replication-factor 2'])(
   'a topic that is placed by hand takes no %s: one of both would not be meant',
   async (count) => {
     cluster = new FakeCluster();
-    const { code, err } = await runTyped(cluster, topicCreateVerb, `orders --assign 1,2 ${count}`);
+    const { code, err } = await runTyped(
+      cluster,
+      topicCreateCommand,
+      `orders --assign 1,2 ${count}`,
+    );
     expect(err).toContain(`leave out ${count.split(' ')[0]}`);
     expect(code).toBe(2);
     expect(cluster.topics.size).toBe(0);
@@ -29,7 +33,7 @@ it('a setting is not both given and reset: one of both would not be meant', asyn
   cluster = new FakeCluster();
   cluster.createTopic('orders');
   const line = 'orders --config retention.ms=100000 --reset retention.ms';
-  const { code, err } = await runTyped(cluster, topicAlterVerb, line);
+  const { code, err } = await runTyped(cluster, topicAlterCommand, line);
   expect(err).toContain('retention.ms is named by --config and by --reset');
   expect(code).toBe(2);
 });
@@ -38,7 +42,7 @@ it('topics are listed without an active controller, and said to be of earlier', 
   cluster = new FakeCluster();
   cluster.createTopic('orders');
   cluster.hasController = false;
-  const { code, out, err } = await runTyped(cluster, topicListVerb, '--json');
+  const { code, out, err } = await runTyped(cluster, topicListCommand, '--json');
   expect(JSON.parse(out)).toMatchObject({ topic: 'orders', partitions: 1 });
   expect(err).toMatch(/^No controller is active/);
   expect(code).toBe(0);
@@ -49,7 +53,7 @@ it('a change that is made by half says which half', async () => {
   await using client = await connect({ brokers: real.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 3 });
   const words = ['orders', '--config', 'retention.ms=100000', '--partitions', '2'];
-  const { code, err } = await runOn(real.brokers, topicAlterVerb, ...words);
+  const { code, err } = await runOn(real.brokers, topicAlterCommand, ...words);
   expect(err).toMatch(/^The settings were changed before this:\n.*INVALID_PARTITIONS/);
   expect(code).toBe(1);
 });
@@ -58,7 +62,7 @@ it('a topic is described with all its settings, and which of them are its own', 
   await using real = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: real.brokers });
   await client.admin.createTopic({ name: 'orders', config: { 'retention.ms': 100_000 } });
-  const { out } = await runOn(real.brokers, topicDescribeVerb, 'orders');
+  const { out } = await runOn(real.brokers, topicDescribeCommand, 'orders');
   const rows = out
     .trim()
     .split('\n')
@@ -81,7 +85,7 @@ it('a topic that nobody decides about any more is described, and said to be of e
   await using real = await startCluster({ nodes: 2 });
   await using client = await connect({ brokers: real.brokers });
   await client.admin.createTopic({ name: 'orders' });
-  const describe = () => runOn(real.brokers.slice(0, 1), topicDescribeVerb, 'orders');
+  const describe = () => runOn(real.brokers.slice(0, 1), topicDescribeCommand, 'orders');
   expect(await describe()).toMatchObject({ code: 0, err: '' });
   await real.kill(2);
   await expect
@@ -94,7 +98,7 @@ it('a topic that is only checked is not told as made, and has no id', async () =
   await using real = await startCluster({ nodes: 1 });
   const { code, out, err } = await runOn(
     real.brokers,
-    topicCreateVerb,
+    topicCreateCommand,
     'orders',
     '--validate-only',
   );
@@ -104,8 +108,8 @@ it('a topic that is only checked is not told as made, and has no id', async () =
 });
 
 it.each([
-  ['create', topicCreateVerb],
-  ['alter', topicAlterVerb],
+  ['create', topicCreateCommand],
+  ['alter', topicAlterCommand],
 ])('topic %s takes no setting twice: one of both would not be meant', async (_, verb) => {
   cluster = new FakeCluster();
   const line = 'orders --config retention.ms=604800000 --config retention.ms=1000';
@@ -122,7 +126,7 @@ it('a topic that says no number of replicas has as many as there are brokers tha
   await client.producer().send({ topic: 'held', value: 'v' });
   await real.kill(3);
   await client.admin.remove(3);
-  expect(await runOn(real.brokers, topicCreateVerb, 'orders')).toMatchObject({ code: 0 });
+  expect(await runOn(real.brokers, topicCreateCommand, 'orders')).toMatchObject({ code: 0 });
   const { partitions } = await client.admin.describeTopic('orders');
   expect(partitions[0]?.replicas.toSorted((a, b) => a - b)).toEqual([1, 2]);
 });

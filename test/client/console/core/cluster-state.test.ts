@@ -5,7 +5,7 @@ import { gapScale, niceCeiling, placeOn } from '../../../../client/console/core/
 import { gapOf, healthOf } from '../../../../client/console/core/partition-health.ts';
 import { createHistory, remember } from '../../../../client/console/core/partition-history.ts';
 import { createRateMeter, measure } from '../../../../client/console/core/rates.ts';
-import { subjectOfMany } from '../../../../proto/console/event-subjects.ts';
+import { summarySubject } from '../../../../proto/console/event-subjects.ts';
 import type {
   EventRow,
   NodeRow,
@@ -155,7 +155,7 @@ describe('the timeline', () => {
   });
 
   it('of a partition has events of nodes, and none of a topic that is named like them', () => {
-    const many = subjectOfMany(30, 'orders/1');
+    const many = summarySubject(30, 'orders/1');
     const subjects = ['orders/0', 'orders/1', 'broker 3', 'controller 1', 'brokerage/0', many];
     const shown = subjects.filter((subject) => concerns({ ...event(1), subject }, 'orders/0'));
     expect(shown).toEqual(['orders/0', 'broker 3', 'controller 1', many]);

@@ -3,13 +3,13 @@ import { PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePorts } from '../../../../broker/main/free-ports.ts';
+import { clientNodeId, FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
 import { Flow, Pace } from '../../../../proto/link/node/flow.ts';
-import { clientsSide, PeerNetwork } from '../../../../proto/link/node/peer-network.ts';
 
 const node = 1;
 
 describe('a proxy in front of a node', () => {
-  let network: PeerNetwork;
+  let network: FaultProxy;
   let server: Server;
   let client: Socket;
   /** What the node has received. */
@@ -19,7 +19,7 @@ describe('a proxy in front of a node', () => {
   beforeEach(async () => {
     const [listen = 0, found = 0] = await freePorts(2);
     received = Buffer.alloc(0);
-    network = new PeerNetwork();
+    network = new FaultProxy();
     server = createServer((socket) =>
       socket.on('data', (chunk: Buffer) => {
         received = Buffer.concat([received, chunk]);
@@ -27,7 +27,7 @@ describe('a proxy in front of a node', () => {
       }),
     );
     await new Promise<void>((resolve) => server.listen(listen, '127.0.0.1', resolve));
-    await network.frontClients(node, found, listen);
+    await network.proxyClients(node, found, listen);
     client = connect(found, '127.0.0.1');
     await new Promise((resolve) => client.once('connect', resolve));
   });
@@ -47,23 +47,23 @@ describe('a proxy in front of a node', () => {
 
   it('passes every byte on, in order, also through a slow direction', async () => {
     const bytes = Buffer.from(Array.from({ length: 20_000 }, (_, index) => index % 251));
-    network.slow(clientsSide, node, 200_000);
+    network.slow(clientNodeId, node, 200_000);
     client.write(bytes);
     await receives(bytes.length);
     expect(received.equals(bytes)).toBe(true);
-    expect(network.passed(clientsSide, node)).toBe(bytes.length);
+    expect(network.bytesForwarded(clientNodeId, node)).toBe(bytes.length);
   });
 
   it('carries nothing while held, and all of it once released', async () => {
     client.write('before');
     await receives(6);
-    network.hold(clientsSide, node);
+    network.hold(clientNodeId, node);
     client.write(' held');
     // What goes another way is not held: its arrival says that time has passed for the first one too.
     const [second = 0, target = 0] = await freePorts(2);
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(target, '127.0.0.1', resolve));
-    await network.frontClients(2, second, target);
+    await network.proxyClients(2, second, target);
     const heard = new Promise((resolve) =>
       other.once('connection', (socket: Socket) => socket.once('data', resolve)),
     );

@@ -2,12 +2,12 @@
 
 import type { BrokerInfo, PartitionRef } from '../../admin/cluster-admin.ts';
 import { pause } from '../../connection/waiting.ts';
-import { clusterOptions, nodeText, wholeText, withClient } from '../cluster-option.ts';
+import { clusterOptions, parseInteger, parseNodeId, withClient } from '../cluster-option.ts';
+import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
 import type { Output } from '../output.ts';
-import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
-import { nodeList, noteAge } from './topic-verbs.ts';
+import { nodeList, noteAge } from './topic.ts';
 
-export const clusterDescribeVerb: Verb = {
+export const clusterDescribeCommand: Command = {
   options: clusterOptions,
   examples: ['highwater cluster describe', 'highwater cluster describe --json'],
   run: (input) =>
@@ -24,24 +24,24 @@ export const clusterDescribeVerb: Verb = {
           voters: voters.map((one) => one.node),
         });
       } else output.value(cluster);
-      output.say('');
+      output.print('');
       output.rows(
         ['node', 'address', 'rack', 'state', 'leaders', 'replicas'],
         brokers.map((broker) => ({ ...broker })),
       );
-      output.say('');
+      output.print('');
       output.rows(
         ['voter', 'address', 'isActive', 'isLearner'],
         voters.map(({ node, ...voter }) => ({ voter: node, ...voter })),
       );
       sayWhoHoldsNothing(output, brokers);
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-export const clusterReassignVerb: Verb = {
+export const clusterReassignCommand: Command = {
   positionals: ['<topic/partition>', '[nodes]'],
-  options: [{ name: 'cancel', meaning: 'Cancel a running move.' }, ...clusterOptions],
+  options: [{ name: 'cancel', description: 'Cancel a running move.' }, ...clusterOptions],
   examples: [
     'highwater cluster reassign orders/3 2,3,4',
     'highwater cluster reassign orders/3 --cancel',
@@ -55,12 +55,12 @@ export const clusterReassignVerb: Verb = {
       const replicas = nodes === undefined ? [] : nodeList(nodes, 'nodes');
       await client.admin.reassign(target, replicas, { signal: input.signal });
       const what = nodes === undefined ? 'is taken back' : 'has begun';
-      input.output.say(`${target.topic}/${target.partition}: the move ${what}`);
-      return exitCodes.done;
+      input.output.print(`${target.topic}/${target.partition}: the move ${what}`);
+      return exitCodes.ok;
     }),
 };
 
-export const clusterFeaturesVerb: Verb = {
+export const clusterFeaturesCommand: Command = {
   positionals: ['[finalise]', '[level]'],
   options: clusterOptions,
   examples: ['highwater cluster features', 'highwater cluster features finalise'],
@@ -71,15 +71,15 @@ export const clusterFeaturesVerb: Verb = {
       if (action === undefined) {
         const { featureLevel } = await client.admin.describeCluster(limits);
         input.output.value({ featureLevel });
-        return exitCodes.done;
+        return exitCodes.ok;
       }
       if (action !== 'finalise') throw new UsageError('expected: finalise [level], or nothing');
-      const wanted = level === undefined ? 0 : wholeText(level, 'level', 1);
+      const wanted = level === undefined ? 0 : parseInteger(level, 'level', 1);
       const answer = await client.admin.finaliseFeatures(wanted, limits);
       input.output.value({ featureLevel: answer.level });
       if (answer.hindrance !== undefined)
         input.output.note(`Some nodes speak a higher level, but ${answer.hindrance}.`);
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
@@ -89,13 +89,13 @@ function sayWhoHoldsNothing(output: Output, brokers: readonly BrokerInfo[]): voi
   const empty = brokers.filter(({ state, replicas }) => state === 'active' && replicas === 0);
   if (!isFull || empty.length === 0) return;
   const nodes = empty.map(({ node }) => node).join(', ');
-  output.say('');
-  output.say(`No replica is on node ${nodes} yet: highwater cluster spread moves some there.`);
+  output.print('');
+  output.print(`No replica is on node ${nodes} yet: highwater cluster spread moves some there.`);
 }
 
 /** Asks again until nothing is left, and tells how far it has come. */
 export async function untilNone(
-  input: VerbInput,
+  input: CommandContext,
   ask: () => Promise<number>,
   progress: (left: number) => string,
 ): Promise<number> {
@@ -109,13 +109,13 @@ export async function untilNone(
   }
 }
 
-export function nodeArgument(input: VerbInput): number {
-  return nodeText(input.positionals[0] ?? '', 'node');
+export function nodeArgument(input: CommandContext): number {
+  return parseNodeId(input.positionals[0] ?? '', 'node');
 }
 
-export function partitionArgument(input: VerbInput): PartitionRef {
+export function partitionArgument(input: CommandContext): PartitionRef {
   const [word = ''] = input.positionals;
   const at = word.lastIndexOf('/');
   if (at < 1) throw new UsageError(`${JSON.stringify(word)}: expected topic/partition`);
-  return { topic: word.slice(0, at), partition: wholeText(word.slice(at + 1), 'partition', 0) };
+  return { topic: word.slice(0, at), partition: parseInteger(word.slice(at + 1), 'partition', 0) };
 }

@@ -1,25 +1,25 @@
 /** `highwater cluster events`: what happened and why, by the flight recorder. */
 import { eventKinds } from '../../../proto/model/event-kinds.ts';
-import { choiceOf, clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
-import { exitCodes, type Verb } from '../verb.ts';
+import { choiceOption, clusterOptions, integerOption, withClient } from '../cluster-option.ts';
+import { type Command, exitCodes } from '../command.ts';
 
-export const clusterEventsVerb: Verb = {
+export const clusterEventsCommand: Command = {
   options: [
-    { name: 'follow', meaning: 'Go on with what happens.' },
-    { name: 'from', value: 'SEQUENCE', meaning: 'Begin at this sequence number.' },
-    { name: 'kind', value: 'KIND', meaning: 'Only these, such as leader-elected.' },
-    { name: 'subject', value: 'SUBJECT', meaning: 'Only about this, such as orders/3.' },
+    { name: 'follow', description: 'Go on with what happens.' },
+    { name: 'from', value: 'SEQUENCE', description: 'Begin at this sequence number.' },
+    { name: 'kind', value: 'KIND', description: 'Only these, such as leader-elected.' },
+    { name: 'subject', value: 'SUBJECT', description: 'Only about this, such as orders/3.' },
     ...clusterOptions,
   ],
   examples: ['highwater cluster events', 'highwater cluster events --follow --kind isr-changed'],
   run: (input) => {
-    const kind = choiceOf(input, 'kind', eventKinds);
+    const kind = choiceOption(input, 'kind', eventKinds);
     return withClient(input, async (client) => {
       const { output } = input;
       const subject = input.option('subject');
       const events = client.admin.events({
         follow: input.has('follow'),
-        fromSequence: wholeNumber(input, 'from', 0) ?? 0,
+        fromSequence: integerOption(input, 'from', 0) ?? 0,
         signal: input.signal,
         ...(kind === undefined ? {} : { kind }),
         ...(subject === undefined ? {} : { subject }),
@@ -27,9 +27,9 @@ export const clusterEventsVerb: Verb = {
       for await (const { evidence, wallMs, ...event } of events) {
         const time = new Date(wallMs).toISOString();
         if (output.isJson) output.value({ time, ...event, evidence: Object.entries(evidence) });
-        else output.say(`${time}  ${event.kind}  ${event.subject}: ${event.reason}`);
+        else output.print(`${time}  ${event.kind}  ${event.subject}: ${event.reason}`);
       }
-      return exitCodes.done;
+      return exitCodes.ok;
     });
   },
 };

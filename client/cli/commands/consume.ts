@@ -4,44 +4,55 @@ import { orAborted } from '../../connection/waiting.ts';
 import type { ReadRecord } from '../../reader/read-record.ts';
 import type { ReaderOptions } from '../../reader/reader-options.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
-import { choiceOf, clusterOptions, wholeNumber, wholeText, withClient } from '../cluster-option.ts';
+import {
+  choiceOption,
+  clusterOptions,
+  integerOption,
+  parseInteger,
+  withClient,
+} from '../cluster-option.ts';
+import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import { fencedNotes, leaderNotes } from '../leader-notes.ts';
 import { jsonOfRecord } from '../record-json.ts';
 import { typedTime } from '../typed-time.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 
 const formats = ['value', 'key-value', 'json'] as const;
 const levels = ['any', 'session', 'leader', 'linearizable'] as const;
 
-export const consumeVerb: Verb = {
+export const consumeCommand: Command = {
   positionals: ['<topic>'],
   options: [
     {
       name: 'format',
       value: 'FORMAT',
-      meaning:
+      description:
         'value: a value a line; key-value: with the key and a tab before it; json (as --json).',
       default: 'value',
     },
     {
       name: 'from',
       value: 'WHERE',
-      meaning:
+      description:
         'earliest, latest, an offset, -N for the last N of each partition, or a time (a day alone is of UTC, an hour without a zone is local).',
       default: 'earliest',
     },
-    { name: 'to', value: 'OFFSET', meaning: 'End before this offset.' },
-    { name: 'max', value: 'COUNT', meaning: 'End after so many records.' },
-    { name: 'follow', meaning: 'Wait for more instead of ending at the end.' },
-    { name: 'partition', value: 'NUMBER', meaning: 'Only this partition.' },
+    { name: 'to', value: 'OFFSET', description: 'End before this offset.' },
+    { name: 'max', value: 'COUNT', description: 'End after so many records.' },
+    { name: 'follow', description: 'Wait for more instead of ending at the end.' },
+    { name: 'partition', value: 'NUMBER', description: 'Only this partition.' },
     {
       name: 'read-from',
       value: 'REPLICA',
-      meaning: 'leader, nearest, or a node.',
+      description: 'leader, nearest, or a node.',
       default: 'leader',
     },
-    { name: 'rack', value: 'RACK', meaning: 'The own rack, for --read-from nearest.' },
-    { name: 'level', value: 'LEVEL', meaning: `One of ${levels.join(', ')}.`, default: 'session' },
+    { name: 'rack', value: 'RACK', description: 'The own rack, for --read-from nearest.' },
+    {
+      name: 'level',
+      value: 'LEVEL',
+      description: `One of ${levels.join(', ')}.`,
+      default: 'session',
+    },
     ...clusterOptions,
   ],
   examples: [
@@ -52,13 +63,13 @@ export const consumeVerb: Verb = {
   run: (input) =>
     withClient(input, async (client) => {
       await printAll(client, input);
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-async function printAll(client: Client, input: VerbInput): Promise<void> {
-  const max = wholeNumber(input, 'max', 0) ?? Number.POSITIVE_INFINITY;
-  const format = choiceOf(input, 'format', formats) ?? 'value';
+async function printAll(client: Client, input: CommandContext): Promise<void> {
+  const max = integerOption(input, 'max', 0) ?? Number.POSITIVE_INFINITY;
+  const format = choiceOption(input, 'format', formats) ?? 'value';
   const print = printerOf(input.output.isJson ? 'json' : format);
   let count = 0;
   // Who wants no record still hears of a topic or partition that is not there.
@@ -78,12 +89,12 @@ async function printAll(client: Client, input: VerbInput): Promise<void> {
   }
 }
 
-function readerOptions(input: VerbInput): ReaderOptions {
+function readerOptions(input: CommandContext): ReaderOptions {
   const [topic = ''] = input.positionals;
-  const partition = wholeNumber(input, 'partition', 0);
-  const to = wholeNumber(input, 'to', 0);
+  const partition = integerOption(input, 'partition', 0);
+  const to = integerOption(input, 'to', 0);
   const rack = input.option('rack');
-  const level = choiceOf(input, 'level', levels);
+  const level = choiceOption(input, 'level', levels);
   return {
     topic,
     from: startOf(input.option('from') ?? 'earliest'),
@@ -109,7 +120,7 @@ function startOf(text: string): ReadStart {
 }
 
 function replicaOf(text: string): 'leader' | 'nearest' | number {
-  return text === 'leader' || text === 'nearest' ? text : wholeText(text, '--read-from', 1);
+  return text === 'leader' || text === 'nearest' ? text : parseInteger(text, '--read-from', 1);
 }
 
 type Printer = (record: ReadRecord, lines: (string | Buffer)[]) => void;

@@ -4,8 +4,8 @@ import type { LeavingProgress } from '../../admin/leaving.ts';
 import { isHeldUp } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
 import { clusterOptions, withClient } from '../cluster-option.ts';
-import { exitCodes, type Verb, type VerbInput } from '../verb.ts';
-import { nodeArgument, untilNone } from './cluster-verbs.ts';
+import { type Command, type CommandContext, exitCodes } from '../command.ts';
+import { nodeArgument, untilNone } from './cluster.ts';
 
 /** So many answers in a row: a node may be about to come back. */
 const hopelessAnswersMax = 20;
@@ -13,7 +13,7 @@ const hopelessAnswersMax = 20;
 const quietAnswersMax = 30;
 const namedMax = 5;
 
-export const clusterRemoveVerb: Verb = {
+export const clusterRemoveCommand: Command = {
   positionals: ['<node>'],
   options: clusterOptions,
   examples: ['highwater cluster remove 4'],
@@ -27,7 +27,7 @@ export const clusterRemoveVerb: Verb = {
         output.note(`Somebody has ended the removal: node ${node} stays, with what has not moved.`);
         return exitCodes.failed;
       }
-      if (replicasLeft === 0) return exitCodes.done;
+      if (replicasLeft === 0) return exitCodes.ok;
       output.note(`node ${node} keeps what no other node can take:`);
       for (const { topic, partition, replicas, waitsFor, hindrance } of kept) {
         const fenced = waitsFor.length === 0 ? [] : [`waits for ${waitsFor.join(', ')}`];
@@ -42,7 +42,7 @@ export const clusterRemoveVerb: Verb = {
 type Removal = RemovalProgress & Pick<LeavingProgress, 'isLeaving'>;
 
 /** Resolves once the node is unregistered, or holds only what nobody else can take, or is to stay. */
-async function removed(client: Client, node: number, input: VerbInput): Promise<Removal> {
+async function removed(client: Client, node: number, input: CommandContext): Promise<Removal> {
   const { signal } = input;
   let progress: Removal | undefined;
   let hopelessAnswers = 0;
@@ -95,7 +95,10 @@ async function isCopying(client: Client, signal: AbortSignal): Promise<boolean> 
 }
 
 /** The metadata does not tell a long copy from one whose node cannot reach the leader: so the wait goes on. */
-async function tellWhatCopies({ admin }: Client, { output, signal }: VerbInput): Promise<void> {
+async function tellWhatCopies(
+  { admin }: Client,
+  { output, signal }: CommandContext,
+): Promise<void> {
   // It only explains a wait, and what keeps it from an answer does not end that.
   const moves = await admin.reassignments({ signal }).catch(() => []);
   const copying = moves.filter((move) => !isHeldUp(move)).slice(0, namedMax);
@@ -113,7 +116,7 @@ async function tellWhatCopies({ admin }: Client, { output, signal }: VerbInput):
     );
 }
 
-function tellThatItGoesOn({ output }: VerbInput, node: number): void {
+function tellThatItGoesOn({ output }: CommandContext, node: number): void {
   output.note(
     `The removal goes on by itself. highwater cluster drain ${node} --undo ends it, and what has not moved stays.`,
   );

@@ -3,9 +3,9 @@ import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
 import { nameOf, someOf } from '../../metadata/partition-names.ts';
-import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
+import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
+import { type Command, type CommandContext, clockOf, exitCodes } from '../command.ts';
 import type { Output } from '../output.ts';
-import { clockOf, exitCodes, type Verb, type VerbInput } from '../verb.ts';
 import { MovesUnderWay } from './moves-under-way.ts';
 
 const everyMs = 500;
@@ -13,24 +13,24 @@ const nothingToMove = 'Nothing to move: each broker that serves holds its share.
 /** So many looks in a row at which all moves are held up: a node may be about to come back. */
 const stuckLooksMax = 20;
 
-export const clusterSpreadVerb: Verb = {
+export const clusterSpreadCommand: Command = {
   options: [
-    { name: 'dry-run', meaning: 'Only show what would move, and what each broker would hold.' },
+    { name: 'dry-run', description: 'Only show what would move, and what each broker would hold.' },
     {
       name: 'moves',
       value: 'COUNT',
-      meaning: 'How many partitions are on the way at a time.',
+      description: 'How many partitions are on the way at a time.',
       default: '10',
     },
     ...clusterOptions,
   ],
   examples: ['highwater cluster spread --dry-run', 'highwater cluster spread --moves 3'],
   run(input) {
-    const atOnceMax = wholeNumber(input, 'moves', 1) ?? 1;
+    const atOnceMax = integerOption(input, 'moves', 1) ?? 1;
     return withClient(input, async (client) => {
       if (input.has('dry-run')) {
         showPlan(input.output, await client.admin.planSpread({ signal: input.signal }));
-        return exitCodes.done;
+        return exitCodes.ok;
       }
       const moves = new MovesUnderWay(client, input.output, atOnceMax);
       try {
@@ -45,7 +45,11 @@ export const clusterSpreadVerb: Verb = {
 };
 
 /** Plans again until there is nothing to move: meanwhile topics and brokers may have come and gone. */
-async function spread(client: Client, moves: MovesUnderWay, input: VerbInput): Promise<number> {
+async function spread(
+  client: Client,
+  moves: MovesUnderWay,
+  input: CommandContext,
+): Promise<number> {
   const { output, signal } = input;
   let refused = '';
   for (;;) {
@@ -72,7 +76,7 @@ async function spread(client: Client, moves: MovesUnderWay, input: VerbInput): P
       // It has counted on moves that ran, and these may have been cancelled.
       if (hasWaited) continue;
       showEnd(output, plan, moves.begun);
-      return plan.leaderless.length === 0 ? exitCodes.done : exitCodes.failed;
+      return plan.leaderless.length === 0 ? exitCodes.ok : exitCodes.failed;
     }
     // Somebody else may have made these moves meanwhile.
     if (moves.begun === begunBefore) refused = wanted;
@@ -86,15 +90,15 @@ function showPlan(output: Output, plan: SpreadPlan): void {
       ['topic', 'partition', 'from', 'to'],
       moves.map((move) => ({ ...move })),
     );
-    output.say('');
+    output.print('');
   }
   output.rows(
     ['node', 'isServing', 'replicas', 'replicasAfter', 'preferred', 'preferredAfter'],
     brokers.map((broker) => ({ ...broker })),
   );
-  output.say('');
+  output.print('');
   if (moves.length === 0) tellRest(output, plan, nothingToMove);
-  else output.say(`${moves.length} moves. Nothing was changed.`);
+  else output.print(`${moves.length} moves. Nothing was changed.`);
 }
 
 function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
@@ -107,13 +111,13 @@ function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
       preferred,
     })),
   );
-  output.say('');
+  output.print('');
   tellRest(output, plan, moved === 0 ? nothingToMove : `Done after ${moved} moves.`);
 }
 
 /** A plan without moves says that all is well only if it leaves none out. */
 function tellRest(output: Output, { leaderless }: SpreadPlan, allIsWell: string): void {
-  if (leaderless.length === 0) return output.say(allIsWell);
+  if (leaderless.length === 0) return output.print(allIsWell);
   output.note(
     `Not every broker holds its share: ${someOf(leaderless.map(nameOf))} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
   );

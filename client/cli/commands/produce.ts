@@ -7,48 +7,60 @@ import { orAborted, pause, untilAborted } from '../../connection/waiting.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
-import { choiceOf, clusterOptions, pairsOf, wholeNumber, withClient } from '../cluster-option.ts';
+import {
+  choiceOption,
+  clusterOptions,
+  integerOption,
+  parsePairs,
+  withClient,
+} from '../cluster-option.ts';
+import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
 import { linesOf } from '../lines.ts';
 import { recordOfJson } from '../record-json.ts';
 import { standardInput } from '../standard-input.ts';
-import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 import { interruptedMs, waitNotes } from '../waiting-records.ts';
 
 const formats = ['lines', 'ndjson'] as const;
 const progressMs = 1_000;
 
-export const produceVerb: Verb = {
+export const produceCommand: Command = {
   positionals: ['<topic>'],
   options: [
     {
       name: 'format',
       value: 'FORMAT',
-      meaning:
+      description:
         'lines: a value a line, all bytes before the newline; ndjson: {"key","value","headers","partition"} a line.',
       default: 'lines',
     },
-    { name: 'key', value: 'KEY', meaning: 'Key of every record that names none.' },
+    { name: 'key', value: 'KEY', description: 'Key of every record that names none.' },
     {
       name: 'key-separator',
       value: 'TEXT',
-      meaning: 'Lines are KEY, this text, VALUE; one without it is refused, unless --key is given.',
+      description:
+        'Lines are KEY, this text, VALUE; one without it is refused, unless --key is given.',
     },
     {
       name: 'headers',
       value: 'NAME=VALUE',
-      meaning: 'A header of every record that has none; may be given several times.',
+      description: 'A header of every record that has none; may be given several times.',
       repeated: true,
     },
     {
       name: 'partition',
       value: 'NUMBER',
-      meaning: 'Write to this partition, whatever a line says.',
+      description: 'Write to this partition, whatever a line says.',
     },
-    { name: 'acks', value: 'LEVEL', meaning: `One of ${acksLevels.join(', ')}.`, default: 'all' },
+    {
+      name: 'acks',
+      value: 'LEVEL',
+      description: `One of ${acksLevels.join(', ')}.`,
+      default: 'all',
+    },
     {
       name: 'compression',
       value: 'CODEC',
-      meaning: `One of ${compressionNames.join(', ')}.`,
+      description: `One of ${compressionNames.join(', ')}.`,
       default: 'none',
     },
     ...clusterOptions,
@@ -60,8 +72,8 @@ export const produceVerb: Verb = {
   ],
   run: (input) =>
     withClient(input, async (client) => {
-      const acks = choiceOf(input, 'acks', acksLevels) ?? 'all';
-      const compression = choiceOf(input, 'compression', compressionNames) ?? 'none';
+      const acks = choiceOption(input, 'acks', acksLevels) ?? 'all';
+      const compression = choiceOption(input, 'compression', compressionNames) ?? 'none';
       const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
       const writer = producer.writer();
       const firstLines = new Map<number, number>();
@@ -91,7 +103,7 @@ export const produceVerb: Verb = {
       const how = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
       if (input.output.isJson) input.output.value({ topic, written, degraded });
       else input.output.note(`${written} records ${how}${degradedNote(degraded)}`);
-      return input.signal.aborted ? exitCodes.interrupted : exitCodes.done;
+      return input.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
     }),
 };
 
@@ -115,7 +127,7 @@ async function settled(producer: Producer, signal: AbortSignal): Promise<void> {
 
 /** `firstLines`: where each partition is named first. */
 async function writeAll(
-  input: VerbInput,
+  input: CommandContext,
   writer: BulkWriter,
   firstLines: Map<number, number>,
 ): Promise<void> {
@@ -143,7 +155,10 @@ async function writeAll(
 }
 
 /** A failure is told by the next write, and behind `tail -f` the next line may be hours away. */
-async function* linesUntilFailure(input: VerbInput, writer: BulkWriter): AsyncGenerator<Buffer[]> {
+async function* linesUntilFailure(
+  input: CommandContext,
+  writer: BulkWriter,
+): AsyncGenerator<Buffer[]> {
   const over = new AbortController();
   const signal = AbortSignal.any([input.signal, over.signal]);
   const failure = async (): Promise<void> => {
@@ -191,12 +206,12 @@ function withLine(caught: unknown, firstLines: ReadonlyMap<number, number>): unk
 }
 
 /** From a line to a record, as the options say. */
-function recordMaker(input: VerbInput): (line: Buffer, at: number) => ProducerRecord {
+function recordMaker(input: CommandContext): (line: Buffer, at: number) => ProducerRecord {
   const [topic = ''] = input.positionals;
-  const format = choiceOf(input, 'format', formats) ?? 'lines';
+  const format = choiceOption(input, 'format', formats) ?? 'lines';
   const separator = input.option('key-separator');
-  const headers = pairsOf(input.options('headers'), '--headers');
-  const partition = wholeNumber(input, 'partition', 0);
+  const headers = parsePairs(input.options('headers'), '--headers');
+  const partition = integerOption(input, 'partition', 0);
   const key = input.option('key');
   const every = {
     topic,

@@ -2,37 +2,44 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
-import { clusterOptions, nodeText, pairsOf, wholeNumber, withClient } from '../cluster-option.ts';
+import {
+  clusterOptions,
+  integerOption,
+  parseNodeId,
+  parsePairs,
+  withClient,
+} from '../cluster-option.ts';
+import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import type { Output, Row } from '../output.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 
 const configOption = {
   name: 'config',
   value: 'NAME=VALUE',
-  meaning: 'A setting of the topic; may be given several times.',
+  description: 'A setting of the topic; may be given several times.',
   repeated: true,
 } as const;
 
 /** Longer than an election takes. */
 const upToDateMsMax = 10_000;
 
-export const topicCreateVerb: Verb = {
+export const topicCreateCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'partitions', value: 'COUNT', meaning: 'How many partitions.', default: '1' },
+    { name: 'partitions', value: 'COUNT', description: 'How many partitions.', default: '1' },
     {
       name: 'replication-factor',
       value: 'COUNT',
-      meaning: 'Replicas of each partition (default 3, or as many as there are brokers).',
+      description: 'Replicas of each partition (default 3, or as many as there are brokers).',
     },
     configOption,
     {
       name: 'assign',
       value: 'NODES',
-      meaning: 'Replicas of one partition, in preference order: 1,2,3; once for each partition.',
+      description:
+        'Replicas of one partition, in preference order: 1,2,3; once for each partition.',
       repeated: true,
     },
-    { name: 'validate-only', meaning: 'Check everything and change nothing.' },
+    { name: 'validate-only', description: 'Check everything and change nothing.' },
     ...clusterOptions,
   ],
   examples: [
@@ -46,10 +53,10 @@ export const topicCreateVerb: Verb = {
     const counted = ['partitions', 'replication-factor'].find((option) => input.has(option));
     if (assignment.length > 0 && counted !== undefined)
       throw new UsageError(`--assign says how many there are: leave out --${counted}`);
-    const replicationFactor = wholeNumber(input, 'replication-factor', 1);
+    const replicationFactor = integerOption(input, 'replication-factor', 1);
     const topic = {
       name,
-      partitions: wholeNumber(input, 'partitions', 1) ?? 1,
+      partitions: integerOption(input, 'partitions', 1) ?? 1,
       config: Object.fromEntries(settingsOf(input)),
       validateOnly: input.has('validate-only'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
@@ -62,13 +69,16 @@ export const topicCreateVerb: Verb = {
       );
       if (topic.validateOnly)
         input.output.note('Nothing was changed: the topic could be created so.');
-      return exitCodes.done;
+      return exitCodes.ok;
     });
   },
 };
 
-export const topicListVerb: Verb = {
-  options: [{ name: 'internal', meaning: 'Also those of the cluster itself.' }, ...clusterOptions],
+export const topicListCommand: Command = {
+  options: [
+    { name: 'internal', description: 'Also those of the cluster itself.' },
+    ...clusterOptions,
+  ],
   examples: ['highwater topic list', 'highwater topic list --json | jq .topic'],
   run: (input) =>
     withClient(input, async (client) => {
@@ -85,11 +95,11 @@ export const topicListVerb: Verb = {
           topicId,
         })),
       );
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-export const topicDescribeVerb: Verb = {
+export const topicDescribeCommand: Command = {
   positionals: ['<topic>'],
   options: clusterOptions,
   examples: [
@@ -107,7 +117,7 @@ export const topicDescribeVerb: Verb = {
         ['partition', 'leader', 'epoch', 'replicas', 'isr', 'elr', 'waitingFor'],
         partitionRows(topic),
       );
-      input.output.say('');
+      input.output.print('');
       input.output.rows(
         ['setting', 'value', 'source'],
         topic.settings.map(({ name: setting, value, isDefault }) => ({
@@ -117,21 +127,21 @@ export const topicDescribeVerb: Verb = {
           default: isDefault,
         })),
       );
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-export const topicAlterVerb: Verb = {
+export const topicAlterCommand: Command = {
   positionals: ['<topic>'],
   options: [
     configOption,
     {
       name: 'reset',
       value: 'NAME',
-      meaning: 'A setting that goes back to its default; may be given several times.',
+      description: 'A setting that goes back to its default; may be given several times.',
       repeated: true,
     },
-    { name: 'partitions', value: 'COUNT', meaning: 'The new total.' },
+    { name: 'partitions', value: 'COUNT', description: 'The new total.' },
     ...clusterOptions,
   ],
   examples: [
@@ -140,7 +150,7 @@ export const topicAlterVerb: Verb = {
   ],
   run(input) {
     const [name = ''] = input.positionals;
-    const partitions = wholeNumber(input, 'partitions', 1);
+    const partitions = integerOption(input, 'partitions', 1);
     const changes = changesOf(input);
     if (partitions === undefined && Object.keys(changes).length === 0)
       throw new UsageError('nothing to change: give --config, --reset or --partitions');
@@ -153,20 +163,20 @@ export const topicAlterVerb: Verb = {
           if (changesSettings) input.output.note('The settings were changed before this:');
           throw caught;
         });
-      input.output.say(`${name} is changed`);
-      return exitCodes.done;
+      input.output.print(`${name} is changed`);
+      return exitCodes.ok;
     });
   },
 };
 
-export const topicDeleteVerb: Verb = {
+export const topicDeleteCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'partition', value: 'NUMBER', meaning: 'With --before: of this partition.' },
+    { name: 'partition', value: 'NUMBER', description: 'With --before: of this partition.' },
     {
       name: 'before',
       value: 'OFFSET',
-      meaning: 'Delete only the records below this offset, and keep the topic.',
+      description: 'Delete only the records below this offset, and keep the topic.',
     },
     ...clusterOptions,
   ],
@@ -176,28 +186,28 @@ export const topicDeleteVerb: Verb = {
   ],
   run(input) {
     const [topic = ''] = input.positionals;
-    const partition = wholeNumber(input, 'partition', 0);
-    const before = wholeNumber(input, 'before', 0);
+    const partition = integerOption(input, 'partition', 0);
+    const before = integerOption(input, 'before', 0);
     if ((partition === undefined) !== (before === undefined))
       throw new UsageError('--partition and --before go together');
     return withClient(input, async (client) => {
       const limits = { signal: input.signal };
       if (partition === undefined || before === undefined) {
         await client.admin.deleteTopic(topic, limits);
-        input.output.say(`${topic} is deleted`);
-        return exitCodes.done;
+        input.output.print(`${topic} is deleted`);
+        return exitCodes.ok;
       }
       const target = { topic, partition, before: BigInt(before) };
       const { logStartOffset } = await client.admin.deleteRecords(target, limits);
       input.output.value({ topic, partition, logStartOffset });
-      return exitCodes.done;
+      return exitCodes.ok;
     });
   },
 };
 
 /** The last of two would win without a word, and a wrong retention deletes records. */
-function settingsOf(input: VerbInput): [string, string][] {
-  const pairs = pairsOf(input.options('config'), '--config');
+function settingsOf(input: CommandContext): [string, string][] {
+  const pairs = parsePairs(input.options('config'), '--config');
   const twice = pairs.find(([name], at) => pairs.findIndex(([other]) => other === name) < at);
   if (twice !== undefined)
     throw new UsageError(`--config names ${twice[0]} twice: leave out one of them`);
@@ -205,7 +215,7 @@ function settingsOf(input: VerbInput): [string, string][] {
 }
 
 /** The client takes one change for each setting, so that the controller would never see two that contradict. */
-function changesOf(input: VerbInput): Record<string, string | undefined> {
+function changesOf(input: CommandContext): Record<string, string | undefined> {
   const set = settingsOf(input);
   const reset = input.options('reset');
   const both = set.find(([setting]) => reset.includes(setting));
@@ -217,7 +227,7 @@ function changesOf(input: VerbInput): Record<string, string | undefined> {
 /** While no controller is active, what the broker was told last is worth more than nothing. */
 async function topicsOf(
   { admin }: Client,
-  { signal, output }: VerbInput,
+  { signal, output }: CommandContext,
 ): Promise<readonly TopicSummary[]> {
   try {
     return await admin.listTopics({ signal, timeoutMs: upToDateMsMax });
@@ -238,7 +248,7 @@ export function noteAge(output: Output, what: string, controller: number | undef
 
 /** Node ids with commas between. */
 export function nodeList(word: string, what: string): number[] {
-  return word.split(',').map((node) => nodeText(node, what));
+  return word.split(',').map((node) => parseNodeId(node, what));
 }
 
 function partitionRows(topic: TopicInfo): Row[] {

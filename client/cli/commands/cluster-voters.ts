@@ -2,17 +2,17 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
-import { clusterOptions, nodeText, withClient } from '../cluster-option.ts';
-import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
-import { noteAge } from './topic-verbs.ts';
+import { clusterOptions, parseNodeId, withClient } from '../cluster-option.ts';
+import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
+import { noteAge } from './topic.ts';
 
-export const clusterVotersVerb: Verb = {
+export const clusterVotersCommand: Command = {
   positionals: ['[list|add|remove|transfer]', '[node]'],
   options: [
     {
       name: 'address',
       value: 'HOST:PORT',
-      meaning: 'Where an added node listens for its peers; needed for one that is no broker.',
+      description: 'Where an added node listens for its peers; needed for one that is no broker.',
     },
     ...clusterOptions,
   ],
@@ -39,7 +39,7 @@ export const clusterVotersVerb: Verb = {
           input.output.note(
             `node ${id} has another storage than it votes with, and does not count: remove it from the voters, then add it`,
           );
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
@@ -48,7 +48,7 @@ const seenMsMax = 5_000;
 const lookMs = 50;
 
 async function change(
-  input: VerbInput,
+  input: CommandContext,
   client: Client,
   action: string,
   node: string | undefined,
@@ -58,7 +58,7 @@ async function change(
     if (action !== 'transfer') throw new UsageError('expected: list, add, remove or transfer');
     return moveTo(input, client, await anotherVoter(input, client));
   }
-  const id = nodeText(node, 'node');
+  const id = parseNodeId(node, 'node');
   const address = input.option('address');
   switch (action) {
     case 'add':
@@ -82,7 +82,10 @@ async function change(
 }
 
 /** The active controller goes on with what it was asked for, whether or not anybody waits. */
-async function awaitChange({ signal, output }: VerbInput, changed: Promise<void>): Promise<void> {
+async function awaitChange(
+  { signal, output }: CommandContext,
+  changed: Promise<void>,
+): Promise<void> {
   try {
     await changed;
   } catch (caught) {
@@ -95,7 +98,7 @@ async function awaitChange({ signal, output }: VerbInput, changed: Promise<void>
 }
 
 /** Resolves once the broker that is asked knows it too; fails if it does not, as when another voter was elected. */
-async function moveTo(input: VerbInput, client: Client, node: number): Promise<void> {
+async function moveTo(input: CommandContext, client: Client, node: number): Promise<void> {
   const { output, signal } = input;
   const clock = clockOf(input);
   await client.admin.transferController(node, { signal });
@@ -112,7 +115,7 @@ async function moveTo(input: VerbInput, client: Client, node: number): Promise<v
 }
 
 /** Nobody removes a voter by a slip of the finger and is told that it went well. */
-async function expectVoter({ signal }: VerbInput, client: Client, id: number): Promise<void> {
+async function expectVoter({ signal }: CommandContext, client: Client, id: number): Promise<void> {
   const { voters } = await client.admin.describeCluster({ signal });
   if (voters.some(({ node }) => node === id)) return;
   const nodes = voters.map(({ node }) => node).join(', ');
@@ -120,7 +123,7 @@ async function expectVoter({ signal }: VerbInput, client: Client, id: number): P
 }
 
 /** One that is known to be down, or not to count, only if there is no better one: the controller says why not. */
-async function anotherVoter({ signal }: VerbInput, client: Client): Promise<number> {
+async function anotherVoter({ signal }: CommandContext, client: Client): Promise<number> {
   const { voters, brokers } = await client.admin.describeCluster({ signal });
   const others = voters.filter(({ isActive, isLearner }) => !isActive && !isLearner);
   const down = brokers.filter(({ state }) => !state.startsWith('active')).map(({ node }) => node);

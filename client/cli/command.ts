@@ -7,41 +7,41 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import type { Output } from './output.ts';
 
-export interface VerbOption {
+export interface CommandOption {
   /** Long name without dashes. */
   readonly name: string;
   /** One letter that means the same. */
   readonly short?: string;
   /** Word for the value in the help; absent for a switch. */
   readonly value?: string;
-  readonly meaning: string;
+  readonly description: string;
   readonly default?: string;
   /** May be given several times. */
   readonly repeated?: boolean;
 }
 
 /** What is known of a verb before it is loaded. */
-export interface VerbSummary {
+export interface CommandSummary {
   /** Words of the verb, as typed: `topic create`. */
   readonly name: string;
   readonly summary: string;
 }
 
-export interface Verb {
+export interface Command {
   /** Positional arguments, as shown in the usage line: `<topic>` required, `[topic]` optional. */
   readonly positionals?: readonly string[];
-  readonly options: readonly VerbOption[];
+  readonly options: readonly CommandOption[];
   readonly examples: readonly string[];
   /** It goes on when nobody reads what it prints any more. */
   readonly isService?: boolean;
   /** Returns the exit code. Failures are thrown as HighwaterError or UsageError. */
-  run(input: VerbInput): Promise<number>;
+  run(input: CommandContext): Promise<number>;
 }
 
 /** A verb with what the table says of it. */
-export interface NamedVerb extends VerbSummary, Verb {}
+export interface NamedCommand extends CommandSummary, Command {}
 
-export interface VerbInput {
+export interface CommandContext {
   readonly positionals: readonly string[];
   /** Options as given, or their default. */
   option(name: string): string | undefined;
@@ -65,7 +65,7 @@ export class UsageError extends Error {
 
 /** Stable exit codes of every verb. */
 export const exitCodes = {
-  done: 0,
+  ok: 0,
   /** The operation failed; the message says why. */
   failed: 1,
   /** Wrong use of the command line. */
@@ -73,12 +73,12 @@ export const exitCodes = {
   /** No broker could be reached, or none that reaches an active controller. */
   unreachable: 3,
   /** A check found something wrong: `log verify`, a bad line of `log dump`, a lesson whose claim did not hold. */
-  notAsClaimed: 4,
+  checkFailed: 4,
   /** Ended by SIGINT. */
   interrupted: 130,
 } as const;
 
 /** What a verb waits by: the clock of the machine that it was given, or the real one. */
-export function clockOf({ machine }: Pick<VerbInput, 'machine'>): Clock {
+export function clockOf({ machine }: Pick<CommandContext, 'machine'>): Clock {
   return machine?.clock ?? nodeClock;
 }

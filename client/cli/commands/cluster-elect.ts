@@ -3,30 +3,34 @@ import type { LossPreviewInfo, PartitionRef } from '../../admin/cluster-admin.ts
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { pause } from '../../connection/waiting.ts';
-import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
-import { clockOf, exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
+import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
+import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
 import { belowMinimum } from './below-minimum.ts';
-import { partitionArgument } from './cluster-verbs.ts';
+import { partitionArgument } from './cluster.ts';
 import { candidateColumns, electLeaderless, givenUpNodes } from './elect-leaderless.ts';
 
 /** A hand-over takes some milliseconds; where the leader hangs in it, as long as a broker's session. */
 const handOverMsMax = 10_000;
 const lookEveryMs = 100;
 
-export const clusterElectVerb: Verb = {
+export const clusterElectCommand: Command = {
   positionals: ['[topic/partition]'],
   options: [
-    { name: 'leader', value: 'NODE', meaning: 'Who is to lead (default the preferred replica).' },
-    { name: 'dry-run', meaning: 'Only show what each replica would lack.' },
-    { name: 'unclean', meaning: 'Accept the loss that --dry-run shows.' },
+    {
+      name: 'leader',
+      value: 'NODE',
+      description: 'Who is to lead (default the preferred replica).',
+    },
+    { name: 'dry-run', description: 'Only show what each replica would lack.' },
+    { name: 'unclean', description: 'Accept the loss that --dry-run shows.' },
     {
       name: 'leaderless',
-      meaning: 'All partitions without a leader, or those of the topic that is named.',
+      description: 'All partitions without a leader, or those of the topic that is named.',
     },
     {
       name: 'without',
       value: 'NODE,…',
-      meaning: 'Nodes that are lost for good; a replica on any other has to answer.',
+      description: 'Nodes that are lost for good; a replica on any other has to answer.',
     },
     ...clusterOptions,
   ],
@@ -47,9 +51,9 @@ export const clusterElectVerb: Verb = {
   },
 };
 
-async function electOne(client: Client, input: VerbInput): Promise<number> {
+async function electOne(client: Client, input: CommandContext): Promise<number> {
   const target = partitionArgument(input);
-  const leader = wholeNumber(input, 'leader', 1);
+  const leader = integerOption(input, 'leader', 1);
   const givenUp = givenUpNodes(input);
   const before = await partitionOf(client, target, input);
   checkElection(input, target, before, leader);
@@ -68,20 +72,20 @@ async function electOne(client: Client, input: VerbInput): Promise<number> {
       tellCandidates(input, candidates);
       tellSilent(input, target, before, candidates);
     } else tellHandOver(input, target, before, { wanted, hindrance });
-    return exitCodes.done;
+    return exitCodes.ok;
   }
   // Also where it seemed to lead: the broker that said so may have been behind.
   if (candidates.length === 0 && !takesAny)
     return awaitHandOver(client, target, { wanted, former: before?.leader }, input);
   tellCandidates(input, candidates);
   await tellLeader(client, target, input, candidates);
-  return exitCodes.done;
+  return exitCodes.ok;
 }
 
 async function partitionOf(
   client: Client,
   { topic, partition }: PartitionRef,
-  { signal }: VerbInput,
+  { signal }: CommandContext,
 ): Promise<PartitionInfo | undefined> {
   const { partitions } = await client.admin.describeTopic(topic, { signal });
   return partitions[partition];
@@ -89,7 +93,7 @@ async function partitionOf(
 
 /** A mistyped node is a mistake of usage; one that is not in sync yet is waited for, and so is a leader. */
 function checkElection(
-  input: VerbInput,
+  input: CommandContext,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   wanted: number | undefined,
@@ -113,20 +117,20 @@ function checkElection(
 async function tellLeader(
   client: Client,
   { topic, partition }: PartitionRef,
-  { output, signal }: VerbInput,
+  { output, signal }: CommandContext,
   candidates: readonly LossPreviewInfo[],
 ): Promise<void> {
   const described = await client.admin.describeTopic(topic, { signal });
   const state = described.partitions[partition];
   if (state?.leader === undefined) return;
   const leads = `node ${state.leader} leads ${topic}/${partition}`;
-  if (candidates.length === 0) return output.say(`${leads} already`);
-  output.say(`\n${leads} now`);
+  if (candidates.length === 0) return output.print(`${leads} already`);
+  output.print(`\n${leads} now`);
   const lack = belowMinimum(described, [{ state, answered: candidates.length }]);
   if (lack !== undefined) output.note(lack);
 }
 
-function tellCandidates({ output }: VerbInput, candidates: readonly LossPreviewInfo[]): void {
+function tellCandidates({ output }: CommandContext, candidates: readonly LossPreviewInfo[]): void {
   if (candidates.length === 0) return;
   output.rows(
     candidateColumns,
@@ -136,7 +140,7 @@ function tellCandidates({ output }: VerbInput, candidates: readonly LossPreviewI
 
 /** What each would lack is counted among those that have answered: the others may have more than all of them. */
 function tellSilent(
-  { output }: VerbInput,
+  { output }: CommandContext,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   candidates: readonly LossPreviewInfo[],
@@ -150,7 +154,7 @@ function tellSilent(
 
 /** What an election of a partition would do that has a leader: nobody loses anything. */
 function tellHandOver(
-  { output }: VerbInput,
+  { output }: CommandContext,
   target: PartitionRef,
   before: PartitionInfo | undefined,
   asked: { readonly wanted: number | undefined; readonly hindrance: string | undefined },
@@ -161,11 +165,12 @@ function tellHandOver(
   const facts = { ...target, leader, wanted, isInSync };
   output.value(hindrance === undefined ? facts : { ...facts, hindrance });
   if (wanted === leader)
-    output.say(`node ${wanted} leads ${target.topic}/${target.partition} already`);
+    output.print(`node ${wanted} leads ${target.topic}/${target.partition} already`);
   else if (hindrance !== undefined)
-    output.say(`There is a leader, and it would not hand over: node ${wanted} ${hindrance}.`);
-  else if (isInSync) output.say('There is a leader: it hands over in order, and nothing is lost.');
-  else output.say('There is a leader, and this node is not in sync: it would be waited for.');
+    output.print(`There is a leader, and it would not hand over: node ${wanted} ${hindrance}.`);
+  else if (isInSync)
+    output.print('There is a leader: it hands over in order, and nothing is lost.');
+  else output.print('There is a leader, and this node is not in sync: it would be waited for.');
 }
 
 /** A script that goes on to stop the former leader must not do so while that still leads. */
@@ -173,7 +178,7 @@ async function awaitHandOver(
   client: Client,
   target: PartitionRef,
   { wanted, former }: Readonly<Record<'wanted' | 'former', number | undefined>>,
-  input: VerbInput,
+  input: CommandContext,
 ): Promise<number> {
   const clock = clockOf(input);
   const until = clock.now() + handOverMsMax;
@@ -185,8 +190,8 @@ async function awaitHandOver(
   }
   const name = `${target.topic}/${target.partition}`;
   if (leader === wanted) {
-    input.output.say(`node ${leader} leads ${name} ${when}`);
-    return exitCodes.done;
+    input.output.print(`node ${leader} leads ${name} ${when}`);
+    return exitCodes.ok;
   }
   const instead = leader === undefined ? 'it has no leader' : `node ${leader} does`;
   input.output.note(

@@ -1,10 +1,11 @@
 /** `highwater completion`: a script that lets a shell complete verbs and options. */
-import { type LazyVerb, loadVerb } from '../command-line.ts';
+
+import { type Command, exitCodes, UsageError } from '../command.ts';
+import { type LazyCommand, loadCommand } from '../command-line.ts';
 import { completionScript, shells } from '../completion.ts';
-import { exitCodes, UsageError, type Verb } from '../verb.ts';
 
 /** The verb, over the table that it is itself a part of. */
-export function completionVerb(verbs: readonly LazyVerb[]): Verb {
+export function completionCommand(verbs: readonly LazyCommand[]): Command {
   return {
     positionals: ['<shell>'],
     options: [],
@@ -17,11 +18,11 @@ export function completionVerb(verbs: readonly LazyVerb[]): Verb {
       const shell = shells.find((one) => one === positionals[0]);
       if (shell === undefined)
         throw new UsageError(`${positionals[0]}: expected one of ${shells.join(', ')}`);
-      const loaded = await Promise.all(verbs.map(loadVerb));
+      const loaded = await Promise.all(verbs.map(loadCommand));
       const script = completionScript(shell, loaded);
       if (output.isJson) output.value({ shell, script });
       else await output.write(script);
-      return exitCodes.done;
+      return exitCodes.ok;
     },
   };
 }

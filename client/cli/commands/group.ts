@@ -3,12 +3,12 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { GroupInfo } from '../../admin/group-admin.ts';
 import type { Client } from '../../client.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
-import { clusterOptions, wholeNumber, withClient } from '../cluster-option.ts';
+import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
+import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import type { Row } from '../output.ts';
 import { typedTime } from '../typed-time.ts';
-import { exitCodes, UsageError, type Verb, type VerbInput } from '../verb.ts';
 
-export const groupListVerb: Verb = {
+export const groupListCommand: Command = {
   options: clusterOptions,
   examples: ['highwater group list', 'highwater group list --json | jq .group'],
   run: (input) =>
@@ -18,14 +18,14 @@ export const groupListVerb: Verb = {
         ['group', 'state', 'members'],
         groups.map(({ group, state, members }) => ({ group, state, members })),
       );
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-export const groupDescribeVerb: Verb = {
+export const groupDescribeCommand: Command = {
   positionals: ['<group>'],
   options: [
-    { name: 'members', meaning: 'The members instead of the partitions.' },
+    { name: 'members', description: 'The members instead of the partitions.' },
     ...clusterOptions,
   ],
   examples: ['highwater group describe billing', 'highwater group describe billing --members'],
@@ -34,7 +34,7 @@ export const groupDescribeVerb: Verb = {
       const [name = ''] = input.positionals;
       const group = await client.groups.describe(name, { signal: input.signal });
       const { state, generation, assignor, members } = group;
-      input.output.say(
+      input.output.print(
         `${name}: ${state}, ${members.length} members, generation ${generation}, ${assignor}`,
       );
       if (input.has('members'))
@@ -44,21 +44,21 @@ export const groupDescribeVerb: Verb = {
           ['topic', 'partition', 'committed', 'watermark', 'lag', 'lagBytes', 'lagMs', 'member'],
           lagRows(group),
         );
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-export const groupResetVerb: Verb = {
+export const groupResetCommand: Command = {
   positionals: ['<group>', '<topic>'],
   options: [
     {
       name: 'to',
       value: 'PLACE',
-      meaning:
+      description:
         'earliest, latest, an offset, last:COUNT, or time:MS or time:ISO (a day alone is of UTC, an hour without a zone is local).',
     },
-    { name: 'partition', value: 'NUMBER', meaning: 'One partition; all of them if absent.' },
-    { name: 'dry-run', meaning: 'Say what would be done, and do nothing.' },
+    { name: 'partition', value: 'NUMBER', description: 'One partition; all of them if absent.' },
+    { name: 'dry-run', description: 'Say what would be done, and do nothing.' },
     ...clusterOptions,
   ],
   examples: [
@@ -69,7 +69,7 @@ export const groupResetVerb: Verb = {
   run: (input) =>
     withClient(input, async (client) => {
       const [group = '', topic = ''] = input.positionals;
-      const partition = wholeNumber(input, 'partition', 0);
+      const partition = integerOption(input, 'partition', 0);
       const steps = await client.groups.reset(
         group,
         {
@@ -85,11 +85,11 @@ export const groupResetVerb: Verb = {
         steps.map((step) => ({ ...step, from: step.from })),
       );
       if (input.has('dry-run')) await tellDryRun(input, client, group);
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
-export const groupDeleteVerb: Verb = {
+export const groupDeleteCommand: Command = {
   positionals: ['<group>'],
   options: clusterOptions,
   examples: ['highwater group delete billing'],
@@ -98,17 +98,17 @@ export const groupDeleteVerb: Verb = {
       const [group = ''] = input.positionals;
       await client.groups.delete(group, { signal: input.signal });
       input.output.value({ group, deleted: true });
-      return exitCodes.done;
+      return exitCodes.ok;
     }),
 };
 
 /** The same command without the option refuses a group that has members. */
 async function tellDryRun(
-  { output, signal }: VerbInput,
+  { output, signal }: CommandContext,
   client: Client,
   group: string,
 ): Promise<void> {
-  output.say('Nothing was changed: this was a dry run.');
+  output.print('Nothing was changed: this was a dry run.');
   const members = await client.groups.describe(group, { signal }).then(
     (described) => described.members.length,
     (caught: unknown) => {
@@ -144,7 +144,7 @@ function lagRows({ partitions }: GroupInfo): Row[] {
   }));
 }
 
-function placeOf(input: VerbInput): ReadStart {
+function placeOf(input: CommandContext): ReadStart {
   const word = input.option('to');
   if (word === undefined) throw new UsageError('--to: say where the group is to go on');
   if (word === 'earliest' || word === 'latest') return word;

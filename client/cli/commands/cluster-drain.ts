@@ -3,15 +3,15 @@ import type { DrainProgress } from '../../admin/cluster-admin.ts';
 import type { LeavingProgress } from '../../admin/leaving.ts';
 import type { Client } from '../../client.ts';
 import { clusterOptions, withClient } from '../cluster-option.ts';
-import { exitCodes, type Verb, type VerbInput } from '../verb.ts';
-import { nodeArgument, untilNone } from './cluster-verbs.ts';
+import { type Command, type CommandContext, exitCodes } from '../command.ts';
+import { nodeArgument, untilNone } from './cluster.ts';
 
 /** So many answers in a row: another replica may be about to come back into the in-sync set. */
 const hopelessAnswersMax = 20;
 
-export const clusterDrainVerb: Verb = {
+export const clusterDrainCommand: Command = {
   positionals: ['<node>'],
-  options: [{ name: 'undo', meaning: 'Let it lead again.' }, ...clusterOptions],
+  options: [{ name: 'undo', description: 'Let it lead again.' }, ...clusterOptions],
   examples: ['highwater cluster drain 2', 'highwater cluster drain 2 --undo'],
   run: (input) =>
     withClient(input, async (client) => {
@@ -21,12 +21,12 @@ export const clusterDrainVerb: Verb = {
         ? { ...(await client.admin.drain(node, { signal, undo: true })), isLeaving: false }
         : await drained(client, node, input);
       input.output.value({ node, leadersLeft });
-      if (input.has('undo')) return exitCodes.done;
+      if (input.has('undo')) return exitCodes.ok;
       if (!isLeaving) {
         input.output.note(`Somebody has ended the drain: node ${node} may lead again.`);
         return exitCodes.failed;
       }
-      if (leadersLeft === 0) return exitCodes.done;
+      if (leadersLeft === 0) return exitCodes.ok;
       input.output.note(
         `node ${node} goes on leading, or may be elected for, what no other node in sync can take:`,
       );
@@ -42,7 +42,7 @@ export const clusterDrainVerb: Verb = {
 type Drain = DrainProgress & Pick<LeavingProgress, 'isLeaving'>;
 
 /** Resolves once the node leads nothing, or only what nobody else can take, or is to lead again. */
-async function drained({ admin }: Client, node: number, input: VerbInput): Promise<Drain> {
+async function drained({ admin }: Client, node: number, input: CommandContext): Promise<Drain> {
   const { signal } = input;
   let progress: Drain | undefined;
   let hopelessAnswers = 0;

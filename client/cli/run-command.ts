@@ -3,11 +3,11 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { ClientMachine } from '../connection/broker-channels.ts';
 import { parseArguments } from './arguments.ts';
-import { verbHelp } from './help.ts';
+import { clockOf, exitCodes, type NamedCommand, UsageError } from './command.ts';
+import { commandHelp } from './help.ts';
 import { createOutput, type Output, OutputClosed, type Sink } from './output.ts';
-import { clockOf, exitCodes, type NamedVerb, UsageError } from './verb.ts';
 
-export interface VerbHost {
+export interface CommandHost {
   readonly out: Sink;
   readonly err: Sink;
   /** Instead of the process's standard input. */
@@ -22,17 +22,17 @@ export interface VerbHost {
 
 /** One verb as it was typed, and where it tells what comes of it. */
 interface Typed {
-  readonly verb: NamedVerb;
+  readonly verb: NamedCommand;
   readonly words: readonly string[];
-  readonly host: VerbHost;
+  readonly host: CommandHost;
   readonly output: Output;
 }
 
 /** Parses, runs and reports. Never throws for what a user or a cluster can cause. */
-export async function runVerb(
-  verb: NamedVerb,
+export async function runCommand(
+  verb: NamedCommand,
   words: readonly string[],
-  host: VerbHost,
+  host: CommandHost,
 ): Promise<number> {
   // Whoever asks for results that can no longer be written wants nothing more; a service goes on.
   const resultsEnd = new AbortController();
@@ -43,7 +43,7 @@ export async function runVerb(
     verb.isService === true ? host.signal : AbortSignal.any([host.signal, resultsEnd.signal]);
   const typed = { verb, words, host, output };
   const code = await parseAndRun(typed, signal).catch((caught: unknown) =>
-    resultsEnd.signal.aborted ? exitCodes.done : tellFailure(caught, typed),
+    resultsEnd.signal.aborted ? exitCodes.ok : tellFailure(caught, typed),
   );
   // What the last write met is told in the turn after it.
   const clock = clockOf(host);
@@ -61,8 +61,8 @@ async function parseAndRun(
 ): Promise<number> {
   const { positionals, values } = parseArguments(verb, words);
   if (values.has('help')) {
-    host.out.write(verbHelp(verb));
-    return exitCodes.done;
+    host.out.write(commandHelp(verb));
+    return exitCodes.ok;
   }
   const defaults = new Map(verb.options.map((option) => [option.name, option.default]));
   return verb.run({
@@ -92,7 +92,7 @@ function tellFailure(caught: unknown, { verb, words, host, output }: Typed): num
   }
   const error = HighwaterError.from(caught);
   // A service that is told to stop while it starts ends as it would later: nothing has failed.
-  if (host.signal.aborted && error.code === 'CANCELLED') return exitCodes.done;
+  if (host.signal.aborted && error.code === 'CANCELLED') return exitCodes.ok;
   output.note(`highwater ${verb.name}: ${error.message} [${error.code}]`);
   if (error.code === 'INTERNAL' && caught instanceof Error) output.note(caught.stack ?? '');
   if (error.code === 'CONTROLLER_NOT_AVAILABLE') {

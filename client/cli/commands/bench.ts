@@ -7,40 +7,40 @@ import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import type { SentBatch } from '../../producer/send-group.ts';
 import {
-  boundedText,
-  choiceOf,
+  choiceOption,
   clusterOptions,
-  wholeNumber,
+  integerOption,
+  parseBoundedInteger,
   withClient,
 } from '../cluster-option.ts';
+import { type Command, type CommandContext, type CommandOption, exitCodes } from '../command.ts';
 import { LoadProgress } from '../load/load-progress.ts';
 import { LoadValues } from '../load/load-values.ts';
 import { sendSteadily } from '../load/steady-sends.ts';
-import { exitCodes, type Verb, type VerbInput, type VerbOption } from '../verb.ts';
 import { interruptedMs, waitNotes } from '../waiting-records.ts';
 
-const writeOptions: readonly VerbOption[] = [
-  { name: 'record-bytes', value: 'BYTES', meaning: 'Size of each value.', default: '1024' },
-  { name: 'acks', value: 'LEVEL', meaning: `One of ${acksLevels.join(', ')}.`, default: 'all' },
+const writeOptions: readonly CommandOption[] = [
+  { name: 'record-bytes', value: 'BYTES', description: 'Size of each value.', default: '1024' },
+  { name: 'acks', value: 'LEVEL', description: `One of ${acksLevels.join(', ')}.`, default: 'all' },
   {
     name: 'compression',
     value: 'CODEC',
-    meaning: `One of ${compressionNames.join(', ')}; the payload is random.`,
+    description: `One of ${compressionNames.join(', ')}; the payload is random.`,
     default: 'none',
   },
 ];
 
-export const benchProduceVerb: Verb = {
+export const benchProduceCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'records', value: 'NUMBER', meaning: 'How many.', default: '1000000' },
+    { name: 'records', value: 'NUMBER', description: 'How many.', default: '1000000' },
     {
       name: 'batch',
       value: 'NUMBER',
-      meaning: 'Records in each call; 1: one by one.',
+      description: 'Records in each call; 1: one by one.',
       default: '1000',
     },
-    { name: 'in-flight', value: 'NUMBER', meaning: 'Calls under way.', default: '64' },
+    { name: 'in-flight', value: 'NUMBER', description: 'Calls under way.', default: '64' },
     ...writeOptions,
     ...clusterOptions,
   ],
@@ -51,21 +51,25 @@ export const benchProduceVerb: Verb = {
   run: (input) => withClient(input, (client) => benchProduce(input, client)),
 };
 
-export const benchConsumeVerb: Verb = {
+export const benchConsumeCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'records', value: 'NUMBER', meaning: 'How many at most; all that are there without.' },
+    {
+      name: 'records',
+      value: 'NUMBER',
+      description: 'How many at most; all that are there without.',
+    },
     ...clusterOptions,
   ],
   examples: ['highwater bench consume load --records 1000000'],
   run: (input) => withClient(input, (client) => benchConsume(input, client)),
 };
 
-export const benchLatencyVerb: Verb = {
+export const benchLatencyCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'rate', value: 'NUMBER', meaning: 'Records a second.', default: '1000' },
-    { name: 'seconds', value: 'NUMBER', meaning: 'How long.', default: '10' },
+    { name: 'rate', value: 'NUMBER', description: 'Records a second.', default: '1000' },
+    { name: 'seconds', value: 'NUMBER', description: 'How long.', default: '10' },
     ...writeOptions,
     ...clusterOptions,
   ],
@@ -73,11 +77,11 @@ export const benchLatencyVerb: Verb = {
   run: (input) => withClient(input, (client) => benchLatency(input, client)),
 };
 
-async function benchProduce(input: VerbInput, client: Client): Promise<number> {
+async function benchProduce(input: CommandContext, client: Client): Promise<number> {
   const [topic = ''] = input.positionals;
-  const total = wholeNumber(input, 'records', 1) ?? 1;
-  const size = wholeNumber(input, 'batch', 1) ?? 1;
-  const inFlight = wholeNumber(input, 'in-flight', 1) ?? 1;
+  const total = integerOption(input, 'records', 1) ?? 1;
+  const size = integerOption(input, 'batch', 1) ?? 1;
+  const inFlight = integerOption(input, 'in-flight', 1) ?? 1;
   const { producer, values, valueBytes } = writerOf(input, client);
   const progress = new LoadProgress(input.output, 'acknowledged');
   const underWay: Promise<SentBatch>[] = [];
@@ -97,12 +101,12 @@ async function benchProduce(input: VerbInput, client: Client): Promise<number> {
   }
   while (underWay.length > 0) await oldest();
   input.output.value(progress.summary());
-  return input.signal.aborted ? exitCodes.interrupted : exitCodes.done;
+  return input.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
 }
 
-async function benchConsume(input: VerbInput, client: Client): Promise<number> {
+async function benchConsume(input: CommandContext, client: Client): Promise<number> {
   const [topic = ''] = input.positionals;
-  const total = wholeNumber(input, 'records', 1) ?? Number.POSITIVE_INFINITY;
+  const total = integerOption(input, 'records', 1) ?? Number.POSITIVE_INFINITY;
   const { signal } = input;
   const reader = client.reader({ topic, from: 'earliest', to: 'latest', signal });
   const progress = new LoadProgress(input.output, 'read');
@@ -118,13 +122,13 @@ async function benchConsume(input: VerbInput, client: Client): Promise<number> {
     if (progress.records >= total) break;
   }
   input.output.value(progress.summary());
-  return exitCodes.done;
+  return exitCodes.ok;
 }
 
-async function benchLatency(input: VerbInput, client: Client): Promise<number> {
+async function benchLatency(input: CommandContext, client: Client): Promise<number> {
   const [topic = ''] = input.positionals;
-  const recordsPerSecond = wholeNumber(input, 'rate', 1) ?? 1;
-  const seconds = wholeNumber(input, 'seconds', 1) ?? 1;
+  const recordsPerSecond = integerOption(input, 'rate', 1) ?? 1;
+  const seconds = integerOption(input, 'seconds', 1) ?? 1;
   const { producer, values, valueBytes } = writerOf(input, client);
   // The first record finds the leader; its time is not that of the others.
   await producer.send({ topic, value: values.at(0) });
@@ -143,7 +147,7 @@ async function benchLatency(input: VerbInput, client: Client): Promise<number> {
     maxMs: max,
   });
   if (failure !== undefined) throw failure;
-  return signal.aborted ? exitCodes.interrupted : exitCodes.done;
+  return signal.aborted ? exitCodes.interrupted : exitCodes.ok;
 }
 
 interface LoadWriter {
@@ -152,12 +156,12 @@ interface LoadWriter {
   readonly valueBytes: number;
 }
 
-function writerOf(input: VerbInput, client: Client): LoadWriter {
-  const acks = choiceOf(input, 'acks', acksLevels) ?? 'all';
-  const compression = choiceOf(input, 'compression', compressionNames) ?? 'none';
+function writerOf(input: CommandContext, client: Client): LoadWriter {
+  const acks = choiceOption(input, 'acks', acksLevels) ?? 'all';
+  const compression = choiceOption(input, 'compression', compressionNames) ?? 'none';
   // The payload is random, so that no topic takes more, whatever the codec.
   const size = input.option('record-bytes') ?? '';
-  const valueBytes = boundedText(size, '--record-bytes', limits.batchBytesMax);
+  const valueBytes = parseBoundedInteger(size, '--record-bytes', limits.batchBytesMax);
   const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
   input.signal.addEventListener('abort', () => void producer.close({ timeoutMs: interruptedMs }));
   return { producer, values: new LoadValues(valueBytes), valueBytes };

@@ -25,9 +25,9 @@ interface Tunnel {
 }
 
 /** The number under which clients are known here. */
-export const clientsSide = 0;
+export const clientNodeId = 0;
 
-export class PeerNetwork {
+export class FaultProxy {
   readonly #servers: Server[] = [];
   readonly #tunnels = new Set<Tunnel>();
   readonly #held = new Set<string>();
@@ -35,14 +35,14 @@ export class PeerNetwork {
   readonly #meters = new Map<string, Meter>();
 
   /** A proxy that listens where the others find the node, and passes on to where it listens. */
-  front(node: number, listen: number, target: number): Promise<void> {
+  proxyPeers(node: number, listen: number, target: number): Promise<void> {
     return this.#listen(listen, (dialler) => this.#accept(dialler, node, target));
   }
 
   /** The same for the clients of a node. */
-  frontClients(node: number, listen: number, target: number): Promise<void> {
+  proxyClients(node: number, listen: number, target: number): Promise<void> {
     return this.#listen(listen, (dialler) =>
-      this.#join({ from: clientsSide, to: node, dialler, port: target }, Buffer.alloc(0)),
+      this.#join({ from: clientNodeId, to: node, dialler, port: target }, Buffer.alloc(0)),
     );
   }
 
@@ -75,7 +75,7 @@ export class PeerNetwork {
   }
 
   /** Bytes that one node has sent to another so far. */
-  passed(from: number, to: number): number {
+  bytesForwarded(from: number, to: number): number {
     return this.#meterOf(from, to).bytes;
   }
 
@@ -124,7 +124,7 @@ export class PeerNetwork {
       if (reading.kind === 'incomplete') return;
       dialler.off('data', onData);
       dialler.pause();
-      const from = reading.kind === 'hello' ? reading.hello.identity.nodeId : clientsSide;
+      const from = reading.kind === 'hello' ? reading.hello.identity.nodeId : clientNodeId;
       this.#join({ from, to, dialler, port }, first);
     };
     dialler.on('data', onData);
