@@ -22,14 +22,14 @@ export async function ourGap({ ours }: Systems, fault: Fault): Promise<number> {
   return ours.withTopic(load, async ({ topic }) => {
     const place = { topic, partition: 0 };
     const writer = new SteadyWriter(ours.client, { topic, everyMs });
-    await writer.acknowledges(steadyRecords);
+    await writer.waitForAcks(steadyRecords);
     const { leader } = await partitionInfo(ours.client, place);
     const node = ours.cluster.node(leader ?? 0);
     writer.takeLongestGapMs();
     if (fault === 'SIGKILL') await node.kill('SIGKILL');
     else node.pause();
     await settle();
-    await writer.acknowledges(steadyRecords / 2, recoversWithinMs);
+    await writer.waitForAcks(steadyRecords / 2, recoversWithinMs);
     const gap = writer.takeLongestGapMs();
     await writer.stop();
     if (fault === 'SIGKILL') node.start();

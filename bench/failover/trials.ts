@@ -25,7 +25,7 @@ export async function killTrial(scene: Scene, isController: boolean): Promise<nu
   const node = await steadyLeader(scene);
   const gap = await gapOver(scene, async () => {
     await node.kill('SIGKILL');
-    await scene.writer.acknowledges(100);
+    await scene.writer.waitForAcks(100);
   });
   node.start();
   return told(scene, isController ? 'kill, active controller' : 'kill', gap);
@@ -38,7 +38,7 @@ export async function pauseTrial(scene: Scene): Promise<number> {
     node.pause();
     // What was on its way is acknowledged before the gap begins.
     await new Promise((resolve) => setTimeout(resolve, 100));
-    await scene.writer.acknowledges(100);
+    await scene.writer.waitForAcks(100);
   });
   node.resume();
   return told(scene, 'pause', gap);
@@ -49,7 +49,7 @@ export async function handOverTrial(scene: Scene): Promise<number> {
   const node = await steadyLeader(scene);
   const gap = await gapOver(scene, async () => {
     await moveTo(scene, (node.id % 3) + 1);
-    await scene.writer.acknowledges(50);
+    await scene.writer.waitForAcks(50);
   });
   return told(scene, 'hand-over', gap);
 }
@@ -64,7 +64,7 @@ export async function restartAll(scene: Scene): Promise<number> {
       await node.ready();
       await leaderWithIsr(scene.client, place, 3);
     }
-    await scene.writer.acknowledges(50);
+    await scene.writer.waitForAcks(50);
   });
   return told(scene, 'rolling restart', gap);
 }
@@ -79,7 +79,7 @@ async function gapOver({ writer }: Scene, fault: () => Promise<void>): Promise<n
 async function steadyLeader({ cluster, client, writer }: Scene): Promise<ProcessNode> {
   await Promise.all(cluster.nodes.map((node) => node.ready()));
   const leader = await leaderWithIsr(client, place, 3);
-  await writer.acknowledges(200);
+  await writer.waitForAcks(200);
   return cluster.node(leader);
 }
 

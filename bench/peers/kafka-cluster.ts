@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
 import { jvmFlags, kafkaClassPath } from './kafka-jvm.ts';
 import { PeerProcess } from './peer-process.ts';
 

@@ -81,7 +81,7 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
   registry.unary(
     adminService.describeTopic,
     answered((request, context) => {
-      authorizer.authorize(authorizer.principalOf(context), 'read', {
+      authorizer.authorize(authorizer.authenticate(context), 'read', {
         kind: 'topic',
         name: request.name,
       });
@@ -94,7 +94,7 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
   registry.unary(
     adminService.describeCluster,
     answered((_request, context): DescribeClusterResponse => {
-      authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+      authorizer.authorize(authorizer.authenticate(context), 'read', { kind: 'cluster' });
       return describeCluster(options.source, options.isDiskFull());
     }),
   );
@@ -108,7 +108,7 @@ function answered<Request, Response>(
 }
 
 function admin(authorizer: Authorizer, context: RpcCallContext): void {
-  authorizer.authorize(authorizer.principalOf(context), 'admin', { kind: 'cluster' });
+  authorizer.authorize(authorizer.authenticate(context), 'admin', { kind: 'cluster' });
 }
 
 /** Topics that only brokers make, change and empty: in them is what groups have committed. */
@@ -168,7 +168,7 @@ async function describeTopic(
         topic.config.get(row.name) ??
         (row.name === 'min.insync.replicas' ? minInsyncReplicas : (row.default ?? '')),
       isDefault: !topic.config.has(row.name),
-      meaning: row.meaning,
+      meaning: row.description,
     })),
   };
 }

@@ -35,7 +35,7 @@ const patienceMs = 10_000;
 export function registerEvents(registry: RpcRegistry, options: EventStreamOptions): void {
   const { authorizer } = options;
   registry.stream(adminService.watchEvents, (stream, context) => {
-    authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+    authorizer.authorize(authorizer.authenticate(context), 'read', { kind: 'cluster' });
     return new EventStream(stream, options).handlers;
   });
 }

@@ -10,7 +10,7 @@ import { ConnectionLoad } from '../../proto/rpc/connection-load.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/runtime/rpc.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { Traffic } from '../observability/metrics/traffic.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
 import { FetchStream } from './fetch-stream.ts';
 import { Gathered } from './gathered.ts';
@@ -27,7 +27,7 @@ export interface FetchServiceOptions {
   readonly partitions: HostedPartitions;
   readonly authorizer: Authorizer;
   readonly clock: Clock;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficStats;
   readonly proof: Prover;
 }
 
@@ -36,7 +36,7 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
   const { authorizer } = options;
   const unsent = new UnsentReads(limits.readUnsentBytesMax, options.traffic);
   registry.unary(fetchService.fetch, (request, context) => {
-    const principal = authorizer.principalOf(context);
+    const principal = authorizer.authenticate(context);
     const share = unsent.share();
     return fetchOnce({ ...options, principal, share }, request, context).finally(() =>
       share.release(),
@@ -44,7 +44,7 @@ export function registerFetch(registry: RpcRegistry, options: FetchServiceOption
   });
   const followed = new ConnectionLoad();
   registry.stream(fetchService.fetchStream, (stream, context) => {
-    const principal = authorizer.principalOf(context);
+    const principal = authorizer.authenticate(context);
     const load = followed.shareOf(context.remote);
     return new FetchStream(stream, { ...options, principal, unsent, load, soon: context.soon })
       .handlers;
@@ -81,6 +81,6 @@ async function fetchOnce(
     // One write ends the wait of all who read its partition, and each goes through all that it has named.
     await yieldToEventLoop(context);
   }
-  options.traffic.fetched(gathered.bytes);
+  options.traffic.recordFetch(gathered.bytes);
   return gathered.response();
 }

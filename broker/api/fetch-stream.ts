@@ -18,7 +18,7 @@ import { limits } from '../../proto/model/limits.ts';
 import type { LoadShare } from '../../proto/rpc/connection-load.ts';
 import type { RpcCallContext, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { Traffic } from '../observability/metrics/traffic.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
 import type { LogRead } from '../storage/log-reader.ts';
 import { takeFitting } from './failed-parts.ts';
@@ -36,7 +36,7 @@ export interface FetchStreamOptions {
   readonly principal: Principal;
   /** Of its call: one write wakes all readers of a partition. */
   readonly soon: RpcCallContext['soon'];
-  readonly traffic: Traffic;
+  readonly traffic: TrafficStats;
   readonly proof: Prover;
   /** Of all readers. */
   readonly unsent: UnsentReads;
@@ -225,7 +225,7 @@ export class FetchStream {
           batchBytes += step.part.batchBytes;
           if (step.isFromDisk) diskBytes += retainedBytes(step.read.buffers);
           this.#credit -= step.part.batchBytes;
-          this.#options.traffic.fetched(step.part.batchBytes);
+          this.#options.traffic.recordFetch(step.part.batchBytes);
           followed.isToldCaughtUp = step.part.caughtUp;
           if (followed.reader.isDone) this.#stop(followed.key);
           else this.#ready.add(followed);

@@ -57,7 +57,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   // One that measures lag holds a row for each partition while it waits for the disk (row F29).
   const descriptions = new FairQueue<GroupShard>();
   const allowed = (context: RpcCallContext, operation: Operation, group: string): void => {
-    const principal = authorizer.principalOf(context);
+    const principal = authorizer.authenticate(context);
     checkClientName('group name', group, 1);
     authorizer.authorize(principal, operation, { kind: 'group', name: group });
   };
@@ -66,7 +66,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
     return coordinator.find(group);
   });
   registry.stream(groupService.join, (stream, context) => {
-    authorizer.principalOf(context); // A stranger keeps no stream by not naming a group.
+    authorizer.authenticate(context); // A stranger keeps no stream by not naming a group.
     const allow = (group: string): void => allowed(context, 'consume', group);
     return new MemberStream(stream, { ...options, allow }).handlers;
   });
@@ -84,7 +84,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
     return fetchOffsets(options, request);
   });
   registry.unary(groupService.listGroups, async (request, context) => {
-    authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+    authorizer.authorize(authorizer.authenticate(context), 'read', { kind: 'cluster' });
     const leftOut = coordinator.ledElsewhere();
     const lists = await Promise.all(
       coordinator.shards().map((shard) =>

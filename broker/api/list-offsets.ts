@@ -29,7 +29,7 @@ export interface ListOffsetsOptions {
 export function registerListOffsets(registry: RpcRegistry, options: ListOffsetsOptions): void {
   const lookups = new TimeLookups(options.clock);
   registry.unary(fetchService.listOffsets, async (request, context) => {
-    const principal = options.authorizer.principalOf(context);
+    const principal = options.authorizer.authenticate(context);
     const proof = proverUntil(context.signal, options.proof);
     const answerAll = (lookUp: LookUp): Promise<OffsetAnswer[]> => {
       const turns = { ...options, lookUp, proof };

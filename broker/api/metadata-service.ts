@@ -43,7 +43,7 @@ export interface MetadataServiceOptions {
 export function registerMetadata(registry: RpcRegistry, options: MetadataServiceOptions): void {
   const { authorizer } = options;
   registry.unary(metadataService.getMetadata, async (request, context) => {
-    authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+    authorizer.authorize(authorizer.authenticate(context), 'read', { kind: 'cluster' });
     // Without an await where none is needed: the time of the answer then counts towards the callers' turn.
     const isAtHand = !request.linearizable && request.minRevision <= options.source.image.revision;
     if (!isAtHand) await reached(options, request, context);
@@ -52,7 +52,7 @@ export function registerMetadata(registry: RpcRegistry, options: MetadataService
   const names = new ConnectionLoad();
   const unsent = new ConnectionLoad();
   registry.stream(metadataService.watchMetadata, (stream, context) => {
-    authorizer.authorize(authorizer.principalOf(context), 'read', { kind: 'cluster' });
+    authorizer.authorize(authorizer.authenticate(context), 'read', { kind: 'cluster' });
     const loads = { names: names.shareOf(context.remote), unsent: unsent.shareOf(context.remote) };
     return new MetadataStream(stream, options, loads, context).handlers;
   });

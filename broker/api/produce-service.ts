@@ -25,7 +25,7 @@ import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { checkProducedBatch } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/runtime/rpc.ts';
-import type { Traffic } from '../observability/metrics/traffic.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import type { ProducerVerdict } from '../replication/core/inputs.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
@@ -48,7 +48,7 @@ export interface ProduceServiceOptions {
   readonly authorizer: Authorizer;
   readonly clock: Clock;
   readonly producerIds: Pick<ProducerIds, 'init'>;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficStats;
   /** Absent: those of `limits`. */
   readonly bounds?: WaitingBounds | undefined;
 }
@@ -69,7 +69,7 @@ export function registerProduce(registry: RpcRegistry, options: ProduceServiceOp
   const kept = new KeptMessages();
   const waiting = new WaitingWrites(options.bounds);
   const callerOf = (context: RpcCallContext): Caller => {
-    const principal = options.authorizer.principalOf(context);
+    const principal = options.authorizer.authenticate(context);
     return { options, kept, principal, writes: waiting.ofCall(context.remote) };
   };
   registry.unary(produceService.produce, (request, context) => {
@@ -84,7 +84,7 @@ export function registerProduce(registry: RpcRegistry, options: ProduceServiceOp
     stored(callerOf(context), request, context.signal),
   );
   registry.unary(produceService.initProducer, (request, context) => {
-    options.authorizer.authorize(options.authorizer.principalOf(context), 'produce', {
+    options.authorizer.authorize(options.authorizer.authenticate(context), 'produce', {
       kind: 'cluster',
     });
     return options.producerIds.init(request);
@@ -151,7 +151,7 @@ function gather(
     undecided--;
     if (undecided > 0) return;
     writes.decided(count);
-    options.traffic.produceMs.add(options.clock.now() - nowMs);
+    options.traffic.produceMs.observe(options.clock.now() - nowMs);
     done({ requestId, partitions: outcomes });
   };
 }
@@ -206,7 +206,7 @@ function append(one: OneWrite, decide: Decide): void {
   );
   // No answer tells whether the log has taken it now: a duplicate may time out as the first one did.
   if (replica.state.log.end <= endBefore) return;
-  options.traffic.produced(batch.length, header.recordCount);
+  options.traffic.recordProduce(batch.length, header.recordCount);
   if (write.records.length === 0) batches.appendedBytes += batch.length;
 }
 

@@ -9,14 +9,14 @@
  * What they keep beside their own bytes each stream bounds by itself; a unary fetch copies them instead, and
  * its copies count.
  */
-import type { Traffic } from '../observability/metrics/traffic.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
 
 export class UnsentReads {
   readonly #bytesMax: number;
   /** Keeps the sum, where a scrape finds it. */
-  readonly #traffic: Pick<Traffic, 'unsentBytes'>;
+  readonly #traffic: Pick<TrafficStats, 'unsentBytes'>;
 
-  constructor(bytesMax: number, traffic: Pick<Traffic, 'unsentBytes'>) {
+  constructor(bytesMax: number, traffic: Pick<TrafficStats, 'unsentBytes'>) {
     this.#traffic = traffic;
     this.#bytesMax = bytesMax;
   }

@@ -3,7 +3,7 @@
  * replica has a reader that follows it.
  */
 import { type Client, Session } from '../../client/index.ts';
-import type { PartitionPlace } from '../main/fleet/cluster-view.ts';
+import type { PartitionRef } from '../testing/cluster-view.ts';
 
 const everyMs = 20;
 const valueBytes = 500;
@@ -15,7 +15,7 @@ export class AgeMeter {
 
   constructor(
     client: Client,
-    place: PartitionPlace,
+    place: PartitionRef,
     nodes: readonly number[],
     onAge: (node: number, ms: number) => void,
   ) {
@@ -37,7 +37,7 @@ export class AgeMeter {
     await this.#ended;
   }
 
-  async #write(client: Client, place: PartitionPlace): Promise<void> {
+  async #write(client: Client, place: PartitionRef): Promise<void> {
     const producer = client.producer({ acks: 'leader', closeTimeoutMs: 500 });
     while (!this.#stop.signal.aborted) {
       const value = String(performance.now()).padEnd(valueBytes, ' ');
@@ -49,7 +49,7 @@ export class AgeMeter {
 
   async #read(
     client: Client,
-    place: PartitionPlace,
+    place: PartitionRef,
     { node, onAge }: { readonly node: number; readonly onAge: (node: number, ms: number) => void },
   ): Promise<void> {
     const session = new Session();

@@ -1,6 +1,6 @@
 /** An election as the journal tells it: who answered what, and who won. */
 import type { Client, ClusterEvent } from '../../client/index.ts';
-import { type PartitionPlace, until } from '../main/fleet/cluster-view.ts';
+import { type PartitionRef, until } from '../testing/cluster-view.ts';
 
 /** What one replica answered when it promised to follow no older epoch. */
 export interface PromiseSeen {
@@ -22,7 +22,7 @@ export interface ElectionSeen {
 /** The first election of the partition in a later epoch, once the journal has it. */
 export async function electionAfter(
   client: Client,
-  place: PartitionPlace,
+  place: PartitionRef,
   epoch: number,
 ): Promise<ElectionSeen> {
   const subject = `${place.topic}/${place.partition}`;

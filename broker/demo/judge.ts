@@ -1,6 +1,6 @@
 /** What every replica has, read back, against what the writers were told. */
-import { type PartitionPlace, readReplica, until } from '../main/fleet/cluster-view.ts';
-import { type FoundRecord, History, type Verdict } from '../main/fleet/history.ts';
+import { type PartitionRef, readReplica, until } from '../testing/cluster-view.ts';
+import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
 import type { Claims } from './claims.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
 import { Probes } from './probes.ts';
@@ -43,7 +43,7 @@ async function judgeReplica(
   { load = new History(), probes = new Probes() }: Told,
 ): Promise<[Verdict, Verdict]> {
   const read = (): Promise<FoundRecord[]> =>
-    readReplica(client, place satisfies PartitionPlace, node);
+    readReplica(client, place satisfies PartitionRef, node);
   const isWhole = (found: readonly FoundRecord[]): boolean => {
     const parts = Probes.split(found);
     const missing = load.missing(parts.load).length + probes.history.missing(parts.probes).length;

@@ -8,14 +8,9 @@ import { type Client, connect, type Producer, type ProducerOptions } from '../..
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import {
-  leaderWithIsr,
-  type PartitionPlace,
-  partitionInfo,
-  until,
-} from '../main/fleet/cluster-view.ts';
-import type { ProcessCluster } from '../main/fleet/process-cluster.ts';
-import type { ProcessNode } from '../main/fleet/process-node.ts';
+import { type PartitionRef, partitionInfo, until, waitForLeader } from '../testing/cluster-view.ts';
+import type { ProcessCluster } from '../testing/process-cluster.ts';
+import type { ProcessNode } from '../testing/process-node.ts';
 
 /** Who is who while all is well. The controller leads nothing, so that a fault meets one role only. */
 export interface Roles {
@@ -33,7 +28,7 @@ const askMs = 1_000;
 export class LessonCluster {
   readonly processes: ProcessCluster;
   readonly client: Client;
-  readonly place: PartitionPlace = { topic: 'orders', partition: 0 };
+  readonly place: PartitionRef = { topic: 'orders', partition: 0 };
   readonly #clients: Client[] = [];
   readonly #producers: Producer[] = [];
 
@@ -77,13 +72,13 @@ export class LessonCluster {
 
   /** The leader, once there is one and so many are in sync. */
   async leader(isrSize = 3): Promise<ProcessNode> {
-    return this.node(await leaderWithIsr(this.client, this.place, isrSize));
+    return this.node(await waitForLeader(this.client, this.place, isrSize));
   }
 
   /** Moves the lead away from the active controller, if it is there. */
   async roles(): Promise<Roles> {
     const controller = await this.activeController();
-    await leaderWithIsr(this.client, this.place, 3);
+    await waitForLeader(this.client, this.place, 3);
     let { leader } = await partitionInfo(this.client, this.place);
     if (leader === controller) {
       const [next] = this.othersThan(controller);

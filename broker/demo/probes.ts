@@ -4,8 +4,8 @@
  */
 import type { Acks, Client, Receipt } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { PartitionPlace } from '../main/fleet/cluster-view.ts';
-import { type FoundRecord, History } from '../main/fleet/history.ts';
+import type { PartitionRef } from '../testing/cluster-view.ts';
+import { type FoundRecord, History } from '../testing/history.ts';
 
 export interface ProbeWish {
   readonly acks: Acks;
@@ -31,7 +31,7 @@ export class Probes {
   /** Sends one record and waits for its outcome, for so long at most. */
   async send(
     client: Client,
-    place: PartitionPlace,
+    place: PartitionRef,
     { acks, withinMs = 10_000, idempotent = true }: ProbeWish,
   ): Promise<ProbeAnswer> {
     const value = this.history.next(acks);

@@ -2,9 +2,10 @@
  * Where a lesson plays: its clusters, its story, its claims and what is recorded. Everything opened here
  * is closed with the stage, so that a lesson that is interrupted leaves nothing behind.
  */
-import { ProcessCluster, type ProcessClusterOptions } from '../main/fleet/process-cluster.ts';
-import { startFront } from '../main/front/front.ts';
-import { ProcessControl } from '../main/front/process-control.ts';
+
+import { startFront } from '../testing/dev/console-proxy.ts';
+import { ProcessControl } from '../testing/dev/process-control.ts';
+import { ProcessCluster, type ProcessClusterOptions } from '../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
 import { followJournal } from './journal.ts';
 import { LessonCluster } from './lesson-cluster.ts';

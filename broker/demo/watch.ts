@@ -3,7 +3,7 @@
  * and in-sync set over time. What a node says is its own view; two may say that they lead.
  */
 import type { Client, PartitionInfo } from '../../client/index.ts';
-import { partitionInfo } from '../main/fleet/cluster-view.ts';
+import { partitionInfo } from '../testing/cluster-view.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
 import type { LinePlot, Recording } from './recording.ts';
 

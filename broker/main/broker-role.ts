@@ -16,7 +16,7 @@ import { MembershipDriver } from '../cluster/membership-driver.ts';
 import { superseded } from '../cluster/membership-log.ts';
 import { type ImageChange, MetadataFollower } from '../cluster/metadata-follower.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
-import { Traffic } from '../observability/metrics/traffic.ts';
+import { TrafficStats } from '../observability/metrics/traffic.ts';
 import { PartitionTable } from '../partitions/partition-table.ts';
 import { ControllerConversation } from '../replication/controller-conversation.ts';
 import { moveRules } from '../replication/move-pace.ts';
@@ -68,7 +68,7 @@ export class BrokerRole {
   readonly #surroundings: ReplicaSurroundings;
   readonly source: ImageSource;
   /** What clients have sent and read. */
-  readonly traffic = new Traffic();
+  readonly traffic = new TrafficStats();
   #memory: BrokerMemory;
   table: PartitionTable | undefined;
   #groups: GroupCoordinator | undefined;

@@ -2,9 +2,10 @@
  * The `highwater` command: finds the verb, loads it, runs it. Nothing else is loaded before, so that an
  * old Node is told what it lacks instead of failing at what it does not know.
  */
+
+import { packageVersion } from '../../proto/runtime/node/package-files.ts';
+import { verbs } from './commands.ts';
 import { refusalOf } from './node-version.ts';
-import { packageVersion } from './package-files.ts';
-import { verbs } from './verbs.ts';
 
 const refusal = refusalOf(process.versions.node);
 if (refusal !== undefined) {

@@ -21,7 +21,7 @@ import type { ControllerLinks } from '../cluster/controller-links.ts';
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { createGroupsTopic } from '../coordinator/group/internal-topic.ts';
 import { timedCalls } from '../observability/metrics/timed-calls.ts';
-import type { Traffic } from '../observability/metrics/traffic.ts';
+import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { PartitionTable } from '../partitions/partition-table.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import { revocableStreams } from '../security/revocable-streams.ts';
@@ -40,7 +40,7 @@ export interface ClientServicesOptions {
   readonly links: ControllerLinks;
   readonly table: () => PartitionTable | undefined;
   readonly brokerEpoch: () => BrokerEpoch | undefined;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficStats;
   readonly offsetsRetentionMs: number;
 }
 

@@ -31,8 +31,8 @@ import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import { hasVotes, noteVotes, readFormation, votesLost } from '../cluster/bootstrap-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import { hasVotes, noteVotes, readFormation, votesLost } from './formation-file.ts';
 import { tellOtherVoters, tellQuorumDamaged } from './incident-log.ts';
 import type { Machine } from './machine.ts';
 

@@ -28,21 +28,21 @@ import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
+import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { type LogLevel, pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
-import type { LogLimits } from '../storage/log-config.ts';
-import { asksClients, isSharedWithClients } from './certificate-check.ts';
+import { asksClients, isSharedWithClients } from '../security/certificate-check.ts';
 import {
   type Certificates,
   type NodeCertificates,
   openCertificates,
   speaksHttps,
-} from './certificates.ts';
-import { shareOpenFiles } from './open-files.ts';
-import { packagePath } from './package-files.ts';
+} from '../security/certificates.ts';
+import type { LogLimits } from '../storage/log-config.ts';
+import { shareOpenFiles } from './resource-limits.ts';
 
 /** The rules of the cores that can be broken, to see whether anybody notices. */
 export interface NodeRules {

@@ -3,7 +3,7 @@ import { silentVoters } from '../../controller/raft/status.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { Traffic } from '../observability/metrics/traffic.ts';
+import { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { Machine } from './machine.ts';
@@ -31,7 +31,7 @@ export interface NodeMetricsSource {
   /** Undefined on a node without TLS. */
   certificateExpiresMs(): number | undefined;
   /** What clients send and read; nothing on a node without the broker role. */
-  traffic(): Traffic;
+  traffic(): TrafficStats;
 }
 
 /** Of a node that has only just begun: enough to say which metrics there are. */
@@ -45,7 +45,7 @@ export function metricsSource(
   { nodeId, readiness, broker, controller }: NodeParts,
   { clock, certificates }: Pick<Machine, 'clock' | 'certificates'>,
 ): NodeMetricsSource {
-  const traffic = broker?.traffic ?? new Traffic();
+  const traffic = broker?.traffic ?? new TrafficStats();
   return {
     nodeId,
     clock,

@@ -12,6 +12,8 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import { ControllerLinks } from '../cluster/controller-links.ts';
+import { checkReader, checkScraperHost, dashboardAccess } from '../listeners/http/access.ts';
+import { Dashboard } from '../listeners/http/console-routes.ts';
 import { serveHealth } from '../listeners/http/health.ts';
 import { end, type HttpServer } from '../listeners/http/http-server.ts';
 import { certificateSubjectOf } from '../listeners/http/https.ts';
@@ -20,15 +22,13 @@ import { EventFollower } from '../observability/console/event-follower.ts';
 import { LiveFeed } from '../observability/console/live-feed.ts';
 import { ownTelemetry } from '../observability/console/own-telemetry.ts';
 import { PeerTelemetry } from '../observability/console/peer-telemetry.ts';
-import { Traffic } from '../observability/metrics/traffic.ts';
+import { loopDelayMs, nodeMetrics } from '../observability/metrics/node-metrics.ts';
+import { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { Authorizer } from '../security/authorizer.ts';
+import { speaksHttps } from '../security/certificates.ts';
 import { hostAndPort } from './addresses.ts';
-import { speaksHttps } from './certificates.ts';
-import { Dashboard } from './dashboard/dashboard.ts';
-import { checkReader, checkScraperHost, dashboardAccess } from './dashboard/dashboard-access.ts';
 import type { Machine } from './machine.ts';
 import { metricsSource } from './metrics-source.ts';
-import { loopDelayMs, nodeMetrics } from './node-metrics.ts';
 import type { NodeReadiness } from './node-readiness.ts';
 import type { NodeParts } from './running-node.ts';
 
@@ -114,7 +114,7 @@ function createDashboard(
     onDown: () => undefined,
     onActive: () => undefined,
   });
-  const traffic = broker?.traffic ?? new Traffic();
+  const traffic = broker?.traffic ?? new TrafficStats();
   const telemetry = new PeerTelemetry({
     nodeId,
     endpoint,

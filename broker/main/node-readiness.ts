@@ -2,9 +2,10 @@
  * What a node waits for, from its first moment on. `/readyz`, the health service, the metrics and the dashboard all
  * ask here, so that none of them says otherwise.
  */
+
+import type { NamedPeers } from '../cluster/cluster-id-check.ts';
 import type { Readiness } from '../listeners/http/health.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import type { NamedPeers } from './named-peers.ts';
 
 export class NodeReadiness {
   #reasons: Readiness;

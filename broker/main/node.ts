@@ -19,19 +19,19 @@ import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { joinOrForm } from '../cluster/bootstrap.ts';
+import { ensureStorageId } from '../cluster/bootstrap-file.ts';
+import { NamedPeers } from '../cluster/cluster-id-check.ts';
 import { ClusterTime } from '../cluster/cluster-time.ts';
+import { chooseAuthorizer } from '../security/access-control.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import { chooseAuthorizer } from './access-choice.ts';
 import { addressText, advertised, hostAndPort, parseQuorum } from './addresses.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
-import { joinOrForm } from './formation.ts';
-import { storageIdOf } from './formation-file.ts';
 import { tellStopAtStart } from './incident-log.ts';
 import type { Machine } from './machine.ts';
-import { NamedPeers } from './named-peers.ts';
 import { NodeHttp } from './node-http.ts';
 import { NodeReadiness } from './node-readiness.ts';
 import type { RunningNode } from './running-node.ts';
@@ -135,7 +135,7 @@ class NodeStart {
       addresses: { grpc: addressText(clients), peer: addressText(peers), http },
       failed: this.#failed,
       stop: () => this.#stop(),
-      abandon: () => this.abandon(),
+      kill: () => this.abandon(),
     };
   }
 
@@ -186,7 +186,7 @@ class NodeStart {
   ): Promise<void> {
     if (directory.identity !== undefined) return;
     const { clock, random, logger } = this.#machine;
-    const storageId = await storageIdOf(directory, random);
+    const storageId = await ensureStorageId(directory, random);
     const endpoint = this.#createEndpoint(self, storageId, noCluster);
     await endpoint.listen(at.host, at.port);
     const isVoter = this.#has('controller') && quorum.some((voter) => voter.nodeId === self);
@@ -280,7 +280,7 @@ class NodeStart {
     });
     const at = hostAndPort(this.#text('listen'));
     const isReady = () => given.readiness.isReady;
-    this.#rpc = this.#machine.createRpcServer(isReady, (by) => given.authorizer.principalOf(by));
+    this.#rpc = this.#machine.createRpcServer(isReady, (by) => given.authorizer.authenticate(by));
     this.#broker.serve(this.#rpc);
     const port = await this.#rpc.listen(at.host, at.port);
     return advertised(this.#text('advertised-listen'), at, port);

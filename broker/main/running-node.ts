@@ -19,5 +19,5 @@ export interface RunningNode extends NodeParts {
   /** In order: leaderships move first, everything is flushed, the stop is marked as clean. */
   stop(): Promise<void>;
   /** At once, as a crash would; what was written stays. */
-  abandon(): Promise<void>;
+  kill(): Promise<void>;
 }

@@ -57,7 +57,7 @@ function settingsOf(topic: TopicImage, state: PartitionState): PartitionSettings
     semiSyncReplicas,
     semiSyncTimeoutMs: settings.semiSyncTimeoutMs,
     semiSyncOnTimeout: settings.semiSyncOnTimeout,
-    lagTimeMaxMs: settings.lagTimeMaxMs,
+    lagTimeMaxMs: settings.maxLagTimeMs,
     isCompacted: settings.compacts,
   };
   lastSettings.set(settings, made);
@@ -124,7 +124,7 @@ function makeLogConfig({ settings }: TopicImage): LogConfig {
     producerExpiryMs: defaultLogConfig.producerExpiryMs,
     compaction: settings.compacts
       ? {
-          dirtyRatioMin: settings.dirtyRatioMin,
+          dirtyRatioMin: settings.minDirtyRatio,
           lagMsMin: settings.minCompactionLagMs,
           deleteRetentionMs: settings.deleteRetentionMs,
         }

@@ -31,27 +31,30 @@ export interface Principal {
 }
 
 /** What a caller shows of itself. */
-export type Caller = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
+export type Credentials = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
 
 export interface Authorizer {
   /** Who calls; throws UNAUTHENTICATED if that is not known and has to be. */
-  principalOf(context: Caller): Principal;
+  authenticate(context: Credentials): Principal;
   /** Throws PERMISSION_DENIED unless the principal may do this. */
   authorize(principal: Principal, operation: Operation, resource: Resource): void;
   /**
    * For what stays open: calls back once, when the caller is no longer who it is now, or has other roles. Returns
    * what ends the watch. Absent where rights never change.
    */
-  watch?(caller: Caller, onChanged: () => void): () => void;
+  watch?(caller: Credentials, onChanged: () => void): () => void;
 }
 
 /** Equal for principals that are the same in name and roles. */
-export function rightsOf({ name, roles }: Principal): string {
+export function permissionsKey({ name, roles }: Principal): string {
   return [name, ...new Set(roles.map(({ text }) => text).sort())].join(' ');
 }
 
 /** No credentials are asked for: a node that listens on loopback only, or was told so. */
-export const openAuthorizer: Authorizer = {
-  principalOf: ({ certificateSubject }) => ({ name: certificateSubject ?? 'anonymous', roles: [] }),
+export const allowAllAuthorizer: Authorizer = {
+  authenticate: ({ certificateSubject }) => ({
+    name: certificateSubject ?? 'anonymous',
+    roles: [],
+  }),
   authorize() {},
 };

@@ -4,15 +4,15 @@
  */
 import {
   type Authorizer,
-  type Caller,
+  type Credentials,
   type Operation,
   type Principal,
+  permissionsKey,
   type Resource,
-  rightsOf,
 } from './authorizer.ts';
 
 interface Watch {
-  readonly caller: Caller;
+  readonly caller: Credentials;
   readonly rights: string | undefined;
   readonly onChanged: () => void;
 }
@@ -25,15 +25,15 @@ export class ChangingAuthorizer implements Authorizer {
     this.#current = first;
   }
 
-  principalOf(caller: Caller): Principal {
-    return this.#current.principalOf(caller);
+  authenticate(caller: Credentials): Principal {
+    return this.#current.authenticate(caller);
   }
 
   authorize(principal: Principal, operation: Operation, resource: Resource): void {
     this.#current.authorize(principal, operation, resource);
   }
 
-  watch(caller: Caller, onChanged: () => void): () => void {
+  watch(caller: Credentials, onChanged: () => void): () => void {
     const watch = { caller, rights: this.#rightsOf(caller), onChanged };
     this.#watches.add(watch);
     return () => this.#watches.delete(watch);
@@ -50,9 +50,9 @@ export class ChangingAuthorizer implements Authorizer {
   }
 
   /** Undefined for a stranger. */
-  #rightsOf(caller: Caller): string | undefined {
+  #rightsOf(caller: Credentials): string | undefined {
     try {
-      return rightsOf(this.principalOf(caller));
+      return permissionsKey(this.authenticate(caller));
     } catch {
       return undefined;
     }

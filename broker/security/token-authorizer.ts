@@ -5,7 +5,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Authorizer, type Principal, rightsOf } from './authorizer.ts';
+import { type Authorizer, type Principal, permissionsKey } from './authorizer.ts';
 import { authorizeByRole, roleOf, rolesExpected } from './roles.ts';
 
 const certificatePrefix = 'cert:';
@@ -25,8 +25,8 @@ export function tokenAuthorizer(text: string, asksCertificates = true): Authoriz
   const entries = text.split('\n').flatMap((line, index) => entryOf(line.trim(), index + 1));
   refuseTwins(entries);
   return {
-    principalOf(context) {
-      const token = bearerTokenIn(context.headers['authorization']);
+    authenticate(context) {
+      const token = parseBearerToken(context.headers['authorization']);
       const { certificateSubject: subject } = context;
       // A token that was taken away leaves nobody with the role of the certificate that came with it.
       const found = token === undefined ? findSubject(entries, subject) : findToken(entries, token);
@@ -40,7 +40,7 @@ export function tokenAuthorizer(text: string, asksCertificates = true): Authoriz
 }
 
 /** True if the text of a tokens file gives roles to certificates. */
-export function namesCertificates(text: string): boolean {
+export function hasCertificateEntries(text: string): boolean {
   return text.split('\n').some((line) => line.trim().startsWith(certificatePrefix));
 }
 
@@ -58,7 +58,7 @@ function strangerText(
 }
 
 /** What an `authorization` header shows, in a call as in HTTP; the scheme may be in any case. */
-export function bearerTokenIn(header = ''): string | undefined {
+export function parseBearerToken(header = ''): string | undefined {
   return /^bearer +(.*)$/i.exec(header)?.[1];
 }
 
@@ -82,7 +82,7 @@ function refuseTwins(entries: readonly TokenEntry[]): void {
   for (const entry of entries) {
     const key = entry.digest.toString('hex');
     const before = known.get(key) ?? entry;
-    if (rightsOf(before.principal) !== rightsOf(entry.principal)) {
+    if (permissionsKey(before.principal) !== permissionsKey(entry.principal)) {
       throw new HighwaterError(
         'INVALID_CONFIG',
         `tokens file, line ${entry.line}: the token of line ${before.line} stands here again, with other rights`,

@@ -3,9 +3,9 @@ import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import { mayKeepLead, stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
-  minInsyncReplicasOf,
+  effectiveMinIsr,
+  effectiveSemiSyncReplicas,
   readTopicSettings,
-  semiSyncReplicasOf,
 } from '../../proto/model/topic-settings.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 
@@ -64,8 +64,8 @@ export function awaited({ config }: TopicView, partition: Partition): readonly N
   const settings = readTopicSettings(config);
   // Whether semi-sync is in use is not told. Where it is not, a move whose leader stays has ended with the minimum.
   const isSettling = removing.length > 0 && !removing.includes(leader);
-  const k = isSettling ? semiSyncReplicasOf(settings, staying.length) : 0;
-  const isEnough = inSync >= Math.max(minInsyncReplicasOf(settings, staying.length), k);
+  const k = isSettling ? effectiveSemiSyncReplicas(settings, staying.length) : 0;
+  const isEnough = inSync >= Math.max(effectiveMinIsr(settings, staying.length), k);
   return isEnough ? [] : behind(staying);
 }
 

@@ -7,7 +7,7 @@
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
 import { limits } from '../model/limits.ts';
-import { minInsyncReplicasOf, semiSyncReplicasOf } from '../model/topic-settings.ts';
+import { effectiveMinIsr, effectiveSemiSyncReplicas } from '../model/topic-settings.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 
 /**
@@ -15,12 +15,12 @@ import type { MetadataImage, TopicImage } from './image.ts';
  * is that of the smaller of the two sets, so that growing from one replica does not stop writes.
  */
 export function minimumOf(topic: Pick<TopicImage, 'settings'>, state: PartitionState): number {
-  return minInsyncReplicasOf(topic.settings, steadyReplicas(state));
+  return effectiveMinIsr(topic.settings, steadyReplicas(state));
 }
 
 /** The k that the topic asks of this partition; 0 refuses semi-sync. */
 export function semiSyncWanted(topic: Pick<TopicImage, 'settings'>, state: PartitionState): number {
-  return semiSyncReplicasOf(topic.settings, steadyReplicas(state));
+  return effectiveSemiSyncReplicas(topic.settings, steadyReplicas(state));
 }
 
 type Placed = Pick<PartitionState, 'replicas' | 'adding' | 'removing'>;

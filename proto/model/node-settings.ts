@@ -3,35 +3,45 @@
  * `highwater server`; an unknown or impossible one is refused at start.
  */
 import { limits } from './limits.ts';
-import { refusalOf, refusalText, type SettingRow, unknownSetting } from './setting.ts';
+import {
+  formatSettingError,
+  type SettingDefinition,
+  unknownSetting,
+  validateSetting,
+} from './setting.ts';
 
 const address = /^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/;
 const maybeAddress = /^$|^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/;
 const quorum = /^(\d+@[^,@\s]+:\d{1,5})(,\d+@[^,@\s]+:\d{1,5})*$/;
 
-function listen(name: string, port: number, what: string): SettingRow {
+function listen(name: string, port: number, what: string): SettingDefinition {
   const form = {
     kind: 'text',
     pattern: address,
     expected: 'host:port, port 0 for a free one',
   } as const;
-  return { name, form, default: `127.0.0.1:${port}`, meaning: `Where ${what} is listened for.` };
+  return {
+    name,
+    type: form,
+    default: `127.0.0.1:${port}`,
+    description: `Where ${what} is listened for.`,
+  };
 }
-function advertised(name: string, what: string): SettingRow {
+function advertised(name: string, what: string): SettingDefinition {
   const form = { kind: 'text', pattern: maybeAddress, expected: 'host:port, or nothing' } as const;
   return {
     name,
-    form,
+    type: form,
     default: '',
-    meaning: `Address that ${what} are told; the bound one if empty, which cannot be every address (0.0.0.0).`,
+    description: `Address that ${what} are told; the bound one if empty, which cannot be every address (0.0.0.0).`,
   };
 }
-function path(name: string, meaning: string): SettingRow {
+function path(name: string, meaning: string): SettingDefinition {
   return {
     name,
-    form: { kind: 'text', pattern: /^.*$/s, expected: 'a path' },
+    type: { kind: 'text', pattern: /^.*$/s, expected: 'a path' },
     default: '',
-    meaning,
+    description: meaning,
   };
 }
 function milliseconds(
@@ -39,12 +49,12 @@ function milliseconds(
   from: [min: number, max: number],
   value: number,
   meaning: string,
-): SettingRow {
+): SettingDefinition {
   return {
     name,
-    form: { kind: 'integer', min: from[0], max: from[1], unit: 'ms' },
+    type: { kind: 'integer', min: from[0], max: from[1], unit: 'ms' },
     default: String(value),
-    meaning,
+    description: meaning,
   };
 }
 function bytes(
@@ -52,12 +62,12 @@ function bytes(
   from: [min: number, max: number],
   value: number,
   meaning: string,
-): SettingRow {
+): SettingDefinition {
   return {
     name,
-    form: { kind: 'integer', min: from[0], max: from[1], unit: 'bytes' },
+    type: { kind: 'integer', min: from[0], max: from[1], unit: 'bytes' },
     default: String(value),
-    meaning,
+    description: meaning,
   };
 }
 function choice(
@@ -65,27 +75,27 @@ function choice(
   values: readonly string[],
   value: string,
   meaning: string,
-): SettingRow {
-  return { name, form: { kind: 'choice', values }, default: value, meaning };
+): SettingDefinition {
+  return { name, type: { kind: 'choice', values }, default: value, description: meaning };
 }
-function flag(name: string, meaning: string): SettingRow {
-  return { name, form: { kind: 'boolean' }, default: 'false', meaning };
+function flag(name: string, meaning: string): SettingDefinition {
+  return { name, type: { kind: 'boolean' }, default: 'false', description: meaning };
 }
 
 const MiB = 1024 * 1024;
 
-export const nodeSettings: readonly SettingRow[] = [
+export const nodeSettings: readonly SettingDefinition[] = [
   {
     name: 'data',
-    form: { kind: 'text', pattern: /^.+$/s, expected: 'a path' },
+    type: { kind: 'text', pattern: /^.+$/s, expected: 'a path' },
     default: './data',
-    meaning: 'Directory of this node: its log, its metadata and its identity.',
+    description: 'Directory of this node: its log, its metadata and its identity.',
   },
   {
     name: 'node-id',
-    form: { kind: 'integer', min: 1, max: limits.nodeIdMax },
+    type: { kind: 'integer', min: 1, max: limits.nodeIdMax },
     default: '1',
-    meaning: 'Identity of the node in its cluster; never changes for a directory.',
+    description: 'Identity of the node in its cluster; never changes for a directory.',
   },
   choice(
     'roles',
@@ -95,13 +105,13 @@ export const nodeSettings: readonly SettingRow[] = [
   ),
   {
     name: 'quorum',
-    form: {
+    type: {
       kind: 'text',
       pattern: quorum,
       expected: 'id@host:port,… of the peer addresses of all voters',
     },
     default: '1@127.0.0.1:9093',
-    meaning: 'The voters at the very first start, and where to find controllers later.',
+    description: 'The voters at the very first start, and where to find controllers later.',
   },
   listen('listen', 9092, 'clients (gRPC)'),
   listen('peer-listen', 9093, 'other nodes (peer link)'),
@@ -114,13 +124,13 @@ export const nodeSettings: readonly SettingRow[] = [
   advertised('advertised-peer-listen', 'other nodes'),
   {
     name: 'rack',
-    form: {
+    type: {
       kind: 'text',
       pattern: /^[a-zA-Z0-9._-]{0,64}$/,
       expected: 'up to 64 letters, digits, dots and dashes',
     },
     default: '',
-    meaning: 'Failure domain: replicas of a partition are spread over racks.',
+    description: 'Failure domain: replicas of a partition are spread over racks.',
   },
   milliseconds('session-ms', [100, 600_000], 2000, 'A broker unheard for this long is fenced.'),
   milliseconds(
@@ -248,9 +258,10 @@ export function readNodeSettings(
   for (const row of nodeSettings) settings.set(row.name, row.default ?? '');
   for (const [name, value] of given) {
     const row = nodeSettings.find((candidate) => candidate.name === name);
-    const refusal = row === undefined ? unknownSetting(name, value, known) : refusalOf(row, value);
+    const refusal =
+      row === undefined ? unknownSetting(name, value, known) : validateSetting(row, value);
     if (refusal === undefined) settings.set(name, value);
-    else refusals.push(refusalText(refusal));
+    else refusals.push(formatSettingError(refusal));
   }
   return refusals.length > 0 ? { refusals } : { settings };
 }

@@ -2,7 +2,7 @@
  * One row of a settings table: its name, form, default and meaning. Validation, `--help` and
  * docs/configuration.md are all made from the rows, so they cannot disagree.
  */
-export type SettingForm =
+export type SettingType =
   | {
       readonly kind: 'integer';
       readonly min: number;
@@ -17,23 +17,23 @@ export type SettingForm =
 /** How a number is written for people. */
 export type SettingUnit = 'ms' | 'bytes' | 'count';
 
-export interface SettingRow {
+export interface SettingDefinition {
   readonly name: string;
-  readonly form: SettingForm;
+  readonly type: SettingType;
   /** Text of the value when nothing is set; undefined where there is none. */
   readonly default: string | undefined;
-  readonly meaning: string;
+  readonly description: string;
 }
 
 /** Why a value is refused; names the setting, the value and what is accepted. */
-export interface SettingRefusal {
+export interface SettingError {
   readonly name: string;
   readonly value: string;
-  readonly accepted: string;
+  readonly expected: string;
 }
 
 /** What a form accepts, in words. */
-export function acceptedBy(form: SettingForm): string {
+export function describeSettingType(form: SettingType): string {
   switch (form.kind) {
     case 'integer':
       return `a whole number from ${form.min} to ${form.max}${form.unit === undefined ? '' : ` (${form.unit})`}`;
@@ -47,9 +47,9 @@ export function acceptedBy(form: SettingForm): string {
 }
 
 /** Checks one value; undefined means that it is accepted. */
-export function refusalOf(row: SettingRow, value: string): SettingRefusal | undefined {
-  if (isAccepted(row.form, value)) return undefined;
-  return { name: row.name, value, accepted: acceptedBy(row.form) };
+export function validateSetting(row: SettingDefinition, value: string): SettingError | undefined {
+  if (isAccepted(row.type, value)) return undefined;
+  return { name: row.name, value, expected: describeSettingType(row.type) };
 }
 
 /** Checks a name that no row has: says which one was probably meant. */
@@ -57,19 +57,19 @@ export function unknownSetting(
   name: string,
   value: string,
   known: readonly string[],
-): SettingRefusal {
+): SettingError {
   const near = known.filter((other) => isNear(name, other));
   const hint =
     near.length > 0 ? `did you mean ${near.join(' or ')}?` : `one of ${known.join(', ')}`;
-  return { name, value, accepted: `a known setting; ${hint}` };
+  return { name, value, expected: `a known setting; ${hint}` };
 }
 
 /** The sentence that a refusal is told with. */
-export function refusalText(refusal: SettingRefusal): string {
-  return `setting ${refusal.name}: ${JSON.stringify(refusal.value)} is not accepted; expected ${refusal.accepted}`;
+export function formatSettingError(refusal: SettingError): string {
+  return `setting ${refusal.name}: ${JSON.stringify(refusal.value)} is not accepted; expected ${refusal.expected}`;
 }
 
-function isAccepted(form: SettingForm, value: string): boolean {
+function isAccepted(form: SettingType, value: string): boolean {
   switch (form.kind) {
     case 'integer': {
       if (!/^-?\d{1,16}$/.test(value)) return false;

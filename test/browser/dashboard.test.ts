@@ -1,7 +1,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Front, startFront } from '../../broker/main/front/front.ts';
-import { ProcessControl } from '../../broker/main/front/process-control.ts';
+import { type Front, startFront } from '../../broker/testing/dev/console-proxy.ts';
+import { ProcessControl } from '../../broker/testing/dev/process-control.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import { browserPath, isWiderThanItsWindow, launch, openPage, shoot } from './open-browser.ts';

@@ -1,7 +1,7 @@
 /** What the page says, and lets one do, when a node is gone. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 

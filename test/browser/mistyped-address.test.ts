@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 
 it.skipIf(browserPath === undefined)(

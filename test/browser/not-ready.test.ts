@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import type { StateMessage } from '../../proto/console/messages.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 

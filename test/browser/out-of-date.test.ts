@@ -1,7 +1,7 @@
 /** What is shown may be old although the stream goes on: the page must not pass it off as the present. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 

@@ -15,7 +15,7 @@ it.skipIf(browserPath === undefined)(
     const browser = await launch();
     onTestFinished(async () => {
       await browser.close();
-      await node.abandon();
+      await node.kill();
       await rm(folder, { recursive: true });
     });
     const url = `http://${node.addresses.http}`;

@@ -6,7 +6,7 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ProcessCluster } from '../../broker/main/fleet/process-cluster.ts';
+import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Acks, type Client, connect } from '../../client/index.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { replicasEach, whole } from './faults/whole.ts';

@@ -1,7 +1,7 @@
 /** What is there in the end: each replica as clients see it, and the files of the stopped nodes. */
 import { join } from 'node:path';
-import { readReplica as readServed, until } from '../../broker/main/fleet/cluster-view.ts';
-import type { ProcessCluster } from '../../broker/main/fleet/process-cluster.ts';
+import { readReplica as readServed, until } from '../../broker/testing/cluster-view.ts';
+import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
 import { auditReplicas } from './audit/audit-replicas.ts';
 import { readReplica } from './audit/read-replica.ts';

@@ -1,5 +1,5 @@
 /** One fault after the other until the time is over; half of the time on a cluster that is not whole yet. */
-import type { ProcessCluster } from '../../broker/main/fleet/process-cluster.ts';
+import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
 import type { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { setTrouble } from './disk/trouble.ts';

@@ -1,7 +1,7 @@
 /** What is deployed names metrics and settings that exist. */
 import { describe, expect, it } from 'vitest';
 import { sourceOfNewNode } from '../../broker/main/metrics-source.ts';
-import { nodeMetrics } from '../../broker/main/node-metrics.ts';
+import { nodeMetrics } from '../../broker/observability/metrics/node-metrics.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
@@ -44,7 +44,7 @@ describe('the Grafana files', () => {
 it('no alert takes it for a fault that there are no followers yet, or no certificates', async () => {
   // It has met its cluster: that no node has is a fault.
   const ofNewNode = { ...sourceOfNewNode(nodeId(1), nodeClock), image: () => emptyImage };
-  const served = await nodeMetrics(ofNewNode).text();
+  const served = await nodeMetrics(ofNewNode).render();
   const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
   const unfounded = rules.filter((rule) => {
     const [, metric = ''] = /"expr": .*?(highwater_[a-z0-9_]+)/.exec(rule) ?? [];

@@ -33,7 +33,7 @@ export async function writtenTopic(
   );
   return {
     async acknowledges(count) {
-      await Promise.all(writers.map((writer) => writer.acknowledges(count, 60_000)));
+      await Promise.all(writers.map((writer) => writer.waitForAcks(count, 60_000)));
     },
     async expectKept() {
       await Promise.all(writers.map((writer) => writer.stop()));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 
 it('a cluster in one process keeps what was acknowledged when its leader is killed', async () => {

@@ -1,7 +1,7 @@
 /** Goal: who places a group by hand hears of a partition that there is not, and the group keeps nothing of it. */
 
 import { expect, test } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';

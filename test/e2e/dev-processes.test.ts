@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, it } from 'vitest';
-import { devLayout } from '../../broker/main/dev-layout.ts';
+import { devLayout } from '../../broker/testing/dev/layout.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 let data: string;

@@ -11,11 +11,11 @@ import { withCluster } from '../support/with-cluster.ts';
 test('a killed leader and an orderly restart cost no send and no record', () =>
   withCluster({}, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(50);
+    await writer.waitForAcks(50);
     for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
       const leader = cluster.node(await leaderWithIsr(client, place, 3));
       await leader.kill(signal);
-      await writer.acknowledges(50);
+      await writer.waitForAcks(50);
       leader.start();
       await leader.ready();
     }

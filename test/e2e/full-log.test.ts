@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 it.skipIf(!existsSync('/dev/full'))(

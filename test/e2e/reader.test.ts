@@ -1,6 +1,6 @@
 /** What a reader does when what it reads changes under it. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/main/cluster.ts';
+import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect, type ReadRecord } from '../../client/index.ts';
 
 let cluster: Cluster;

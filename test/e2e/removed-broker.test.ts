@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../proto/rpc/grpc/health.ts';

@@ -1,7 +1,7 @@
 /** Records are deleted by offset and sent in batches: a log may begin inside one. */
 
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { valuesOf } from '../client/support/values-of.ts';
 

@@ -2,8 +2,8 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { ProcessNode } from '../../broker/main/fleet/process-node.ts';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
+import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect } from '../../client/index.ts';
 
 /** What the directory must hold, as it was told when it was written. */

@@ -2,8 +2,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ProcessNode } from '../../broker/main/fleet/process-node.ts';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
+import { ProcessNode } from '../../broker/testing/process-node.ts';
 
 /** What a capture decides: which addresses are those of a proxy, and what the cluster does meanwhile. */
 export interface Capture {

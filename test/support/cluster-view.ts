@@ -1,7 +1,7 @@
 export {
-  leaderWithIsr,
-  type PartitionPlace,
+  type PartitionRef as PartitionPlace,
   partitionInfo,
   readReplica,
   until,
-} from '../../broker/main/fleet/cluster-view.ts';
+  waitForLeader as leaderWithIsr,
+} from '../../broker/testing/cluster-view.ts';

@@ -1,1 +1,1 @@
-export { History } from '../../broker/main/fleet/history.ts';
+export { History } from '../../broker/testing/history.ts';

@@ -1,9 +1,9 @@
 import {
   ProcessCluster as Fleet,
   type ProcessClusterOptions as FleetOptions,
-} from '../../broker/main/fleet/process-cluster.ts';
+} from '../../broker/testing/process-cluster.ts';
 
-export type { ProcessNode } from '../../broker/main/fleet/process-node.ts';
+export type { ProcessNode } from '../../broker/testing/process-node.ts';
 
 export interface ProcessClusterOptions extends Omit<FleetOptions, 'program' | 'environment'> {
   /** `lossy`: a killed node loses what it had not flushed. */

@@ -1,1 +1,1 @@
-export { SteadyWriter } from '../../broker/main/fleet/steady-writer.ts';
+export { SteadyWriter } from '../../broker/testing/steady-writer.ts';

@@ -1,7 +1,7 @@
 /** A client whose broker's address has gone to somebody else. */
 import dns from 'node:dns';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/connect.ts';
 import { startLoneNode } from '../broker/main/lone-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';

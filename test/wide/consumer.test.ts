@@ -1,6 +1,6 @@
 /** What a consumer does for its user beside the loop: patterns, pauses, handlers that fail, and what is committed. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/main/cluster.ts';
+import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import {
   type Client,
   type Consumer,

@@ -19,7 +19,7 @@ test.each([
   withCluster(options, async ({ cluster, client, place }) => {
     await client.admin.createTopic({ name: 'many', partitions, replicationFactor: 3 });
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     for (let partition = 0; partition < partitions; partition++)
       await leaderWithIsr(client, { topic: 'many', partition }, 3);
     const before = await standing(client);
@@ -28,7 +28,7 @@ test.each([
       node.pause();
       await new Promise((resolve) => setTimeout(resolve, stallMs));
       node.resume();
-      await writer.acknowledges(200);
+      await writer.waitForAcks(200);
       expect(await standing(client)).toEqual(before);
     }
     await writer.stop();

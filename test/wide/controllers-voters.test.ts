@@ -61,7 +61,7 @@ test('a controller with an empty disk takes the place of the one that it was', (
 test('a quorum that lost its majority goes on from one survivor, and keeps the records', () =>
   withCluster({}, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(200);
+    await writer.waitForAcks(200);
     await writer.stop();
     await leaderWithIsr(client, place, 3);
     const [survivor, ...others] = cluster.nodes;
@@ -88,9 +88,9 @@ test('a quorum that lost its majority goes on from one survivor, and keeps the r
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
     // A new majority carries it: the survivor is not needed any more.
     const later = new SteadyWriter(client, { topic: place.topic });
-    await later.acknowledges(50);
+    await later.waitForAcks(50);
     await survivor.kill('SIGKILL');
-    await later.acknowledges(50);
+    await later.waitForAcks(50);
     await client.admin.createTopic({ name: 'later', partitions: 1, replicationFactor: 2 });
     await later.stop();
     expect([...later.failures]).toEqual([]);

@@ -63,10 +63,10 @@ test.each(['semi-sync', 'all'] as const)(
     withCluster({}, async ({ cluster, client, place }) => {
       const writer = new SteadyWriter(client, { topic: place.topic, acks });
       for (let round = 0; round < 4; round++) {
-        await writer.acknowledges(100);
+        await writer.waitForAcks(100);
         const leader = cluster.node(await leaderWithIsr(client, place, 3));
         await leader.kill('SIGKILL');
-        await writer.acknowledges(100);
+        await writer.waitForAcks(100);
         leader.start();
         await leader.ready();
       }
@@ -112,11 +112,11 @@ async function logBytesIn(data: string): Promise<number> {
 test('a leader that hangs is replaced, and cuts what nobody else has when it goes on', () =>
   withCluster({}, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     const leader = cluster.node(await leaderWithIsr(client, place, 3));
     leader.pause();
     await leaderWithIsr(client, place, 2);
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     leader.resume();
     await leaderWithIsr(client, place, 3);
     await until(

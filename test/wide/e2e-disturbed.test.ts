@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/main/cluster.ts';
+import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect, type Producer } from '../../client/index.ts';
 
 const topic = 'orders';

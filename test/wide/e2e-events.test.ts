@@ -1,6 +1,6 @@
 /** Events of the cluster, while brokers and controllers come and go. */
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { type ClusterEvent, connect } from '../../client/index.ts';
 
 it('events are told on when the broker that tells them is isolated, or the controller', async () => {

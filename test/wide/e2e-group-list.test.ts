@@ -1,6 +1,6 @@
 /** Goal: a list of groups is whole, also while the groups of a node that has died go to other coordinators. */
 import { expect, test } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 
 test('a list of groups names all of them while coordinators change', async () => {

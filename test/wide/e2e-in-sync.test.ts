@@ -16,7 +16,7 @@ test('a stopped follower leaves the in-sync set, and is back in it once it has c
     { settings, topic: { 'replica.lag.time.max.ms': '500' } },
     async ({ cluster, client, place }) => {
       const writer = new SteadyWriter(client, { topic: place.topic });
-      await writer.acknowledges(50);
+      await writer.waitForAcks(50);
       const leader = await leaderWithIsr(client, place, 3);
       const { controller } = await client.admin.describeCluster();
       const follower = cluster.nodes.find(({ id }) => id !== leader && id !== controller);
@@ -28,10 +28,10 @@ test('a stopped follower leaves the in-sync set, and is back in it once it has c
         'two in sync',
       );
       expect(isr).not.toContain(follower?.id);
-      await writer.acknowledges(100);
+      await writer.waitForAcks(100);
       follower?.resume();
       await leaderWithIsr(client, place, 3);
-      await writer.acknowledges(50);
+      await writer.waitForAcks(50);
       await writer.stop();
       expect(writer.failed).toBe(0);
       await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 
 it('a broker whose controllers have lost their majority goes on serving, and tells that it hears nothing new', async () => {
   await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });

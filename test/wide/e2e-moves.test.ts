@@ -14,13 +14,13 @@ import { withCluster } from '../support/with-cluster.ts';
 test('all nodes restart one after the other without a failed send', () =>
   withCluster({}, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     for (const node of cluster.nodes) {
       expect(await node.kill('SIGTERM')).toBe(0);
       node.start();
       await node.ready(); // As an orchestrator does: that alone has to be enough.
     }
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     await writer.stop();
     expect([...writer.failures]).toEqual([]);
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
@@ -29,7 +29,7 @@ test('all nodes restart one after the other without a failed send', () =>
 test('a drained broker leads nothing, and leads again when the drain is undone', () =>
   withCluster({}, async ({ client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(50);
+    await writer.waitForAcks(50);
     const leader = await leaderWithIsr(client, place, 3);
     await client.admin.drain(leader);
     await until(
@@ -44,7 +44,7 @@ test('a drained broker leads nothing, and leads again when the drain is undone',
       (info) => info.leader === leader,
       'the first leader',
     );
-    await writer.acknowledges(50);
+    await writer.waitForAcks(50);
     await writer.stop();
     expect([...writer.failures]).toEqual([]);
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
@@ -53,7 +53,7 @@ test('a drained broker leads nothing, and leads again when the drain is undone',
 test('replicas move to another broker while records are written', () =>
   withCluster({ nodes: 4 }, async ({ client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     const { replicas } = await partitionInfo(client, place);
     const added = [1, 2, 3, 4].find((node) => !replicas.includes(node)) ?? 0;
     const target = [added, ...replicas.slice(1)];
@@ -63,7 +63,7 @@ test('replicas move to another broker while records are written', () =>
       (info) => [...info.replicas].join() === target.join() && info.isr.length === 3,
       'the replicas are where they were asked for',
     );
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     await writer.stop();
     expect([...writer.failures]).toEqual([]);
     await expectKept(client, place, { history: writer.history, replicas: target });
@@ -73,7 +73,7 @@ test('a topic gets partitions and a broker is removed while records are written'
   withCluster({ nodes: 4 }, async ({ cluster, client, place }) => {
     const { topic } = place;
     const writers = [new SteadyWriter(client, { topic })];
-    const write = () => Promise.all(writers.map((writer) => writer.acknowledges(100)));
+    const write = () => Promise.all(writers.map((writer) => writer.waitForAcks(100)));
     await write();
     await client.admin.addPartitions(topic, 2);
     writers.push(new SteadyWriter(client, { topic, partition: 1 }));
@@ -105,7 +105,7 @@ test('a fourth broker takes its share of everything while records are written to
     const writers = assignment.map(
       (_, partition) => new SteadyWriter(client, { topic, partition, everyMs: 5 }),
     );
-    const write = () => Promise.all(writers.map((writer) => writer.acknowledges(100)));
+    const write = () => Promise.all(writers.map((writer) => writer.waitForAcks(100)));
     await write();
     joining.start();
     await joining.ready();

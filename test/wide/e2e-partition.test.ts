@@ -24,7 +24,7 @@ function eventsOf(log: readonly string[], topic: string): string[] {
 }
 
 async function steadyLeader({ client, place }: Stage, writer: SteadyWriter): Promise<number> {
-  await writer.acknowledges(100);
+  await writer.waitForAcks(100);
   return leaderWithIsr(client, place, 3);
 }
 
@@ -46,11 +46,11 @@ test('a leader that is cut off is replaced, fenced, and cut back once the partit
       (next) => next !== leader,
       'another leader',
     );
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     expect(await alone).toBe('failed');
     cluster.network.heal();
     await leaderWithIsr(client, place, 3);
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     await writer.stop();
     await cutOff.close();
     // Its own log at `info` tells the story, under the name of the topic.
@@ -70,7 +70,7 @@ test('a leader that only its followers cannot reach gives way to them, and no se
       (next) => next !== leader,
       'another leader',
     );
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     cluster.network.heal();
     await leaderWithIsr(client, place, 3);
     await writer.stop();
@@ -107,7 +107,7 @@ test.each(['to', 'from'] as const)(
         if (direction === 'to') cluster.network.hold(other, leader);
         else cluster.network.hold(leader, other);
       }
-      await writer.acknowledges(100);
+      await writer.waitForAcks(100);
       cluster.network.heal();
       await leaderWithIsr(client, place, 3);
       await writer.stop();
@@ -123,7 +123,7 @@ test('a follower that is cut off and comes back has what the others have', () =>
     const [follower = 0] = othersThan(leader);
     cluster.network.isolate(follower, othersThan(follower));
     await leaderWithIsr(client, place, 2);
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     cluster.network.heal();
     await leaderWithIsr(client, place, 3);
     await writer.stop();

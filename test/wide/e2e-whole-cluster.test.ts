@@ -23,7 +23,7 @@ function killAllAndRestart(how: Parameters<typeof withCluster>[0], acks: Acks): 
   return withCluster(how, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic, acks });
     for (const order of orders) {
-      await writer.acknowledges(300);
+      await writer.waitForAcks(300);
       await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
       for (const id of order) {
         const node = cluster.node(id);
@@ -35,7 +35,7 @@ function killAllAndRestart(how: Parameters<typeof withCluster>[0], acks: Acks): 
       await Promise.all(cluster.nodes.map((node) => node.ready()));
       await leaderWithIsr(client, place, 3);
     }
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     await writer.stop();
     await expectKept(client, place, { history: writer.history, replicas: [1, 2, 3] });
   });

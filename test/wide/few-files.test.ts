@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/connect.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';

@@ -7,7 +7,7 @@ import { mkdtemp, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/main/cluster.ts';
+import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { leaderWithIsr, until } from '../support/cluster-view.ts';
 

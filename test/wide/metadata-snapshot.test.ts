@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../broker/main/free-ports.ts';
 import { createNodeMachine } from '../../broker/main/machine.ts';
 import { startNode } from '../../broker/main/node.ts';
 import type { RunningNode } from '../../broker/main/running-node.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/index.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
 import { loneNodeSettings } from '../broker/main/lone-node.ts';
@@ -30,7 +30,7 @@ it('one that was away is sent the snapshot, and all start from theirs', async ()
   };
   let nodes = await Promise.all([1, 2, 3].map(start));
   onTestFinished(async () => {
-    await Promise.all(nodes.map((node) => node.abandon()));
+    await Promise.all(nodes.map((node) => node.kill()));
     await rm(folder, { recursive: true });
   });
   const clientOf = () =>
@@ -51,7 +51,7 @@ it('one that was away is sent the snapshot, and all start from theirs', async ()
   nodes.push(await start(3));
   await expect.poll(known, soon).toEqual([partitions, partitions, partitions]);
 
-  await Promise.all(nodes.map((node) => node.abandon()));
+  await Promise.all(nodes.map((node) => node.kill()));
   nodes = await Promise.all([1, 2, 3].map(start));
   const after = await clientOf();
   const sent = await after

@@ -1,8 +1,8 @@
 /** A real node that clients reach only through an HTTP/2 proxy. Both end with the test. */
 import type { Http2Server } from 'node:http2';
 import { onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
-import { freePorts } from '../../broker/main/free-ports.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
 import { grpcProxy } from '../golden/grpc-proxy.ts';
 
 export async function proxiedNode(): Promise<{ address: string; proxy: Http2Server }> {

@@ -31,7 +31,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all([admin.close(), shop.close()]);
-  await node.abandon();
+  await node.kill();
   rmSync(folder, { recursive: true });
 });
 

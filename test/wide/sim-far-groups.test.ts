@@ -1,6 +1,6 @@
 /** The dashboard reads groups a few at a time where there are many partitions, and its brokers are far. */
 import { expect, it } from 'vitest';
-import { readGroups } from '../../broker/main/dashboard/group-pages.ts';
+import { readGroups } from '../../broker/observability/console/group-pages.ts';
 import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
 
 const browserWaitsMs = 10_000;

@@ -3,7 +3,7 @@
  * `startCluster` (imported before) to the first record that three replicas have flushed.
  */
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/main/cluster.ts';
+import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 
 const rounds = 7;

@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all(clients.map((client) => client.close()));
-  await node.abandon();
+  await node.kill();
   await rm(folder, { recursive: true });
 });
 
@@ -119,7 +119,7 @@ it('a client with a wrong token is told so in each of all the calls that it begi
 
 it('a node that asks for no token knows every caller, however many call at once', async () => {
   const open = await startLoneNode(join(folder, 'open'), {});
-  onTestFinished(() => open.abandon());
+  onTestFinished(() => open.kill());
   const callers = await dialled(4, port(open));
   const calls = callers.flatMap((client) => times(200, () => ask(client)));
   expect(new Set(await statusesOf(calls))).toEqual(new Set(['0']));

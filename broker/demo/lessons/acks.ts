@@ -3,8 +3,8 @@
  * what the crash of the leader took of what was acknowledged.
  */
 import type { Acks } from '../../../client/index.ts';
-import { leaderWithIsr, readReplica, until } from '../../main/fleet/cluster-view.ts';
-import { SteadyWriter } from '../../main/fleet/steady-writer.ts';
+import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { quantile } from '../quantile.ts';
@@ -31,7 +31,7 @@ export const acksLesson: Lesson = {
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
     const { client, processes } = cluster;
     await client.admin.createTopic({ name: topic, assignment: levels.map(() => [1, 2, 3]) });
-    for (const partition of levels.keys()) await leaderWithIsr(client, { topic, partition }, 3);
+    for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
     let isWhole = true;
     const loads = levels.map((acks, partition): LevelLoad => {
       const latencies: number[] = [];
@@ -43,7 +43,7 @@ export const acksLesson: Lesson = {
       return { acks, partition, writer, latencies };
     });
     story.chapter('Four partitions with one leader, the same load on each, at four levels.');
-    await Promise.all(loads.map(({ writer }) => writer.acknowledges(load.warm)));
+    await Promise.all(loads.map(({ writer }) => writer.waitForAcks(load.warm)));
     for (const { acks, latencies } of loads) story.act(`${acks}: ${latencyText(latencies)}`);
     isWhole = false;
 
@@ -53,11 +53,11 @@ export const acksLesson: Lesson = {
     await processes.node(1).kill('SIGKILL');
     processes.network.drop(1);
     processes.network.heal();
-    for (const partition of levels.keys()) await leaderWithIsr(client, { topic, partition }, 2);
+    for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 2);
     story.why(
       'For none the producer calls a record sent when it has left; for leader when one disk has it. The others wait until it is where this crash cannot reach.',
     );
-    await Promise.all(loads.map(({ writer }) => writer.acknowledges(50)));
+    await Promise.all(loads.map(({ writer }) => writer.waitForAcks(50)));
     await Promise.all(loads.map(({ writer }) => writer.stop()));
     await judge(stage, cluster, loads);
   },

@@ -5,7 +5,7 @@
  */
 import { rm } from 'node:fs/promises';
 import type { Acks } from '../../../client/index.ts';
-import { leaderWithIsr, partitionInfo, readReplica, until } from '../../main/fleet/cluster-view.ts';
+import { partitionInfo, readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import type { Stage } from '../stage.ts';
@@ -33,7 +33,7 @@ async function sameCrash({ story, claims }: Stage, cluster: LessonCluster): Prom
   const placement = [1, 2, 3];
   await client.admin.createTopic({ name: topic, assignment: levels.map(() => placement) });
   const producer = cluster.producer();
-  for (const partition of levels.keys()) await leaderWithIsr(client, { topic, partition }, 3);
+  for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
   const before = levels.map((_, partition) => ({ topic, partition, value: 'before' }));
   await producer.sendBatch(before, { acks: 'all' });
 
@@ -55,14 +55,14 @@ async function sameCrash({ story, claims }: Stage, cluster: LessonCluster): Prom
   await processes.node(1).kill('SIGKILL');
   processes.network.drop(1);
   processes.network.heal();
-  for (const partition of levels.keys()) await leaderWithIsr(client, { topic, partition }, 2);
+  for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 2);
   await Promise.all(sends.slice(1));
   story.act(
     'The producer has sent the two unanswered records again, to the new leader, and they are acknowledged.',
   );
   cluster.node(1).start();
   for (const [partition, acks] of levels.entries()) {
-    await leaderWithIsr(client, { topic, partition }, 3);
+    await waitForLeader(client, { topic, partition }, 3);
     const survives = acks !== 'leader';
     for (const node of placement) {
       const found = await textsOf(cluster, { topic, partition, node }, survives ? 2 : 1);
@@ -85,7 +85,7 @@ async function sameCrash({ story, claims }: Stage, cluster: LessonCluster): Prom
 async function theBound({ story, claims }: Stage, cluster: LessonCluster): Promise<void> {
   const { client, processes } = cluster;
   await client.admin.createTopic({ name: bound.topic, assignment: [[2, 3, 1]] });
-  await leaderWithIsr(client, bound, 3);
+  await waitForLeader(client, bound, 3);
   const producer = cluster.producer({ acks: 'semi-sync' });
   // At `semi-sync` two would be enough, and node 1 might be cut off before it has this one.
   await producer.send({ ...bound, value: 'on all three' }, { acks: 'all' });

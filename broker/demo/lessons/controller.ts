@@ -5,8 +5,8 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { until } from '../../main/fleet/cluster-view.ts';
-import { SteadyWriter } from '../../main/fleet/steady-writer.ts';
+import { until } from '../../testing/cluster-view.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
 import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
@@ -33,7 +33,7 @@ export const controllerLesson: Lesson = {
     story.chapter(
       'Brokers 1 to 3, controllers 4 to 6, a producer that sends 0.8 MB/s at acks=all.',
     );
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     await probes.send(client, place, { acks: 'all' });
 
     const first = await killActive(stage, cluster, writer);
@@ -45,7 +45,7 @@ export const controllerLesson: Lesson = {
     for (const id of [first, second]) cluster.node(id).start();
     // One change with one request id, asked again until it is answered: applied once.
     await client.admin.createTopic({ name: 'third' }, { timeoutMs: 20_000 });
-    await writer.acknowledges(50);
+    await writer.waitForAcks(50);
     await writer.stop();
     claims.equals('Topics after the standby took over', topics.toSorted(), [place.topic, 'second']);
     claims.equals('Sends that failed', writer.failed, 0);
@@ -68,7 +68,7 @@ async function killActive(
     (controller) => controller !== active,
     'a standby takes over',
   );
-  await writer.acknowledges(20);
+  await writer.waitForAcks(20);
   const gapMs = writer.takeLongestGapMs();
   story.act(
     `Controller ${next} has taken over. The producer waited ${gapMs.toFixed(0)} ms at most.`,
@@ -93,7 +93,7 @@ async function loseMajority(
   const second = await cluster.activeController();
   story.chapter(`Controller ${second} is killed as well: one of three is no majority.`);
   await cluster.node(second).kill('SIGKILL');
-  await writer.acknowledges(200);
+  await writer.waitForAcks(200);
   // A new idempotent producer would need an id from the controllers first.
   const wish = { acks: 'leader', withinMs: 600, idempotent: false } as const;
   const atOne = () => probes.send(client, place, wish);
@@ -102,7 +102,7 @@ async function loseMajority(
   const atLeader = await atOne();
   story.act(`acks=leader: ${atLeader.text}.`);
   const before = writer.acknowledged;
-  await writer.acknowledges(50);
+  await writer.waitForAcks(50);
   story.act(`acks=all: ${writer.acknowledged - before} more records acknowledged meanwhile.`);
   const created = await client.admin
     .createTopic({ name: 'never' }, { timeoutMs: 1_000 })

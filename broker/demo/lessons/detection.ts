@@ -3,7 +3,7 @@
  * under sessions of 0.2, 2 and 10 s. A short session elects although the leader would have come back; a
  * long one lets everybody wait.
  */
-import { SteadyWriter } from '../../main/fleet/steady-writer.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import type { Stage } from '../stage.ts';
@@ -99,7 +99,7 @@ async function pauseLeader(
   await cluster.leader(replicas);
   const writer = new SteadyWriter(client, { topic: place.topic, everyMs: 10 });
   stage.keep(() => writer.stop());
-  await writer.acknowledges(50);
+  await writer.waitForAcks(50);
   const before = await electionsOf(cluster);
   const gapsMs: number[] = [];
   for (const pauseMs of pauses) {
@@ -108,7 +108,7 @@ async function pauseLeader(
     leader.pause();
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
     leader.resume();
-    await writer.acknowledges(50);
+    await writer.waitForAcks(50);
     gapsMs.push(writer.takeLongestGapMs());
   }
   await cluster.leader(replicas);

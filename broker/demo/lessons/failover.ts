@@ -2,8 +2,8 @@
  * The leader is killed under load. What is shown: how long nothing is acknowledged, that every record
  * that was acknowledged is there once, and how the next leader was chosen: by asking everybody first.
  */
-import { until } from '../../main/fleet/cluster-view.ts';
-import { SteadyWriter } from '../../main/fleet/steady-writer.ts';
+import { until } from '../../testing/cluster-view.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
 import { type ElectionSeen, electionAfter } from '../election-seen.ts';
 import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
@@ -25,7 +25,7 @@ export const failoverLesson: Lesson = {
     const writer = new SteadyWriter(client, { topic: place.topic, everyMs: 2 });
     stage.keep(() => writer.stop());
     story.chapter('One partition, three replicas, a producer that sends every 2 ms at acks=all.');
-    await writer.acknowledges(300);
+    await writer.waitForAcks(300);
     const before = await client.admin.describeTopic(place.topic);
     const epoch = before.partitions[0]?.leaderEpoch ?? 0;
     writer.takeLongestGapMs();
@@ -35,7 +35,7 @@ export const failoverLesson: Lesson = {
       'The kernel closes its connections, so the others know at once. An epoch is the number of one leadership, and it only grows. The controller first commits "epoch + 1, no leader"; each replica that applies it promises to take nothing from the old leader, and answers with the highest epoch it has verified and the end of its stored log. The greatest answer wins.',
     );
     await leader.kill('SIGKILL');
-    await writer.acknowledges(300);
+    await writer.waitForAcks(300);
     const gapMs = writer.takeLongestGapMs();
     const election = await electionAfter(client, place, epoch);
     story.act(`Acknowledgements again after ${gapMs.toFixed(0)} ms.`);
@@ -48,7 +48,7 @@ export const failoverLesson: Lesson = {
       () => true,
       'all three are in sync again',
     );
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     await writer.stop();
     await watch.stop();
 

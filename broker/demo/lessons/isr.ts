@@ -3,8 +3,8 @@
  * on without it; with the second one gone the set is below the minimum, and writes at all are refused
  * before anything is appended; both catch up, and the set is whole again.
  */
-import { leaderWithIsr, partitionInfo, until } from '../../main/fleet/cluster-view.ts';
-import { SteadyWriter } from '../../main/fleet/steady-writer.ts';
+import { partitionInfo, until, waitForLeader } from '../../testing/cluster-view.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
 import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
@@ -48,13 +48,13 @@ export const isrLesson: Lesson = {
     story.chapter(
       `Node ${leader} leads, ${first} and ${second} follow: the three are the in-sync set (ISR). min.insync.replicas is 2. A producer sends 50 KB/s at acks=leader, so that it goes on whatever the set does.`,
     );
-    await writer.acknowledges(60);
+    await writer.waitForAcks(60);
     claims.equals('A write at acks=all with three in sync', (await atAll()).text, 'acknowledged');
     await slowFirst(scene, first);
     await slowSecond(scene, second);
     story.chapter('The network is whole again. Both catch up and are taken back into the set.');
     cluster.processes.network.heal();
-    await leaderWithIsr(client, place, 3);
+    await waitForLeader(client, place, 3);
     claims.equals(
       'A write at acks=all once all have caught up',
       (await atAll()).text,
@@ -75,10 +75,10 @@ async function slowFirst(scene: Scene, node: number): Promise<void> {
     `The watermark is the smallest stored end over the in-sync set, so the slow follower holds it back: the gap between log end and watermark grows. After ${lagMsMax} ms behind (replica.lag.time.max.ms) the leader has the controller take it out.`,
   );
   processes.network.slow(leader, node, slowBytesPerSecond);
-  await leaderWithIsr(client, place, 2);
+  await waitForLeader(client, place, 2);
   const shrunkMs = recording.elapsedMs;
   story.look('The set has shrunk: the watermark jumps to the log end, the gap closes.');
-  await writer.acknowledges(60);
+  await writer.waitForAcks(60);
   const answer = await atAll();
   const { isr } = await partitionInfo(client, place);
   const gap = gapMax(watch.sights.filter(({ atMs }) => atMs < shrunkMs));
@@ -95,14 +95,14 @@ async function slowSecond(scene: Scene, node: number): Promise<void> {
   const { client, place, processes } = cluster;
   story.chapter(`The same for node ${node}. The set falls below the minimum.`);
   processes.network.slow(leader, node, slowBytesPerSecond);
-  await leaderWithIsr(client, place, 1);
+  await waitForLeader(client, place, 1);
   // The change is committed; now the leader has to hear of it.
   await until(
     () => Promise.resolve(watch.sights.at(-1)),
     (sight) => sight?.isr.length === 1,
     'the leader knows that it is alone',
   );
-  await writer.acknowledges(20);
+  await writer.waitForAcks(20);
   const belowMs = recording.elapsedMs;
   const { elr } = await partitionInfo(client, place);
   const refused = await atAll({ withinMs: 1_000 });
@@ -110,7 +110,7 @@ async function slowSecond(scene: Scene, node: number): Promise<void> {
   story.why(
     'A record that fewer than min.insync.replicas have stored could be lost with them, so it is refused before it is appended, and nobody will ever read it. The watermark stands still, and the last follower to leave stays eligible to lead: it has everything below the watermark.',
   );
-  await writer.acknowledges(60);
+  await writer.waitForAcks(60);
   const watermarkRose = rise(watch.sights, belowMs, 'watermark');
   const logRose = rise(watch.sights, belowMs, 'logEnd');
   claims.equals(

@@ -5,7 +5,7 @@
  */
 import { type Client, Session } from '../../../client/index.ts';
 import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
-import { leaderWithIsr } from '../../main/fleet/cluster-view.ts';
+import { waitForLeader } from '../../testing/cluster-view.ts';
 import { AgeMeter } from '../age-meter.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
@@ -49,7 +49,7 @@ async function shareReads(
     assignment: [[leader, ...cluster.othersThan(leader)]],
     config: { flush: 'os' },
   });
-  await leaderWithIsr(client, bulk, 3);
+  await waitForLeader(client, bulk, 3);
   const producer = cluster.producer({ batchBytesTarget: 32_000 });
   const value = Buffer.alloc(bulkValueBytes, 'x');
   await Promise.all(Array.from({ length: bulkRecords }, () => producer.send({ ...bulk, value })));
@@ -134,7 +134,7 @@ async function staleness(stage: Stage, cluster: LessonCluster, leader: number): 
     `What node ${leader} sends to node ${slow} passes at 10 KB/s; 25 KB/s are written.`,
   );
   processes.network.slow(leader, slow, 10_000);
-  await leaderWithIsr(client, place, 2);
+  await waitForLeader(client, place, 2);
   await agesFor(settleMs);
   const slowed = await agesFor(watchMs);
   tell(slowed);
@@ -143,7 +143,7 @@ async function staleness(stage: Stage, cluster: LessonCluster, leader: number): 
   );
   story.chapter('The network is whole again.');
   processes.network.heal();
-  await leaderWithIsr(client, place, 3);
+  await waitForLeader(client, place, 3);
   await agesFor(settleMs);
   const healed = await agesFor(watchMs);
   tell(healed);

@@ -2,7 +2,7 @@
  * All nodes are restarted, one after the other, under load. What is shown: a node that is told to stop
  * hands its leaderships over first, so that no send fails.
  */
-import { SteadyWriter } from '../../main/fleet/steady-writer.ts';
+import { SteadyWriter } from '../../testing/steady-writer.ts';
 import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
 import { Watch } from '../watch.ts';
@@ -21,7 +21,7 @@ export const rollingLesson: Lesson = {
     const writer = new SteadyWriter(client, { topic: place.topic, everyMs: 5 });
     stage.keep(() => writer.stop());
     story.chapter('Three nodes, a producer that sends every 5 ms at acks=all.');
-    await writer.acknowledges(100);
+    await writer.waitForAcks(100);
     story.why(
       'A node that gets SIGTERM asks the controller to move its leaderships. The old leader stops to append, the successor stores what it lacks, and only then the lead changes: nobody has to wait for a time-out.',
     );
@@ -35,7 +35,7 @@ export const rollingLesson: Lesson = {
       node.start();
       await node.ready();
       await cluster.leader(3);
-      await writer.acknowledges(20);
+      await writer.waitForAcks(20);
       const gapMs = writer.takeLongestGapMs();
       gaps.push({ label: `restart of node ${node.id}`, value: gapMs });
       story.act(

@@ -4,7 +4,7 @@
  * or is sent on.
  */
 import { type Client, type ReaderOptions, Session } from '../../../client/index.ts';
-import { leaderWithIsr } from '../../main/fleet/cluster-view.ts';
+import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 
@@ -44,7 +44,7 @@ export const routingLesson: Lesson = {
     );
     processes.network.hold(leader, behind);
     await producer.send({ ...place, value: 'older than this' }, { acks: 'leader' });
-    await leaderWithIsr(cluster.client, place, 2);
+    await waitForLeader(cluster.client, place, 2);
     await producer.send({ ...place, value: 'new' });
     const stale = await readNow(client, { ...place, readFrom: behind, level: 'any' });
     story.act(`Read from node ${behind} without a token: ${stale.join(', ')}. That is stale.`);
@@ -61,7 +61,7 @@ export const routingLesson: Lesson = {
     processes.network.heal();
     const late = await waiting;
     story.act(`Node ${behind} has caught up and answers the read that waited: "${late}".`);
-    await leaderWithIsr(cluster.client, place, 3);
+    await waitForLeader(cluster.client, place, 3);
     const all = await readNow(client, { ...place, readFrom: other, session });
     claims.equals('Without a token the replica that is behind serves', stale, ['old']);
     claims.equals('With the token it does not answer until it has caught up', early, 'nothing yet');

@@ -5,7 +5,7 @@
  */
 import type { Client } from '../../../client/index.ts';
 import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
-import { leaderWithIsr } from '../../main/fleet/cluster-view.ts';
+import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 
 /** Far below what any machine does, so that the rate and not the machine is the limit. */
@@ -53,7 +53,7 @@ export const scaleLesson: Lesson = {
     for (const { topic, assignment } of Object.values(layouts)) {
       await client.admin.createTopic({ name: topic, assignment, config: { flush: 'os' } });
       for (const [partition, replicas] of assignment.entries())
-        await leaderWithIsr(client, { topic, partition }, replicas.length);
+        await waitForLeader(client, { topic, partition }, replicas.length);
     }
     story.chapter(
       `Each node takes ${bytesPerSecond / 1e3} KB/s from its clients. A producer sends all it can at acks=all.`,

@@ -3,7 +3,7 @@
  * as `leader`; what goes on says so in every receipt, and stops by itself once followers answer again.
  */
 import type { Acks } from '../../../client/index.ts';
-import { leaderWithIsr, until } from '../../main/fleet/cluster-view.ts';
+import { until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import { Probes } from '../probes.ts';
 
@@ -29,7 +29,7 @@ export const semiSyncDegradeLesson: Lesson = {
       assignment: [[leader.id, ...followers]],
       config: settings,
     });
-    await leaderWithIsr(client, strict, 3);
+    await waitForLeader(client, strict, 3);
     const [probes, strictProbes] = [new Probes(), new Probes()];
     const send = () => probes.send(client, place, { acks });
     const sendUntilWhole = () =>
@@ -63,7 +63,7 @@ export const semiSyncDegradeLesson: Lesson = {
 
     story.chapter('The followers are back.');
     processes.network.heal();
-    await leaderWithIsr(client, place, 3);
+    await waitForLeader(client, place, 3);
     const recovered = await sendUntilWhole();
     recording.point(plot, 'orders', recovered.tookMs);
     story.act(

@@ -2,7 +2,7 @@
  * The leader is cut off from everyone but one client, and both sides are written to. What is shown: what
  * each client is told, that the old leader is fenced, and that what only it had is cut off again.
  */
-import { leaderWithIsr, readReplica, until } from '../../main/fleet/cluster-view.ts';
+import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { type ProbeAnswer, Probes } from '../probes.ts';
@@ -43,7 +43,7 @@ export const splitBrainLesson: Lesson = {
       idempotent: false,
     });
     const next = await until(
-      () => leaderWithIsr(majority, place, 2),
+      () => waitForLeader(majority, place, 2),
       (leader) => leader !== old.id,
       'another leader',
     );
@@ -64,7 +64,7 @@ export const splitBrainLesson: Lesson = {
 
     story.chapter('The network is whole again.');
     processes.network.heal();
-    await leaderWithIsr(client, place, 3);
+    await waitForLeader(client, place, 3);
     await watch.stop();
     const told = { before, early, atAll, late, served };
     await judge(stage, cluster, { old: old.id, next, told });

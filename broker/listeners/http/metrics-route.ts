@@ -38,7 +38,7 @@ function sharedScrapes(registry: MetricsRegistry, clock: Clock): () => Promise<s
   return () => {
     next ??= yieldToEventLoop(clock).then(() => {
       next = undefined;
-      return registry.text();
+      return registry.render();
     });
     return next;
   };

@@ -6,7 +6,7 @@ import type {
 import type { TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { PartitionDriver } from '../../replication/partition-driver.ts';
-import type { Traffic } from '../metrics/traffic.ts';
+import type { TrafficStats } from '../metrics/traffic.ts';
 
 export interface TelemetrySource {
   /** Where the dashboard of this node is found; empty if it serves none. */
@@ -15,7 +15,7 @@ export interface TelemetrySource {
   residentBytes(): number;
   loopDelayUs(): number;
   replicas(): Iterable<PartitionDriver>;
-  readonly traffic: Traffic;
+  readonly traffic: TrafficStats;
 }
 
 /** Replicas told in one answer; the others are left out. */

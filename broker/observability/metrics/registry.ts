@@ -11,7 +11,7 @@ export type Sample<Value = number> = readonly [Labels, Value];
 export type GaugeSamples = () => number | readonly Sample[] | Promise<readonly Sample[]>;
 
 /** What was counted in each class, and the sum of all values. */
-export interface ClassCounts {
+export interface HistogramData {
   readonly bounds: readonly number[];
   readonly counts: readonly number[];
   readonly sum: number;
@@ -29,12 +29,12 @@ export class MetricsRegistry {
   /** Each forgets what the metrics of one scrape have shared. */
   readonly #shared: (() => void)[] = [];
 
-  total(name: string, meaning: string, read: () => number): void {
+  counter(name: string, meaning: string, read: () => number): void {
     this.#add({ name, kind: 'counter', meaning, lines: () => [`${name} ${read()}`] });
   }
 
   /** The last class has no upper bound. */
-  classes(name: string, meaning: string, read: () => readonly Sample<ClassCounts>[]): void {
+  histogram(name: string, meaning: string, read: () => readonly Sample<HistogramData>[]): void {
     const lines = (): string[] => read().flatMap((sample) => classLines(name, sample));
     this.#add({ name, kind: 'histogram', meaning, lines });
   }
@@ -53,7 +53,7 @@ export class MetricsRegistry {
   }
 
   /** What several metrics are made of: read once in a scrape, by those that ask before they wait for anything. */
-  shared<Value extends object>(read: () => Value): () => Value {
+  oncePerScrape<Value extends object>(read: () => Value): () => Value {
     let value: Value | undefined;
     this.#shared.push(() => {
       value = undefined;
@@ -65,7 +65,7 @@ export class MetricsRegistry {
   }
 
   /** Everything, in the order of registration. */
-  async text(): Promise<string> {
+  async render(): Promise<string> {
     const blocks = Array.from(this.#metrics.values(), async (metric) =>
       [
         `# HELP ${metric.name} ${metric.meaning}`,
@@ -99,7 +99,7 @@ export class MetricsRegistry {
 
 function classLines(
   name: string,
-  [labels, { bounds, counts, sum }]: Sample<ClassCounts>,
+  [labels, { bounds, counts, sum }]: Sample<HistogramData>,
 ): string[] {
   let below = 0;
   const buckets = counts.map((count, index) => {

@@ -1,21 +1,25 @@
 /** Counts how long each call takes, by its method. A stream has no such time. */
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
-import { Latencies } from './latencies.ts';
-import type { Traffic } from './traffic.ts';
+import { LatencyHistogram } from './latencies.ts';
+import type { TrafficStats } from './traffic.ts';
 
 /** The same registry. What a handler throws before it has begun is not counted. */
-export function timedCalls(registry: RpcRegistry, clock: Clock, traffic: Traffic): RpcRegistry {
+export function timedCalls(
+  registry: RpcRegistry,
+  clock: Clock,
+  traffic: TrafficStats,
+): RpcRegistry {
   return {
     stream: (method, handler) => registry.stream(method, handler),
     unary(method, handler) {
-      const latencies = new Latencies();
+      const latencies = new LatencyHistogram();
       // `/highwater.v1.AdminService/CreateTopic` is `AdminService/CreateTopic`.
-      traffic.calls.set(method.path.slice(method.path.lastIndexOf('.') + 1), latencies);
+      traffic.requestMs.set(method.path.slice(method.path.lastIndexOf('.') + 1), latencies);
       registry.unary(method, (request, context) => {
         const beganMs = clock.now();
         const answer = handler(request, context);
-        const count = (): void => latencies.add(clock.now() - beganMs);
+        const count = (): void => latencies.observe(clock.now() - beganMs);
         answer.then(count, count);
         return answer;
       });

@@ -2,9 +2,9 @@
  * What passes through a node: totals since it began, counted once for each message and never for each
  * record, so that the data path does not feel it. Read by /metrics and by the dashboard.
  */
-import { Latencies } from './latencies.ts';
+import { LatencyHistogram } from './latencies.ts';
 
-export class Traffic {
+export class TrafficStats {
   /** Bytes and records that were taken from producers; grow only. */
   producedBytes = 0;
   producedRecords = 0;
@@ -13,16 +13,16 @@ export class Traffic {
   /** Read from the disk for readers, and not sent yet. */
   unsentBytes = 0;
   /** Of produce requests, in a call or on a stream. */
-  readonly produceMs = new Latencies();
+  readonly produceMs = new LatencyHistogram();
   /** Of calls, by method. */
-  readonly calls = new Map<string, Latencies>();
+  readonly requestMs = new Map<string, LatencyHistogram>();
 
-  produced(bytes: number, records: number): void {
+  recordProduce(bytes: number, records: number): void {
     this.producedBytes += bytes;
     this.producedRecords += records;
   }
 
-  fetched(bytes: number): void {
+  recordFetch(bytes: number): void {
     this.fetchedBytes += bytes;
   }
 }

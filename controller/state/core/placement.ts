@@ -17,8 +17,8 @@ import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import {
-  minInsyncReplicasOf,
-  semiSyncReplicasOf,
+  effectiveMinIsr,
+  effectiveSemiSyncReplicas,
   type TopicSettings,
 } from '../../../proto/model/topic-settings.ts';
 import { without } from './partition-step.ts';
@@ -75,8 +75,8 @@ export function placeReplicas(
   const candidates = candidatesOf(image, request);
   const { settings, replicationFactor } = request;
   const needed = Math.max(
-    minInsyncReplicasOf(settings, replicationFactor),
-    semiSyncReplicasOf(settings, replicationFactor),
+    effectiveMinIsr(settings, replicationFactor),
+    effectiveSemiSyncReplicas(settings, replicationFactor),
   );
   const serving = candidates.filter(({ reserve }) => reserve < reserves.down);
   const writing = serving.filter(({ reserve }) => reserve < reserves.full);

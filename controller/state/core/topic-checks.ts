@@ -11,8 +11,8 @@ import {
 } from '../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { refusalText } from '../../../proto/model/setting.ts';
-import { refusedTopicSetting } from '../../../proto/model/topic-settings.ts';
+import { formatSettingError } from '../../../proto/model/setting.ts';
+import { validateTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { type Refused, refused } from './decision.ts';
 import { lastingBrokers } from './placement.ts';
 
@@ -114,8 +114,8 @@ export function configFault(
   replicas: number,
 ): Refused | undefined {
   for (const [name, value] of config) {
-    const refusal = refusedTopicSetting(name, value);
-    if (refusal !== undefined) return invalid(name, value, refusalText(refusal));
+    const refusal = validateTopicSetting(name, value);
+    if (refusal !== undefined) return invalid(name, value, formatSettingError(refusal));
   }
   for (const name of ['min.insync.replicas', 'semi.sync.replicas']) {
     const value = config.get(name);

@@ -8,8 +8,8 @@
 import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import { type PartitionState, record } from '../../../proto/metadata/records.ts';
-import { refusalText } from '../../../proto/model/setting.ts';
-import { readTopicSettings, refusedTopicSetting } from '../../../proto/model/topic-settings.ts';
+import { formatSettingError } from '../../../proto/model/setting.ts';
+import { readTopicSettings, validateTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { decided, type EventDraft, type Outcome, refused } from './decision.ts';
 import { findAlterableTopic } from './lookup.ts';
 import { changed, stepped, withIsr } from './partition-step.ts';
@@ -38,16 +38,18 @@ export function decideAlterTopic(
     }
     if (topic.config.has(name)) continue;
     // Any value will do to ask whether the name is known.
-    const refusal = refusedTopicSetting(name, '');
-    if (refusal?.accepted.startsWith('a known setting') === true) {
-      return refused('INVALID_CONFIG', refusalText(refusal), { setting: name.slice(0, 255) });
+    const refusal = validateTopicSetting(name, '');
+    if (refusal?.expected.startsWith('a known setting') === true) {
+      return refused('INVALID_CONFIG', formatSettingError(refusal), {
+        setting: name.slice(0, 255),
+      });
     }
   }
   const config = new Map([...topic.config, ...request.set]);
   for (const name of request.reset) config.delete(name);
   // What a later version has set is kept as it is: it has no effect here, and nobody asks for it now.
   const judged = [...config].filter(
-    ([name, value]) => request.set.has(name) || refusedTopicSetting(name, value) === undefined,
+    ([name, value]) => request.set.has(name) || validateTopicSetting(name, value) === undefined,
   );
   const fault = configFault(new Map(judged), leastReplicas(topic));
   if (fault !== undefined) return fault;

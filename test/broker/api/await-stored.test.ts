@@ -4,7 +4,7 @@ import { awaitStored } from '../../../broker/api/await-stored.ts';
 import { failureOf } from '../../../broker/api/failure.ts';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
 import { WaitingWrites } from '../../../broker/api/waiting-writes.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
 import {
   type AwaitStoredRequest,
@@ -240,7 +240,7 @@ async function refusalOf(headers: RpcHeaders, code: ErrorCode): Promise<unknown>
     partitions: partitions as never,
     authorizer: tokenAuthorizer('secret anna produce'),
     clock: bed.serverClock,
-    traffic: new Traffic(),
+    traffic: new TrafficStats(),
     producerIds: undefined as never,
   });
   const channel = await bed.start();

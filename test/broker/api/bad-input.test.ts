@@ -4,8 +4,8 @@ import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import { registerGroups } from '../../../broker/api/group-service.ts';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
 import { hostedPartitions } from '../../../broker/main/hosted-partitions.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { FetchRequest, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
@@ -40,9 +40,9 @@ describe('a broker', () => {
         () => emptyImage,
         () => undefined,
       ),
-      authorizer: openAuthorizer,
+      authorizer: allowAllAuthorizer,
       clock: bed.serverClock,
-      traffic: new Traffic(),
+      traffic: new TrafficStats(),
     };
     const init = async () => ({ producerId: undefined, producerEpoch: producerEpoch(0) });
     // Nothing that is refused comes so far as to need a proof.

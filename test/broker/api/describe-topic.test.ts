@@ -3,7 +3,7 @@ import { registerAdmin } from '../../../broker/api/admin-service.ts';
 import { describeCluster } from '../../../broker/api/describe-cluster.ts';
 import { hostedPartitions } from '../../../broker/main/hosted-partitions.ts';
 import type { PartitionTable } from '../../../broker/partitions/partition-table.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -34,7 +34,7 @@ it.each([
     registerAdmin(bed.server, {
       source,
       partitions: { find: () => elsewhere, leaderFacts: () => ({}) },
-      authorizer: openAuthorizer,
+      authorizer: allowAllAuthorizer,
       forward: undefined as never,
       isDiskFull: () => false,
       clock: bed.serverClock,
@@ -73,7 +73,7 @@ it('a broker that has just started denies no topic', async () => {
       () => source.image,
       () => registered.table,
     ),
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     forward: undefined as never,
     isDiskFull: () => false,
     clock: bed.serverClock,
@@ -127,7 +127,7 @@ async function waitOf(partition: PartitionState, cluster = clusterOf(1, 2)) {
       find: () => ({ kind: 'failed', failure: undefined as never }),
       leaderFacts: () => ({}),
     },
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     forward: undefined as never,
     isDiskFull: () => false,
     clock: bed.serverClock,

@@ -1,7 +1,7 @@
 /** Row F29 of the bad-input table: many ask at once for descriptions that wait for a disk. */
 import { expect, it, onTestFinished } from 'vitest';
 import { registerAdmin } from '../../../broker/api/admin-service.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
@@ -33,7 +33,7 @@ async function stalledTopic() {
   registerAdmin(bed.server, {
     source,
     partitions: { find: () => ({ kind: 'hosted', topic, replica }), leaderFacts: () => ({}) },
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     forward: undefined as never,
     isDiskFull: () => false,
     clock: bed.serverClock,

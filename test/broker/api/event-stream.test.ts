@@ -1,7 +1,7 @@
 /** The flight recorder as a client follows it. */
 import { beforeEach, expect, it } from 'vitest';
 import { registerEvents } from '../../../broker/api/event-stream.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { Journal, type JournalQuery } from '../../../controller/state/core/journal.ts';
 import {
   adminService,
@@ -41,7 +41,7 @@ beforeEach(() => {
     return new Promise((resolve) => bed.serverClock.after(1, () => resolve(answer)));
   };
   registerEvents(bed.server, {
-    ...{ authorizer: openAuthorizer, clock: bed.serverClock, links: { call } as never },
+    ...{ authorizer: allowAllAuthorizer, clock: bed.serverClock, links: { call } as never },
     source: active,
   });
 });

@@ -4,8 +4,8 @@ import { failureOf } from '../../../broker/api/failure.ts';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/api/hosted.ts';
 import type { Prover } from '../../../broker/api/leadership-proof.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -56,7 +56,11 @@ export async function nodeOf(
     },
     leaderFacts: () => ({}),
   };
-  const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
+  const services = {
+    authorizer: allowAllAuthorizer,
+    clock: bed.serverClock,
+    traffic: new TrafficStats(),
+  };
   registerFetch(bed.server, { ...services, partitions, proof: proof as Prover });
   const settle = async (ms = 10): Promise<void> => {
     await bed.time.advance(ms);

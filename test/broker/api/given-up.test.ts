@@ -3,8 +3,8 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/api/hosted.ts';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
@@ -30,7 +30,12 @@ async function leader() {
     leaderFacts: () => ({}),
   };
   const services = {
-    ...{ partitions, authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() },
+    ...{
+      partitions,
+      authorizer: allowAllAuthorizer,
+      clock: bed.serverClock,
+      traffic: new TrafficStats(),
+    },
     ...{ proof: undefined as never, producerIds: undefined as never },
   };
   registerFetch(bed.server, services);

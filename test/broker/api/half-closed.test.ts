@@ -3,9 +3,9 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/api/hosted.ts';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
@@ -28,7 +28,11 @@ function services(replica: PartitionDriver) {
     find: () => ({ kind: 'hosted', topic, replica }),
     leaderFacts: () => ({}),
   };
-  const common = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
+  const common = {
+    authorizer: allowAllAuthorizer,
+    clock: bed.serverClock,
+    traffic: new TrafficStats(),
+  };
   return { partitions, ...common };
 }
 

@@ -3,8 +3,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/api/hosted.ts';
 import { registerMetadata } from '../../../broker/api/metadata-service.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { offset, revision } from '../../../proto/model/offset.ts';
@@ -43,7 +43,7 @@ async function metadataNode() {
       stop();
     };
   };
-  const services = { authorizer: openAuthorizer, clock: work.clock };
+  const services = { authorizer: allowAllAuthorizer, clock: work.clock };
   registerMetadata(bed.server, { ...services, source, controller: undefined as never });
   const next = after(source.image, topicWith(state([1, 2])));
   return { work, seen, next, change: () => source.take(next), herd: await herdOf(bed) };
@@ -63,9 +63,9 @@ async function fetchNode() {
     },
     leaderFacts: () => ({}),
   };
-  const traffic = new Traffic();
-  traffic.fetched = () => work.do();
-  const services = { authorizer: openAuthorizer, clock: work.clock, traffic };
+  const traffic = new TrafficStats();
+  traffic.recordFetch = () => work.do();
+  const services = { authorizer: allowAllAuthorizer, clock: work.clock, traffic };
   registerFetch(bed.server, { ...services, partitions, proof: undefined as never });
   const write = async (): Promise<void> => {
     await expect.poll(() => seen.waiting, patient).toBe(callers);

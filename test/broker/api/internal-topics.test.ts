@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { registerAdmin } from '../../../broker/api/admin-service.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
@@ -21,7 +21,7 @@ it('no client deletes what groups have committed', async () => {
       find: () => ({ kind: 'failed', failure: undefined as never }),
       leaderFacts: () => ({}),
     },
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     forward: undefined as never,
     isDiskFull: () => false,
     clock: bed.serverClock,

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { ActiveController } from '../../../broker/api/active-controller.ts';
 import { registerMetadata } from '../../../broker/api/metadata-service.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import {
   type MetadataUpdate,
   metadataService,
@@ -22,7 +22,7 @@ it('a linearizable question is answered once the broker knows what was committed
     source: { activeController: nodeId(1), isOver: false, watch: () => () => undefined },
     clock: bed.serverClock,
   });
-  const services = { authorizer: openAuthorizer, clock: bed.serverClock, controller };
+  const services = { authorizer: allowAllAuthorizer, clock: bed.serverClock, controller };
   registerMetadata(bed.server, { ...services, source: known });
   const channel = await bed.start();
   const answers: MetadataUpdate[] = [];

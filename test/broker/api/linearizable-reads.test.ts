@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/api/hosted.ts';
 import { LeadershipProof } from '../../../broker/api/leadership-proof.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import type { Failure } from '../../../proto/generated/highwater/v1/common.ts';
 import {
   type FetchResponse,
@@ -46,7 +46,11 @@ async function deposedLeader() {
     }),
     leaderFacts: () => ({ leader: '2' }),
   };
-  const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
+  const services = {
+    authorizer: allowAllAuthorizer,
+    clock: bed.serverClock,
+    traffic: new TrafficStats(),
+  };
   registerFetch(bed.server, { ...services, partitions: hosted, proof });
   return { bed, channel: await bed.start() };
 }

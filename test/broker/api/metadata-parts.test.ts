@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { partsOf } from '../../../broker/api/metadata-parts.ts';
 import { registerMetadata } from '../../../broker/api/metadata-service.ts';
 import { snapshotUpdate } from '../../../broker/api/metadata-view.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { BrokerChannels } from '../../../client/connection/broker-channels.ts';
 import { MetadataWatch } from '../../../client/metadata/metadata-watch.ts';
 import { MetadataUpdate } from '../../../proto/generated/highwater/v1/metadata.ts';
@@ -30,7 +30,7 @@ describe('a client of a cluster that holds more than one message may', () => {
     const source = new KnownMetadata();
     const controller = undefined as never;
     const clock = bed.serverClock;
-    registerMetadata(bed.server, { source, authorizer: openAuthorizer, clock, controller });
+    registerMetadata(bed.server, { source, authorizer: allowAllAuthorizer, clock, controller });
     const port = await bed.server.listen('0.0.0.0', 0);
     // With a broker lost each has three lists: more than a message from outside may have in all.
     const shrunk = state([1, 2], { isr: nodes(1), elr: nodes(2) });

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { registerMetadata } from '../../../broker/api/metadata-service.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { applyUpdate, emptyView } from '../../../client/metadata/cluster-view.ts';
 import {
   type MetadataUpdate,
@@ -25,7 +25,7 @@ describe('a stream of metadata', () => {
     known = new KnownMetadata();
     registerMetadata(bed.server, {
       source: known,
-      authorizer: openAuthorizer,
+      authorizer: allowAllAuthorizer,
       clock: bed.serverClock,
       controller: undefined as never,
     });

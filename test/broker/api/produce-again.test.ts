@@ -1,8 +1,8 @@
 /** A batch that is sent again, since its answer was lost. */
 import { expect, it } from 'vitest';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
@@ -16,7 +16,7 @@ import { topic } from '../storage/log-world.ts';
 async function sending() {
   const { world, driver } = await leaderOfOne();
   const bed = new MemoryBed();
-  const traffic = new Traffic();
+  const traffic = new TrafficStats();
   let batchBytesMax = 10_000;
   registerProduce(bed.server, {
     partitions: {
@@ -27,7 +27,7 @@ async function sending() {
       }),
       leaderFacts: () => ({}),
     },
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     clock: bed.serverClock,
     traffic,
     producerIds: undefined as never,

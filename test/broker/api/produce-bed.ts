@@ -2,9 +2,9 @@
 
 import { registerProduce } from '../../../broker/api/produce-service.ts';
 import type { WaitingBounds } from '../../../broker/api/waiting-writes.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { MemoryBed } from '../../support/rpc/memory-bed.ts';
 import { topic } from '../storage/log-world.ts';
 
@@ -20,9 +20,9 @@ export function produceBed(
       find: () => ({ kind: 'hosted', topic: hosted, replica }),
       leaderFacts: () => ({}),
     },
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     clock: bed.serverClock,
-    traffic: new Traffic(),
+    traffic: new TrafficStats(),
     bounds,
     producerIds: undefined as never,
   });

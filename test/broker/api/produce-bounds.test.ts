@@ -1,8 +1,8 @@
 /** Requests that wait for their acknowledgement are bounded in bytes, whatever form they came in. */
 import { expect, it } from 'vitest';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { MemoryBed } from '../../support/rpc/memory-bed.ts';
@@ -16,9 +16,9 @@ it('a stream of plain records that nobody acknowledges is not read beyond the bo
   const partitions = { find: () => ({ kind: 'hosted', topic, replica }), leaderFacts: () => ({}) };
   registerProduce(bed.server, {
     partitions: partitions as never,
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     clock: bed.serverClock,
-    traffic: new Traffic(),
+    traffic: new TrafficStats(),
     producerIds: undefined as never,
   });
   const channel = await bed.start();

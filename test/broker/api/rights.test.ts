@@ -4,7 +4,7 @@ import { registerAdmin } from '../../../broker/api/admin-service.ts';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import { registerGroups } from '../../../broker/api/group-service.ts';
 import { registerProduce } from '../../../broker/api/produce-service.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
@@ -126,7 +126,7 @@ it.each(calls)('%s is refused to who has every other role', async (_, wrongRole,
     },
     authorizer: tokenAuthorizer(`wrong bert ${wrongRole}`),
     clock: bed.serverClock,
-    traffic: new Traffic(),
+    traffic: new TrafficStats(),
   };
   registerProduce(bed.server, { ...services, producerIds: undefined as never });
   registerFetch(bed.server, { ...services, proof: undefined as never });

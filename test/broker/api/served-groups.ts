@@ -2,7 +2,7 @@
 import { onTestFinished } from 'vitest';
 import { registerGroups } from '../../../broker/api/group-service.ts';
 import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { MemoryBed } from '../../support/rpc/memory-bed.ts';
 
@@ -11,7 +11,7 @@ export async function servedGroups(shard: object, image: MetadataImage) {
   onTestFinished(() => bed.close());
   registerGroups(bed.server, {
     coordinator: { shardOf: () => shard } as unknown as GroupCoordinator,
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     clock: bed.serverClock,
     image: () => image,
     isStale: () => false,

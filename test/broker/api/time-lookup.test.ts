@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest';
 import { registerFetch } from '../../../broker/api/fetch-service.ts';
 import type { HostedPartitions } from '../../../broker/api/hosted.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
@@ -24,7 +24,11 @@ async function asking(driver: PartitionDriver) {
     find: () => ({ kind: 'hosted', topic: hosted, replica: driver }),
     leaderFacts: () => ({}),
   };
-  const services = { authorizer: openAuthorizer, clock: bed.serverClock, traffic: new Traffic() };
+  const services = {
+    authorizer: allowAllAuthorizer,
+    clock: bed.serverClock,
+    traffic: new TrafficStats(),
+  };
   registerFetch(bed.server, { ...services, partitions, proof: undefined as never });
   const channel = await bed.start();
   const at = { kind: 'timestamp', value: 1 } as const;

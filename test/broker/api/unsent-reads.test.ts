@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { diskReadsMax } from '../../../broker/api/disk-reads.ts';
 import { FetchStream } from '../../../broker/api/fetch-stream.ts';
 import { UnsentReads } from '../../../broker/api/unsent-reads.ts';
-import { Traffic } from '../../../broker/observability/metrics/traffic.ts';
-import { openAuthorizer } from '../../../broker/security/authorizer.ts';
+import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
+import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -28,13 +28,13 @@ it('streams that nobody reads hold little more than the bound together, and go o
   const bed = new MemoryBed();
   const id = topicId('00000000-0000-4000-8000-000000000001');
   const topic = { topicId: id, name: 'orders', batchBytesMax: 2 ** 20 };
-  const traffic = new Traffic();
+  const traffic = new TrafficStats();
   const options = {
     partitions: {
       find: () => ({ kind: 'hosted' as const, topic, replica: driver }),
       leaderFacts: () => ({}),
     },
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     principal: { name: 'anybody', roles: [] },
     traffic,
     proof: undefined as never,

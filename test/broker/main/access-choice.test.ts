@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { chooseAuthorizer } from '../../../broker/main/access-choice.ts';
+import { chooseAuthorizer } from '../../../broker/security/access-control.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { loneNodeSettings } from './lone-node.ts';
@@ -12,7 +12,7 @@ function chosen(clientAuth: 'none' | 'required', tokens: string) {
   const lines: LogLine[] = [];
   const machine = { logger: recordingLogger(lines), readText: () => tokens, onRenewal() {} };
   const authorizer = chooseAuthorizer(read.settings, machine);
-  const ask = () => authorizer.principalOf({ headers: {}, certificateSubject: undefined });
+  const ask = () => authorizer.authenticate({ headers: {}, certificateSubject: undefined });
   return { events: lines.map(({ event }) => event), ask };
 }
 

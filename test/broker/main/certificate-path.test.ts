@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openCertificates } from '../../../broker/main/certificates.ts';
+import { openCertificates } from '../../../broker/security/certificates.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 

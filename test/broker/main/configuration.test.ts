@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { readConfiguration } from '../../../broker/main/configuration.ts';
+import { readConfiguration } from '../../../broker/main/config.ts';
 import { type CommandContext, UsageError } from '../../../client/cli/command.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 

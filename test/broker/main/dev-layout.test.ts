@@ -3,14 +3,14 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../../broker/main/cluster.ts';
-import { devLayout } from '../../../broker/main/dev-layout.ts';
-import { devVerb } from '../../../broker/main/dev-verb.ts';
+import { startCluster } from '../../../broker/testing/cluster.ts';
+import { devVerb } from '../../../broker/testing/dev/dev-command.ts';
+import { devLayout } from '../../../broker/testing/dev/layout.ts';
 import { runCommand } from '../../../client/cli/run-command.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 
-const built = new URL('../../../dist/broker/main/dev-layout.js', import.meta.url).href;
+const built = new URL('../../../dist/broker/testing/dev/layout.js', import.meta.url).href;
 const firstStart = `import { devLayout } from '${built}'; await devLayout(process.cwd(), { count: 1 });`;
 
 it('a layout that could not be written is chosen anew by the next start', async (context) => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { generatedDocuments } from '../../../broker/main/documents.ts';
+import { generatedDocuments } from '../../../broker/main/build/reference-docs.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';

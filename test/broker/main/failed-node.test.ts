@@ -1,7 +1,7 @@
 /** A node of a testing cluster that ends by itself. */
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../../broker/main/cluster.ts';
+import { startCluster } from '../../../broker/testing/cluster.ts';
 import { connect } from '../../../client/connect.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { failDisk } from './failing-disk.ts';

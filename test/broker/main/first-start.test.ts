@@ -16,7 +16,7 @@ beforeEach(async () => {
 afterEach(() => rm(folder, { recursive: true }));
 
 it('the directories that it makes are closed to other users', async () => {
-  await (await startLoneNode(join(folder, 'data'))).abandon();
+  await (await startLoneNode(join(folder, 'data'))).kill();
   const open: string[] = [];
   for (const name of await readdir(folder, { recursive: true })) {
     const found = await stat(join(folder, name));
@@ -42,6 +42,6 @@ it('told to take any port for peers, it does not need the one that it let go aft
   };
   const node = await startNode(settings, { ...machine, network }, new AbortController().signal);
   expect(node.addresses.peer).toBe(`127.0.0.1:${former}`);
-  await node.abandon();
+  await node.kill();
   await neighbour.close();
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { freePorts } from '../../../broker/main/free-ports.ts';
+import { freePorts } from '../../../broker/testing/free-ports.ts';
 
 it.runIf(process.platform === 'linux')(
   'the ports of a cluster are none that Linux gives to a program beside it',

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { gatedRpcServer } from '../../../broker/main/disturbance/gated-rpc-server.ts';
-import { InputGate } from '../../../broker/main/disturbance/input-gate.ts';
+import { gatedRpcServer } from '../../../broker/testing/faults/gated-rpc-server.ts';
+import { InputGate } from '../../../broker/testing/faults/input-gate.ts';
 import { chat } from '../../proto/rpc/raw-methods.ts';
 import { MemoryBed } from '../../support/rpc/memory-bed.ts';
 

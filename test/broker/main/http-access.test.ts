@@ -20,7 +20,7 @@ it('where there are tokens the metrics, which name topics, ask for one; health d
     await status('/metrics', { authorization: 'Bearer s3cret' }),
     await status('/healthz'),
   ];
-  await node.abandon();
+  await node.kill();
   await rm(folder, { recursive: true });
   expect(told).toEqual([401, 401, 200, 200]);
 });
@@ -32,7 +32,7 @@ it('metrics on loopback without tokens are not told under the name of another si
   const told = await Promise.all(
     ['evil.test:9094', 'localhost'].map((host) => statusUnder(host, url)),
   );
-  await node.abandon();
+  await node.kill();
   await rm(data, { recursive: true });
   expect(told).toEqual([403, 200]);
 });
@@ -52,7 +52,7 @@ it('a dashboard without tokens in a container does not answer under the name of 
   const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
   const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];
   const told = await Promise.all(hosts.map((host) => statusUnder(host, url)));
-  await node.abandon();
+  await node.kill();
   await rm(data, { recursive: true });
   expect(told).toEqual([403, 200, 200, 200, 200]);
 });

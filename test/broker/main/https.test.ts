@@ -39,7 +39,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  await node.abandon();
+  await node.kill();
   rmSync(folder, { recursive: true });
 });
 
@@ -97,7 +97,7 @@ it('shows a renewed certificate', async () => {
 it('a handshake that never begins does not hold up the end of the node', async () => {
   const closed = once(net.connect(at()), 'close');
   await status('/healthz');
-  await node.abandon();
+  await node.kill();
   await closed;
 });
 

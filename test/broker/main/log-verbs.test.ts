@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { logDumpVerb, logVerifyVerb } from '../../../broker/main/log-verbs.ts';
+import { logDumpVerb, logVerifyVerb } from '../../../broker/main/log-commands.ts';
 import type { Command } from '../../../client/cli/command.ts';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { runCommand } from '../../../client/cli/run-command.ts';

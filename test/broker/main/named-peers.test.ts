@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { NamedPeers } from '../../../broker/main/named-peers.ts';
+import { NamedPeers } from '../../../broker/cluster/cluster-id-check.ts';
 import { noCluster } from '../../../proto/link/hello.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
 import {

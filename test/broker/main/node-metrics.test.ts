@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { greatest } from '../../../broker/main/replication-metrics.ts';
+import { greatest } from '../../../broker/observability/metrics/replication-metrics.ts';
 
 it('of more followers than a scrape names, those that lag most are named', () => {
   const lags = [0, 3, 0, 90_000, 1].map((ms, partition) => [{ partition }, ms] as const);

@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { freePorts } from '../../../broker/main/free-ports.ts';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
+import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
 
 it('a node that waits for the other voters is alive, not ready, and says what it waits for', async () => {

@@ -1,6 +1,6 @@
 /** The shares of a process's limit of open files. */
 import { expect, it } from 'vitest';
-import { shareOpenFiles } from '../../../broker/main/open-files.ts';
+import { shareOpenFiles } from '../../../broker/main/resource-limits.ts';
 import { limits } from '../../../proto/model/limits.ts';
 
 const told = (files: number): string => `Max open files            ${files}    ${files}    files\n`;

@@ -17,7 +17,7 @@ async function clusterOfOne(id: number) {
   const own = { 'node-id': `${id}`, quorum: `${id}@127.0.0.1:1` };
   let node = await startLoneNode(data, own);
   onTestFinished(async () => {
-    await node.abandon();
+    await node.kill();
     await rm(data, { recursive: true });
   });
   await expect.poll(() => readyz(node), { timeout: 10_000 }).toBe('ready\n');

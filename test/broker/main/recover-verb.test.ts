@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { clusterRecoverVerb } from '../../../broker/main/recover-verb.ts';
+import { clusterRecoverVerb } from '../../../broker/main/recover-command.ts';
 import { runCommand } from '../../../client/cli/run-command.ts';
 import { startLoneNode } from './lone-node.ts';
 

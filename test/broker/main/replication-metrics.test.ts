@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
-import { addReplicationMetrics } from '../../../broker/main/replication-metrics.ts';
 import { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
+import { addReplicationMetrics } from '../../../broker/observability/metrics/replication-metrics.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 
@@ -15,8 +15,8 @@ it('each scrape goes through the replicas once for all three lags, and once for 
       return [];
     },
   });
-  await registry.text();
+  await registry.render();
   expect(passes).toBe(2);
-  await Promise.all([registry.text(), registry.text()]);
+  await Promise.all([registry.render(), registry.render()]);
   expect(passes).toBe(6);
 });

@@ -36,7 +36,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  await node.abandon();
+  await node.kill();
   rmSync(folder, { recursive: true });
 });
 

@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { freePorts } from '../../../broker/main/free-ports.ts';
-import { serverVerb } from '../../../broker/main/server-verb.ts';
+import { serverVerb } from '../../../broker/main/server-command.ts';
+import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { runCommand } from '../../../client/cli/run-command.ts';
 
 it('a node that is told to stop while it waits for the others has not failed', async () => {

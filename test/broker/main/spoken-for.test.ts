@@ -19,7 +19,7 @@ it('a controller takes what a broker says of itself from that broker alone', asy
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
   const node = await startLoneNode(join(root, 'data'));
-  onTestFinished(() => node.abandon());
+  onTestFinished(() => node.kill());
   await using client = await connect({ brokers: [node.addresses.grpc] });
   const cluster = await client.admin.describeCluster();
   const world = createTcpWorld();

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
-import { serve } from '../../../broker/main/server-verb.ts';
+import { serve } from '../../../broker/main/server-command.ts';
 import { hang } from '../../support/runtime/disk-faults.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { loneNodeSettings, startLoneNode } from './lone-node.ts';

@@ -3,9 +3,9 @@ import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { disturbedMachine } from '../../../broker/main/disturbance/disturbed-machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import type { RunningNode } from '../../../broker/main/running-node.ts';
+import { disturbedMachine } from '../../../broker/testing/faults/disturbed-machine.ts';
 import { loneNodeSettings, startLoneNode } from './lone-node.ts';
 
 const readinessOf = (node: RunningNode) =>
@@ -21,7 +21,7 @@ async function originalAndCopy(sessionMs: number) {
   });
   const running = new Set([controller]);
   onTestFinished(async () => {
-    await Promise.all([...running].map((node) => node.abandon()));
+    await Promise.all([...running].map((node) => node.kill()));
     await rm(folder, { recursive: true });
   });
   const start = async (name: string) => {

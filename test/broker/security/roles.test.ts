@@ -1,6 +1,10 @@
 /** Roles that hold for some topics or groups alone. */
 import { expect, test } from 'vitest';
-import { type Operation, type Resource, rightsOf } from '../../../broker/security/authorizer.ts';
+import {
+  type Operation,
+  permissionsKey,
+  type Resource,
+} from '../../../broker/security/authorizer.ts';
 import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
 
 const caller = { headers: { authorization: 'Bearer secret' }, certificateSubject: undefined };
@@ -10,7 +14,7 @@ const group = (name: string): Resource => ({ kind: 'group', name });
 
 function ask(roles: string, operation: Operation, resource: Resource): void {
   const authorizer = tokenAuthorizer(`secret bert ${roles}`);
-  authorizer.authorize(authorizer.principalOf(caller), operation, resource);
+  authorizer.authorize(authorizer.authenticate(caller), operation, resource);
 }
 
 test.each<[string, Operation, Resource]>([
@@ -61,7 +65,7 @@ test.each([
 
 test('another scope is other rights, so that open streams are judged again', () => {
   const rights = (roles: string) =>
-    rightsOf(tokenAuthorizer(`secret bert ${roles}`).principalOf(caller));
+    permissionsKey(tokenAuthorizer(`secret bert ${roles}`).authenticate(caller));
   expect(rights('consume:topic:shop*')).not.toBe(rights('consume:topic:shop'));
   expect(rights('read,produce,read')).toBe(rights('produce,read'));
 });

@@ -19,33 +19,34 @@ describe('a tokens file with a certificate', () => {
   const authorizer = tokenAuthorizer('secret bert read\ncert:CN=anna,O=example anna admin\n');
 
   test('knows who shows the certificate', () => {
-    const principal = authorizer.principalOf(call({ certificateSubject: 'CN=anna,O=example' }));
+    const principal = authorizer.authenticate(call({ certificateSubject: 'CN=anna,O=example' }));
     expect(principal.name).toBe('anna');
   });
 
   test('knows one whose subject has spaces in it', () => {
     const certificateSubject = 'C=CH,O=Example Works AG,CN=carl';
     const named = tokenAuthorizer(`cert:${certificateSubject} carl produce,read`);
-    expect(named.principalOf(call({ certificateSubject })).name).toBe('carl');
+    expect(named.authenticate(call({ certificateSubject })).name).toBe('carl');
   });
 
   test.each(['   ', '\t\t'])('knows one whose columns are aligned by %j', (gap) => {
     const aligned = tokenAuthorizer(['cert:CN=carl', 'carl', 'read'].join(gap));
-    expect(aligned.principalOf(call({ certificateSubject: 'CN=carl' })).name).toBe('carl');
+    expect(aligned.authenticate(call({ certificateSubject: 'CN=carl' })).name).toBe('carl');
   });
 
   test('takes the name of the certificate for no token', () => {
     const authorization = 'Bearer cert:CN=anna,O=example';
-    const impostor = (): unknown => authorizer.principalOf(call({ authorization }));
+    const impostor = (): unknown => authorizer.authenticate(call({ authorization }));
     expect(impostor).toThrow(expect.objectContaining({ code: 'UNAUTHENTICATED' }));
     const certified = call({ authorization, certificateSubject: 'CN=carl' });
-    expect(() => authorizer.principalOf(certified)).toThrow(
+    expect(() => authorizer.authenticate(certified)).toThrow(
       expect.objectContaining({ code: 'UNAUTHENTICATED' }),
     );
   });
 
   test('tells a stranger under which subject it would be known', () => {
-    const stranger = (): unknown => authorizer.principalOf(call({ certificateSubject: 'CN=carl' }));
+    const stranger = (): unknown =>
+      authorizer.authenticate(call({ certificateSubject: 'CN=carl' }));
     expect(stranger).toThrow('the certificate that was shown, cert:CN=carl, is not known');
   });
 
@@ -56,7 +57,7 @@ describe('a tokens file with a certificate', () => {
 
   test('gives nobody the role of a certificate who shows a token that is not known', () => {
     const shown = { authorization: 'Bearer taken-away', certificateSubject: 'CN=anna,O=example' };
-    expect(() => authorizer.principalOf(call(shown))).toThrow('the token that was shown');
+    expect(() => authorizer.authenticate(call(shown))).toThrow('the token that was shown');
   });
 
   test('is refused where a token stands twice, with other rights', () => {
@@ -66,6 +67,6 @@ describe('a tokens file with a certificate', () => {
   });
 
   test('knows who shows a token', () => {
-    expect(authorizer.principalOf(call({ authorization: 'Bearer secret' })).name).toBe('bert');
+    expect(authorizer.authenticate(call({ authorization: 'Bearer secret' })).name).toBe('bert');
   });
 });

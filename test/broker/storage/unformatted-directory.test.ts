@@ -1,6 +1,6 @@
 /** What is found of a directory without an identity need not be durable: its process may have been killed. */
 import { expect, test } from 'vitest';
-import { storageIdOf } from '../../../broker/main/formation-file.ts';
+import { ensureStorageId } from '../../../broker/cluster/bootstrap-file.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
 import { allOf, failWith, onOperation, onPath, skip } from '../../support/runtime/disk-faults.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
@@ -10,7 +10,7 @@ const path = '/srv/highwater/data';
 
 /** The storage id that a process shows to others before it is killed. */
 async function shownBy(disk: MemoryDisk, seed: number): Promise<string> {
-  const shown = await storageIdOf(
+  const shown = await ensureStorageId(
     await DataDirectory.open(disk.mount(), path),
     new SeededRandom(seed),
   );

@@ -3,9 +3,9 @@
  * the file of troubles says happens. The node itself is the product's.
  */
 
-import { readConfiguration } from '../../../broker/main/configuration.ts';
+import { readConfiguration } from '../../../broker/main/config.ts';
 import { createNodeMachine, type Machine } from '../../../broker/main/machine.ts';
-import { serve, serverVerb } from '../../../broker/main/server-verb.ts';
+import { serve, serverVerb } from '../../../broker/main/server-command.ts';
 import { runCommandLine } from '../../../client/cli/command-line.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import { TroubleWatch } from './trouble.ts';

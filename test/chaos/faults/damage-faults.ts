@@ -17,7 +17,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../../../broker/main/fleet/cluster-view.ts';
+import { until } from '../../../broker/testing/cluster-view.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { type FaultScene, oneOf, pause } from './fault.ts';
 import { addVoter, removeVoter } from './membership-faults.ts';

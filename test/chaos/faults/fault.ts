@@ -1,5 +1,5 @@
 /** What a fault is, and what it may use. */
-import type { ProcessCluster } from '../../../broker/main/fleet/process-cluster.ts';
+import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import type { Client } from '../../../client/index.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 

@@ -1,5 +1,5 @@
 /** What operators do to a cluster while all else goes wrong: voters, leaderships and replicas move. */
-import { until } from '../../../broker/main/fleet/cluster-view.ts';
+import { until } from '../../../broker/testing/cluster-view.ts';
 import type { Client } from '../../../client/index.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type FaultScene, oneOf, pause } from './fault.ts';

@@ -1,5 +1,5 @@
 /** A cluster with everything in its place. */
-import { until } from '../../../broker/main/fleet/cluster-view.ts';
+import { until } from '../../../broker/testing/cluster-view.ts';
 import type { Client, PartitionInfo } from '../../../client/index.ts';
 
 /** How many replicas each partition of a run has. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../../broker/main/cluster.ts';
+import { startCluster } from '../../../broker/testing/cluster.ts';
 import { connect } from '../../../client/connect.ts';
 
 it('the lag of a group is told for every partition, wherever its replicas are', async () => {

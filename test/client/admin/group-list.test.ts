@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../../broker/main/cluster.ts';
+import { startCluster } from '../../../broker/testing/cluster.ts';
 import { connect } from '../../../client/connect.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { limits } from '../../../proto/model/limits.ts';

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { verbs } from '../../../broker/main/verbs.ts';
+import { verbs } from '../../../broker/main/commands.ts';
 import { loadCommand } from '../../../client/cli/command-line.ts';
 import { completionScript } from '../../../client/cli/completion.ts';
 

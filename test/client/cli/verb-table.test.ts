@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { verbs } from '../../../broker/main/verbs.ts';
+import { verbs } from '../../../broker/main/commands.ts';
 import { parseArguments } from '../../../client/cli/arguments.ts';
 import { loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
 import { commandHelp } from '../../../client/cli/help.ts';

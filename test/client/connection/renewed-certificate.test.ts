@@ -33,7 +33,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await node.abandon();
+  await node.kill();
   rmSync(folder, { recursive: true });
 });
 

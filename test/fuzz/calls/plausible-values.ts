@@ -1,7 +1,7 @@
 /** Values that get a call past its first checks: names of what there is, small numbers, settings at their bounds. */
 import type protobuf from 'protobufjs';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import type { SettingForm } from '../../../proto/model/setting.ts';
+import type { SettingType } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { oneOf, several } from '../network/attack.ts';
 import type { FuzzRandom } from '../random.ts';
@@ -74,10 +74,12 @@ function requestId(random: FuzzRandom): string {
 
 function settings(random: FuzzRandom): Record<string, string> {
   const rows = several(random.below(4), () => oneOf(random, settable));
-  return Object.fromEntries(rows.map(({ name, form }) => [name, oneOf(random, edgesOf(form))]));
+  return Object.fromEntries(
+    rows.map(({ name, type: form }) => [name, oneOf(random, edgesOf(form))]),
+  );
 }
 
-function edgesOf(form: SettingForm): readonly string[] {
+function edgesOf(form: SettingType): readonly string[] {
   if (form.kind === 'choice') return form.values;
   if (form.kind !== 'integer') return ['0', '1', '32', 'true'];
   return [form.min, form.min + 1, form.min + 2, form.max].map(String);

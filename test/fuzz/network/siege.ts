@@ -2,7 +2,7 @@
  * A real node under everything that strangers can send to its three ports, while a writer and a reader use
  * it. It has to stay ready all the time, keep its process and its memory, and have every record in the end.
  */
-import { readReplica, until } from '../../../broker/main/fleet/cluster-view.ts';
+import { readReplica, until } from '../../../broker/testing/cluster-view.ts';
 import { connect } from '../../../client/index.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
 import { ProcessCluster, type ProcessNode } from '../../support/process-cluster.ts';
@@ -67,7 +67,7 @@ export async function besiege({ seed, seconds }: SiegeOptions): Promise<SiegeRep
     const described = await client.admin.describeCluster();
     const field = fieldOf(node, described.clusterId);
     const writer = new SteadyWriter(client, { topic: place.topic });
-    await writer.acknowledges(50);
+    await writer.waitForAcks(50);
     const faults: string[] = [];
     const fired = new Map<string, number>();
     const warm = await fire(field, { seed: seed + 1_000_000, seconds: seconds / 4 }, node);
@@ -89,7 +89,7 @@ export async function besiege({ seed, seconds }: SiegeOptions): Promise<SiegeRep
       subject: 'broker 1',
     }))
       faults.push(`the node was fenced: ${reason}`);
-    await writer.acknowledges(50, acknowledgesWithinMs);
+    await writer.waitForAcks(50, acknowledgesWithinMs);
     await writer.stop();
     for (const [kind, count] of writer.failures) faults.push(`${count} sends failed: ${kind}`);
     const found = await readReplica(client, place);

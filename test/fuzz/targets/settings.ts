@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readNodeSettings } from '../../../proto/model/node-settings.ts';
 import {
+  effectiveSemiSyncReplicas,
   readTopicSettings,
-  refusedTopicSetting,
-  semiSyncReplicasOf,
+  validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
 import type { FuzzTarget } from '../target.ts';
 
@@ -28,11 +28,14 @@ export const settingsTarget: FuzzTarget = {
       numbers.every((value) => Number.isSafeInteger(value) || (value > 0 && value < 1)),
       'a number that was taken is exact, or a ratio',
     );
-    assert.ok(semiSyncReplicasOf(topic, 3) <= 3, 'no more replicas are asked for than there are');
+    assert.ok(
+      effectiveSemiSyncReplicas(topic, 3) <= 3,
+      'no more replicas are asked for than there are',
+    );
     for (const [name, value] of given) {
-      const refusal = refusedTopicSetting(name, value);
+      const refusal = validateTopicSetting(name, value);
       assert.ok(
-        refusal === undefined || refusal.accepted.length > 0,
+        refusal === undefined || refusal.expected.length > 0,
         'a refusal says what is taken',
       );
     }

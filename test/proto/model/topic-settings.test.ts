@@ -1,18 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { refusalOf, refusalText } from '../../../proto/model/setting.ts';
+import { formatSettingError, validateSetting } from '../../../proto/model/setting.ts';
 import {
-  minInsyncReplicasOf,
+  effectiveMinIsr,
+  effectiveSemiSyncReplicas,
   readTopicSettings,
-  refusedTopicSetting,
-  semiSyncReplicasOf,
   topicSettings,
+  validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
 
 const defaults = readTopicSettings(new Map());
 
 describe('the settings of a topic', () => {
   it('have defaults that their own rows accept', () => {
-    for (const row of topicSettings) expect(refusalOf(row, row.default ?? '')).toBeUndefined();
+    for (const row of topicSettings)
+      expect(validateSetting(row, row.default ?? '')).toBeUndefined();
   });
 
   it('are by default what the documents promise', () => {
@@ -37,21 +38,23 @@ describe('the settings of a topic', () => {
     ['semi.sync.replicas', 'most', 'majority, or 0 to 32'],
     ['retention.m', '1', 'did you mean retention.ms'],
   ])('refuse %s=%s with what is accepted', (name, value, accepted) => {
-    const refusal = refusedTopicSetting(name, value);
+    const refusal = validateTopicSetting(name, value);
     expect(refusal).toBeDefined();
-    if (refusal !== undefined) expect(refusalText(refusal)).toContain(accepted);
+    if (refusal !== undefined) expect(formatSettingError(refusal)).toContain(accepted);
   });
 
   it('fit the minimum and k to the number of replicas', () => {
-    expect([1, 2, 3, 5].map((n) => minInsyncReplicasOf(defaults, n))).toEqual([1, 2, 2, 2]);
-    expect([1, 2, 3, 4, 5].map((n) => semiSyncReplicasOf(defaults, n))).toEqual([1, 2, 2, 3, 3]);
+    expect([1, 2, 3, 5].map((n) => effectiveMinIsr(defaults, n))).toEqual([1, 2, 2, 2]);
+    expect([1, 2, 3, 4, 5].map((n) => effectiveSemiSyncReplicas(defaults, n))).toEqual([
+      1, 2, 2, 3, 3,
+    ]);
     const set = readTopicSettings(
       new Map([
         ['min.insync.replicas', '3'],
         ['semi.sync.replicas', '0'],
       ]),
     );
-    expect(minInsyncReplicasOf(set, 3)).toBe(3);
-    expect(semiSyncReplicasOf(set, 3)).toBe(0);
+    expect(effectiveMinIsr(set, 3)).toBe(3);
+    expect(effectiveSemiSyncReplicas(set, 3)).toBe(0);
   });
 });

@@ -1,6 +1,6 @@
 /** Lag is asked for when a node is busy: its disk must not keep the answer back. */
 import { expect, it } from 'vitest';
-import { readGroups } from '../../../broker/main/dashboard/group-pages.ts';
+import { readGroups } from '../../../broker/observability/console/group-pages.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 const partitions = 100;

@@ -1,6 +1,6 @@
 /** Reads the metrics of simulated nodes, which have no HTTP side. */
 import { metricsSource, sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
-import { nodeMetrics } from '../../../broker/main/node-metrics.ts';
+import { nodeMetrics } from '../../../broker/observability/metrics/node-metrics.ts';
 import type { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
 import type { World } from '../world.ts';
 import type { SimNode } from './sim-node.ts';
@@ -17,7 +17,7 @@ export function scraperOf({
         running === undefined ? sourceOfNewNode(id, time.clock) : metricsSource(running, time),
       );
     registries.set(running, registry);
-    const lines = (await time.complete(registry.text(), 5_000)).split('\n');
+    const lines = (await time.complete(registry.render(), 5_000)).split('\n');
     const line = lines.find((one) => one.startsWith(`highwater_${name} `));
     return line === undefined ? undefined : Number(line.split(' ')[1]);
   };

@@ -3,7 +3,7 @@ import {
   checkReader,
   dashboardAccess,
   isOwnHost,
-} from '../../../../broker/main/dashboard/dashboard-access.ts';
+} from '../../../../broker/listeners/http/access.ts';
 import { tokenAuthorizer } from '../../../../broker/security/token-authorizer.ts';
 
 const settings = (given: Record<string, string>) =>

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../../../broker/main/cluster.ts';
-import { readGroups, sharedGroups } from '../../../../broker/main/dashboard/group-pages.ts';
+import { readGroups, sharedGroups } from '../../../../broker/observability/console/group-pages.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 

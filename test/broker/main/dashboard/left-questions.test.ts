@@ -1,10 +1,10 @@
 import { get } from 'node:http';
 import { expect, it } from 'vitest';
+import { Dashboard } from '../../../../broker/listeners/http/console-routes.ts';
 import { createHttpServer } from '../../../../broker/listeners/http/http-server.ts';
-import { startCluster } from '../../../../broker/main/cluster.ts';
-import { Dashboard } from '../../../../broker/main/dashboard/dashboard.ts';
 import type { LiveFeed } from '../../../../broker/observability/console/live-feed.ts';
-import { openAuthorizer } from '../../../../broker/security/authorizer.ts';
+import { allowAllAuthorizer } from '../../../../broker/security/authorizer.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { connect } from '../../../../client/index.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
@@ -19,7 +19,7 @@ it('a question for groups or records is given up when whoever asked has left', a
     ...{ clock: nodeClock, random: nodeRandom, certificates: undefined },
     brokers: () => cluster.brokers,
     settings: new Map([['http-listen', '127.0.0.1:0']]),
-    authorizer: openAuthorizer,
+    authorizer: allowAllAuthorizer,
     feed: { close: () => undefined } as LiveFeed,
   });
   const http = createHttpServer(silentLogger);

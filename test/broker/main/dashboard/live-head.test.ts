@@ -12,6 +12,6 @@ it('who asks for the head of the live feed gets it, and takes no place of a brow
     const url = `http://${node.addresses.http}/api/live`;
     expect((await fetch(url, { method: 'HEAD', signal })).status).toBe(200);
   }
-  await node.abandon();
+  await node.kill();
   await rm(data, { recursive: true });
 });

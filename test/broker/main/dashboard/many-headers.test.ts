@@ -1,7 +1,10 @@
 /** An empty header takes two bytes of a record, next to nothing once compressed, and over a hundred as an object. */
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
-import { recordPages, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
+import {
+  recordPages,
+  recordsQuestion,
+} from '../../../../broker/observability/console/record-pages.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
 import { compressionId } from '../../../../proto/records/compression-id.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';

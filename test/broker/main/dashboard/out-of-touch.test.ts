@@ -1,6 +1,6 @@
 /** A node that is a controller only has no lease by which to know that what it tells may be old. */
 import { expect, it } from 'vitest';
-import { startCluster } from '../../../../broker/main/cluster.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
 import type { FeedMessage, StateMessage } from '../../../../proto/console/messages.ts';
 
 /** The first state that the dashboard tells of which this holds. */

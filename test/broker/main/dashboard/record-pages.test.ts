@@ -1,6 +1,9 @@
 import { expect, it, vi } from 'vitest';
-import { startCluster } from '../../../../broker/main/cluster.ts';
-import { recordPages, recordsQuestion } from '../../../../broker/main/dashboard/record-pages.ts';
+import {
+  recordPages,
+  recordsQuestion,
+} from '../../../../broker/observability/console/record-pages.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';

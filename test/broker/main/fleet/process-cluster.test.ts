@@ -3,7 +3,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { ProcessCluster } from '../../../../broker/main/fleet/process-cluster.ts';
+import { ProcessCluster } from '../../../../broker/testing/process-cluster.ts';
 
 it('a cluster that nobody waits for any more ends while it starts, and leaves nothing', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { ProcessNode } from '../../../../broker/main/fleet/process-node.ts';
+import { ProcessNode } from '../../../../broker/testing/process-node.ts';
 
 it('a node that cannot start says why to who waits for it', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { SteadyWriter } from '../../../../broker/main/fleet/steady-writer.ts';
+import { SteadyWriter } from '../../../../broker/testing/steady-writer.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
 it('a writer whose records nobody takes does not hold up the end of its client', async () => {

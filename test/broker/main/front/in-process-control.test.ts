@@ -1,8 +1,8 @@
 /** The buttons of the dashboard, for nodes of this process. */
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../../../broker/main/cluster.ts';
-import { InProcessControl } from '../../../../broker/main/front/in-process-control.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import { InProcessControl } from '../../../../broker/testing/dev/in-process-control.ts';
 
 it('a node that could not be started again is not shown as running', async () => {
   await using cluster = await startCluster({ nodes: 1 });

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, get, request, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { startFront } from '../../../../broker/main/front/front.ts';
+import { startFront } from '../../../../broker/testing/dev/console-proxy.ts';
 
 async function listening() {
   const server = createServer();

@@ -3,8 +3,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { ProcessNode } from '../../../../broker/main/fleet/process-node.ts';
-import { ProcessControl } from '../../../../broker/main/front/process-control.ts';
+import { ProcessControl } from '../../../../broker/testing/dev/process-control.ts';
+import { ProcessNode } from '../../../../broker/testing/process-node.ts';
 import { FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
 
 /** A network that remembers which of its directions are slow. */

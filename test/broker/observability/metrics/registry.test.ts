@@ -3,14 +3,14 @@ import { MetricsRegistry } from '../../../../broker/observability/metrics/regist
 
 it('prints totals, gauges with labels and cumulative classes as Prometheus reads them', async () => {
   const registry = new MetricsRegistry();
-  registry.total('highwater_appends_total', 'Batches appended.', () => 3);
+  registry.counter('highwater_appends_total', 'Batches appended.', () => 3);
   registry.gauge('highwater_lag_bytes', 'Lag of a follower.', () => [
     [{ topic: 'a"b', node: 2 }, 7],
   ]);
   const counted = { bounds: [1, 2], counts: [3, 1, 2], sum: 12 };
-  registry.classes('highwater_produce_ms', 'Latency.', () => [[{}, counted]]);
-  registry.classes('highwater_request_ms', 'Latency.', () => [[{ method: 'Fetch' }, counted]]);
-  const lines = (await registry.text()).split('\n');
+  registry.histogram('highwater_produce_ms', 'Latency.', () => [[{}, counted]]);
+  registry.histogram('highwater_request_ms', 'Latency.', () => [[{ method: 'Fetch' }, counted]]);
+  const lines = (await registry.render()).split('\n');
   expect(lines).toContain('# TYPE highwater_appends_total counter');
   expect(lines).toContain('highwater_appends_total 3');
   expect(lines).toContain('highwater_lag_bytes{topic="a\\"b",node="2"} 7');
@@ -25,6 +25,6 @@ it('prints totals, gauges with labels and cumulative classes as Prometheus reads
 
 it('refuses a second metric of the same name', () => {
   const registry = new MetricsRegistry();
-  registry.total('a', 'First.', () => 0);
+  registry.counter('a', 'First.', () => 0);
   expect(() => registry.gauge('a', 'Second.', () => 0)).toThrow('registered twice');
 });

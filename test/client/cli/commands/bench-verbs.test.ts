@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Cluster, startCluster } from '../../../../broker/main/cluster.ts';
+import { type Cluster, startCluster } from '../../../../broker/testing/cluster.ts';
 import type { Command } from '../../../../client/cli/command.ts';
 import {
   benchConsumeCommand,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { startCluster } from '../../../../broker/main/cluster.ts';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
 import {
   clusterDescribeCommand,
   clusterFeaturesCommand,

@@ -2,7 +2,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePorts } from '../../../../broker/main/free-ports.ts';
+import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { clientNodeId, FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
 import { Flow, Pace } from '../../../../proto/link/node/flow.ts';
 

@@ -1,7 +1,7 @@
 import { createServer } from 'node:http2';
 import { inspect } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { freePorts } from '../../../../broker/main/free-ports.ts';
+import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { healthCheck } from '../../../../proto/rpc/grpc/health.ts';
 import { metadataOf } from '../../../../proto/rpc/grpc/metadata.ts';
