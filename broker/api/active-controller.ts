@@ -3,7 +3,7 @@ import type { ControlMethod } from '../../proto/link/control-methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { type ControllerLinks, isPassing } from '../cluster/controller-links.ts';
+import { type ControllerLinks, isTransient } from '../cluster/controller-links.ts';
 import type { MetadataSource } from './metadata-source.ts';
 
 export interface ActiveControllerOptions {
@@ -50,7 +50,7 @@ export class ActiveController {
           last = HighwaterError.from(caught);
           isUnsure ||= last.mayHaveBeenApplied;
           const isUnheard = isUnsure && last.code === 'OVERLOADED';
-          if (!isUnheard && !isPassing(last)) throw last;
+          if (!isUnheard && !isTransient(last)) throw last;
         }
       }
       await this.#pause(active);

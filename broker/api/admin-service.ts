@@ -25,7 +25,7 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../proto/runtime/rpc.ts';
-import { type MeasuringTime, measuringTime } from '../replication/measuring-time.ts';
+import { type MeasurementDeadline, measurementDeadline } from '../replication/lag-measurement.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import type { ControllerForward } from './controller-forward.ts';
 import { deleteRecords } from './delete-records.ts';
@@ -85,7 +85,7 @@ export function registerAdmin(registry: RpcRegistry, options: AdminServiceOption
         kind: 'topic',
         name: request.name,
       });
-      const time = measuringTime(options.clock, context.deadlineMs);
+      const time = measurementDeadline(options.clock, context.deadlineMs);
       return descriptions.run(request.name, context, () =>
         describeTopic(options, request.name, time),
       );
@@ -132,7 +132,7 @@ function absence(partitions: HostedPartitions, name: string): HighwaterError {
 async function describeTopic(
   { source, partitions }: AdminServiceOptions,
   name: string,
-  time: MeasuringTime,
+  time: MeasurementDeadline,
 ): Promise<DescribeTopicResponse> {
   const { image } = source;
   const topic = topicNamed(image, name);

@@ -12,9 +12,7 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
-import type { Leader, PartitionState } from '../replication/core/state.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { epochAt } from '../storage/core/epoch-history.ts';
+import type { Partition } from '../replication/partition.ts';
 import type { CallWrites } from './waiting-writes.ts';
 import { watchMoves } from './watch-moves.ts';
 
@@ -34,7 +32,7 @@ interface Waiting extends Asker {
 
 /** Resolves when the level is reached or the time has ended. */
 export function awaitStored(
-  replica: PartitionDriver,
+  replica: Partition,
   request: AwaitStoredRequest,
   clock: Clock,
   asker: Asker,
@@ -48,7 +46,7 @@ export function awaitStored(
 
 /** While too few are in sync, or beyond the log, the answer comes at once: so it would to whoever asks again, and again. */
 async function awaitSemiSync(
-  replica: PartitionDriver,
+  replica: Partition,
   request: AwaitStoredRequest,
   deadlineMs: number,
   waiting: Waiting,
@@ -69,13 +67,13 @@ async function awaitSemiSync(
  * (rule 6.5): it is waited for as a write at this level is.
  */
 async function awaitAsWrite(
-  replica: PartitionDriver,
+  replica: Partition,
   request: AwaitStoredRequest,
   deadlineMs: number,
   { signal, writes }: Asker,
 ): Promise<AwaitStoredResponse> {
   const { endOffset } = request;
-  leaderOf(replica, request);
+  checkLeadership(replica, request);
   let leave = (): void => {};
   const result = await new Promise<ProduceResult | undefined>((resolve) => {
     leave = () => resolve(undefined);
@@ -88,11 +86,10 @@ async function awaitAsWrite(
     const { storedBy, isrSize, isDegraded } = result.receipt;
     return { reached: !isDegraded, storedBy: [...storedBy], isrSize };
   }
-  const leader = leaderOf(replica, request);
+  checkLeadership(replica, request);
   if (result.code !== 'SEMI_SYNC_TIMEOUT' && result.code !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND')
     throw new HighwaterError(result.code, errorTable[result.code].meaning);
-  const storedBy = holders(replica, leader, request);
-  return { reached: false, storedBy, isrSize: leader.committed.isr.length };
+  return { reached: false, storedBy: replica.storedBy(endOffset), isrSize: replica.isrSize };
 }
 
 /**
@@ -100,7 +97,7 @@ async function awaitAsWrite(
  * (row F34). Made apart from what names the signal, whose reason keeps the call.
  */
 function enterAsWrite(
-  replica: PartitionDriver,
+  replica: Partition,
   { endOffset, deadlineMs }: { readonly endOffset: Offset; readonly deadlineMs: number },
   writes: CallWrites,
   done: (result: ProduceResult) => void,
@@ -111,11 +108,11 @@ function enterAsWrite(
     done(result);
   };
   if (writes.mustRefuse()) decide({ kind: 'failed', code: 'OVERLOADED', outcome: 'maybe-written' });
-  else replica.awaitLevel(endOffset, { acks: 'semi-sync', deadlineMs }, decide);
+  else replica.awaitAcks(endOffset, { acks: 'semi-sync', deadlineMs }, decide);
 }
 
 async function watchStored(
-  replica: PartitionDriver,
+  replica: Partition,
   request: AwaitStoredRequest,
   deadlineMs: number,
   { clock, signal }: Waiting,
@@ -123,56 +120,46 @@ async function watchStored(
   const sinceMs = clock.now();
   for (;;) {
     signal.throwIfAborted();
-    const leader = leaderOf(replica, request);
-    const storedBy = holders(replica, leader, request);
-    const answer = { storedBy, isrSize: leader.committed.isr.length };
+    checkLeadership(replica, request);
+    const storedBy = replica.storedBy(request.endOffset);
+    const answer = { storedBy, isrSize: replica.isrSize };
     if (isReached(replica, storedBy, request)) return { reached: true, ...answer };
     const leftMs = deadlineMs - clock.now();
     if (leftMs <= 0) return { reached: false, ...answer };
     const pauseMs = Math.max(lookMs.min, (clock.now() - sinceMs) * lookMs.shareOfWait);
     // Beyond the records the watermark says nothing of them, and each later write would wake all who wait.
-    const watched = replica.watermark < request.endOffset ? [replica] : [];
+    const watched = replica.highWatermark < request.endOffset ? [replica] : [];
     await watchMoves(watched, clock, Math.min(leftMs, pauseMs, lookMs.max), signal).over;
   }
 }
 
-function leaderOf({ state }: PartitionDriver, request: AwaitStoredRequest): Leader {
-  const { role, log } = state;
+function checkLeadership(replica: Partition, request: AwaitStoredRequest): void {
+  const epoch = replica.leadership?.epoch;
   const { leaderEpoch } = request;
   // Epochs begin at 1. Taken for an earlier one, it would be told that its records are lost.
   if (leaderEpoch === 0)
     throw new HighwaterError('INVALID_REQUEST', 'no leader_epoch: expected that of the receipt');
-  if (role.kind !== 'leader' || role.epoch < leaderEpoch)
+  if (epoch === undefined || epoch < leaderEpoch)
     throw new HighwaterError('NOT_LEADER', 'only the leader knows who has stored it');
-  if (role.epoch === leaderEpoch || isHeld(log, request)) return role;
+  if (epoch === leaderEpoch || isHeld(replica, request)) return;
   throw new HighwaterError(
     'LEADERSHIP_LOST',
     'the leader changed since the receipt, and its log does not hold the records',
-    { facts: { leaderEpoch: role.epoch, receiptEpoch: leaderEpoch } },
+    { facts: { leaderEpoch: epoch, receiptEpoch: leaderEpoch } },
   );
 }
 
 /** No other leader wrote in that epoch: what lies there is what the receipt speaks of. */
-function isHeld(
-  log: PartitionState['log'],
-  { endOffset, leaderEpoch }: AwaitStoredRequest,
-): boolean {
+function isHeld(replica: Partition, { endOffset, leaderEpoch }: AwaitStoredRequest): boolean {
   // Deleted since, with its history: what lay there was committed, and whose it was nobody can tell any more.
-  if (endOffset <= log.start) return true;
-  return endOffset <= log.end && epochAt(log.history, offset(endOffset - 1)) === leaderEpoch;
-}
-
-/** The leader first. */
-function holders(replica: PartitionDriver, leader: Leader, request: AwaitStoredRequest): NodeId[] {
-  const { self, log } = replica.state;
-  const found: NodeId[] = log.stored >= request.endOffset ? [self] : [];
-  for (const [node, { storedEnd }] of leader.followers)
-    if (storedEnd !== undefined && storedEnd >= request.endOffset) found.push(node);
-  return found;
+  if (endOffset <= replica.logStartOffset) return true;
+  return (
+    endOffset <= replica.logEndOffset && replica.epochAt(offset(endOffset - 1)) === leaderEpoch
+  );
 }
 
 function isReached(
-  replica: PartitionDriver,
+  replica: Partition,
   storedBy: readonly NodeId[],
   request: AwaitStoredRequest,
 ): boolean {
@@ -181,10 +168,10 @@ function isReached(
     case 'none':
       return true;
     case 'leader':
-      return storedBy.includes(replica.state.self);
+      return storedBy.includes(replica.nodeId);
     case 'semi-sync':
     case 'all':
     case 'unspecified':
-      return replica.watermark >= request.endOffset;
+      return replica.highWatermark >= request.endOffset;
   }
 }

@@ -10,7 +10,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { Partition } from '../replication/partition.ts';
 import { errorOf, watermarkUnknown } from './failure.ts';
 import { type HostedPartitions, noTopicId } from './hosted.ts';
 import { watchMoves } from './watch-moves.ts';
@@ -36,16 +36,16 @@ export async function deleteRecords(
   if (topicId !== undefined && topicId !== found.topic.topicId)
     throw new HighwaterError('UNKNOWN_TOPIC', `${topic} is another topic here than was meant`);
   const { replica } = found;
-  const { role } = replica.state;
-  if (role.kind !== 'leader') {
+  const { leadership } = replica;
+  if (leadership === undefined) {
     const facts = partitions.leaderFacts(name);
     const text = 'records are deleted at the leader of the partition';
     throw new HighwaterError('NOT_LEADER', text, { facts });
   }
-  const { watermark } = replica;
+  const { highWatermark: watermark } = replica;
   if (beforeOffset > watermark) {
     // The leader before it may have acknowledged that much.
-    if (beforeOffset <= role.epochStart) throw watermarkUnknown();
+    if (beforeOffset <= leadership.epochStart) throw watermarkUnknown();
     throw new HighwaterError(
       'OFFSET_OUT_OF_RANGE',
       `offset ${beforeOffset}: expected at most the watermark ${watermark}`,
@@ -55,7 +55,7 @@ export async function deleteRecords(
   const logStartOffset = await replica.deleteRecords(beforeOffset);
   for (;;) {
     signal?.throwIfAborted();
-    const starts = startsOfSuccessors(replica, role.epoch);
+    const starts = startsOfSuccessors(replica, leadership.epoch);
     const missing = [...starts].filter(([, start]) => start < beforeOffset).map(([node]) => node);
     // Another deletion may have gone further here, and not there.
     if (missing.length === 0)
@@ -67,21 +67,12 @@ export async function deleteRecords(
 }
 
 /** Who may be elected next, and up to where each is known to have deleted. */
-function startsOfSuccessors(replica: PartitionDriver, epoch: LeaderEpoch): Map<NodeId, number> {
-  const { role, self, metadata } = replica.state;
-  if (role.kind !== 'leader' || role.epoch !== epoch) {
+function startsOfSuccessors(replica: Partition, epoch: LeaderEpoch): Map<NodeId, number> {
+  if (replica.leadership?.epoch !== epoch) {
     const text = 'the leader changed before each replica in sync had deleted the records';
     throw new HighwaterError('LEADERSHIP_LOST', text);
   }
-  const { committed, pending, followers } = role;
-  const minimum = metadata?.settings.minInsyncReplicas ?? 1;
-  // Who was removed from a set below the minimum stays eligible (rule B3.7), and is not known here.
-  const isBelow = committed.isr.length < minimum;
-  const all = metadata?.replicas.map(({ nodeId }) => nodeId) ?? [];
-  const eligible = isBelow ? all : (pending?.maximalIsr ?? committed.isr);
-  // Who has left the in-sync set may still have to win, for what it has of `semi-sync` (rule 6.5).
-  const others = [...eligible, ...committed.semiSyncMembers].filter((node) => node !== self);
-  return new Map(others.map((node) => [node, followers.get(node)?.logStart ?? 0]));
+  return replica.electableLogStarts();
 }
 
 function notEverywhere(before: Offset, missing: readonly NodeId[]): HighwaterError {

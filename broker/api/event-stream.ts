@@ -13,7 +13,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcRegistry, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
 import type { ControllerLinks } from '../cluster/controller-links.ts';
-import { JournalReader, type JournalSource } from '../cluster/journal-reader.ts';
+import { EventJournalReader, type EventJournalSource } from '../cluster/event-journal-reader.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import { brokerStops, type MetadataSource } from './metadata-source.ts';
 
@@ -54,7 +54,7 @@ function givenUp(last: HighwaterError | undefined): HighwaterError {
 }
 
 interface Asked {
-  readonly reader: JournalReader;
+  readonly reader: EventJournalReader;
   readonly follows: boolean;
   /** The client was told that it has all: also who follows knows by that that the stream works. */
   hasCaughtUp: boolean;
@@ -79,7 +79,7 @@ class EventStream {
   readonly handlers: RpcStreamHandlers<WatchEventsRequest> = {
     onMessage: (request) => {
       checkFilter(request);
-      const reader = new JournalReader(this.#source(), request, request.fromSequence);
+      const reader = new EventJournalReader(this.#source(), request, request.fromSequence);
       this.#asked = { reader, follows: request.follow, hasCaughtUp: false };
       if (!this.#isRunning) void this.#run();
     },
@@ -128,7 +128,7 @@ class EventStream {
     }
   }
 
-  #source(): JournalSource {
+  #source(): EventJournalSource {
     const { links, source } = this.#options;
     return {
       activeController: () => source.activeController,

@@ -261,7 +261,7 @@ export class FetchStream {
   }
 
   #await(followed: Followed): void {
-    followed.stopWaiting = followed.reader.replica.onceMoved(() => {
+    followed.stopWaiting = followed.reader.replica.onceChanged(() => {
       followed.stopWaiting = undefined;
       this.#ready.add(followed);
       this.#schedule();

@@ -140,7 +140,10 @@ export class Gathered {
         else this.#hasReadInVain = true;
         break;
       case 'wait':
-        this.#waiting.set(reader, { isBehind: step.isBehind, watermark: reader.replica.watermark });
+        this.#waiting.set(reader, {
+          isBehind: step.isBehind,
+          watermark: reader.replica.highWatermark,
+        });
         break;
       case 'proving':
         this.#proofs.push(step.done);
@@ -218,7 +221,7 @@ export class Gathered {
         if (late.kind === 'failed') partitions.push(late.part);
       } else {
         // Without a turn, since the answer was full, it is not known to be at the end.
-        const isAtEnd = waiting !== undefined && reader.replica.watermark <= waiting.watermark;
+        const isAtEnd = waiting !== undefined && reader.replica.highWatermark <= waiting.watermark;
         partitions.push(reader.emptyPart(isAtEnd || reader.isDone));
       }
     }
@@ -239,7 +242,7 @@ function isLastRead({ caughtUp, batchBytes }: PartitionBatches, share: number): 
 
 /** More may have been written while the answer waited, and found no room in it. */
 function asOfNow(reader: PartitionReader, part: PartitionBatches): PartitionBatches {
-  const highWatermark = reader.replica.watermark;
+  const highWatermark = reader.replica.highWatermark;
   if (highWatermark <= part.highWatermark) return part;
   return { ...part, highWatermark, caughtUp: part.caughtUp && reader.isDone };
 }

@@ -28,8 +28,8 @@ import {
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { keyNamed, keysNamed, lagFacts, lagsOf } from '../coordinator/group/group-lag.ts';
 import type { GroupShard } from '../coordinator/group/group-shard.ts';
-import { type MeasuringTime, measuringTime } from '../replication/measuring-time.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { type MeasurementDeadline, measurementDeadline } from '../replication/lag-measurement.ts';
+import type { Partition } from '../replication/partition.ts';
 import type { Authorizer, Operation } from '../security/authorizer.ts';
 import { checkClientName } from './client-name.ts';
 import { DoneRequests } from './done-requests.ts';
@@ -47,7 +47,7 @@ export interface GroupServiceOptions {
   /** Resolves once the image has everything that was committed before the call. */
   readonly caughtUp: (deadlineMs: number, signal: AbortSignal) => Promise<void>;
   /** The replica of a partition, if it is here: lags are measured on it. */
-  readonly find: (topicId: TopicId, partition: number) => PartitionDriver | undefined;
+  readonly find: (topicId: TopicId, partition: number) => Partition | undefined;
 }
 
 /** Registers every method of the group service. */
@@ -100,7 +100,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   registry.unary(groupService.describeGroup, async ({ group }, context) => {
     allowed(context, 'read', group);
     const shard = coordinator.shardOf(group);
-    const time = measuringTime(options.clock, context.deadlineMs);
+    const time = measurementDeadline(options.clock, context.deadlineMs);
     return descriptions.run(shard, context, () => describeGroup(options, group, time));
   });
   registry.unary(groupService.deleteGroup, async (request, context) => {
@@ -219,7 +219,7 @@ function offsetOf(image: MetadataImage, state: GroupState | undefined, key: Part
 async function describeGroup(
   { coordinator, image, find }: GroupServiceOptions,
   group: string,
-  time: MeasuringTime,
+  time: MeasurementDeadline,
 ): Promise<DescribeGroupResponse> {
   const described = await coordinator.shardOf(group).read(group, (state) => {
     if (state === undefined) return undefined;

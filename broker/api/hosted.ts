@@ -2,7 +2,7 @@
 import type { Failure } from '../../proto/generated/highwater/v1/common.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { Partition } from '../replication/partition.ts';
 
 /** A topic as far as data requests need it. */
 export interface HostedTopic {
@@ -23,7 +23,7 @@ export interface PartitionName {
 export const noTopicId = '' as TopicId;
 
 export type HostedPartition =
-  | { readonly kind: 'hosted'; readonly topic: HostedTopic; readonly replica: PartitionDriver }
+  | { readonly kind: 'hosted'; readonly topic: HostedTopic; readonly replica: Partition }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
 export interface HostedPartitions {

@@ -18,9 +18,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { latestOffset } from '../replication/core/reading.ts';
-import type { Leader } from '../replication/core/state.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { Leadership, Partition } from '../replication/partition.ts';
 import { awaitRevision } from './await-revision.ts';
 import type { MetadataSource } from './metadata-source.ts';
 import { watchMoves } from './watch-moves.ts';
@@ -35,7 +33,10 @@ export interface LeadershipProofOptions {
 }
 
 /** The replica that is asked. */
-export type ProvedReplica = Pick<PartitionDriver, 'topicId' | 'partition' | 'state' | 'onceMoved'>;
+export type ProvedReplica = Pick<
+  Partition,
+  'topicId' | 'partition' | 'leadership' | 'latestOffset' | 'onceChanged'
+>;
 
 export interface AskedProof {
   /** Resolves if the replica led after the question, and knows where its log ends. */
@@ -110,24 +111,20 @@ export class LeadershipProof {
 
   #judge(question: Question): void {
     const { nodeId, source } = this.#options;
-    const { topicId, partition, state } = question.replica;
+    const { topicId, partition, leadership } = question.replica;
     const committed = partitionOf(source.image, topicId, partition);
-    const { role } = state;
-    const leads =
-      role.kind === 'leader' &&
-      committed?.leader === nodeId &&
-      committed.leaderEpoch === role.epoch;
-    this.#settle(question, leads ? role : undefined);
+    const leads = committed?.leader === nodeId && committed.leaderEpoch === leadership?.epoch;
+    this.#settle(question, leads ? leadership : undefined);
   }
 
   /** A new leader learns from its followers what was acknowledged before it. */
-  #settle(question: Question, proved: Leader | undefined): void {
+  #settle(question: Question, proved: Leadership | undefined): void {
     const { clock } = this.#options;
     const { replica, giveUpMs, resolve, reject } = question;
     // Deposed while it waited, it has a watermark and does not know any more where the log ends.
-    if (replica.state.role !== proved)
+    if (proved === undefined || replica.leadership !== proved)
       return reject(new HighwaterError('NOT_LEADER', 'the replica leads no more'));
-    if (latestOffset(replica.state) !== undefined) return resolve();
+    if (replica.latestOffset !== undefined) return resolve();
     if (clock.now() >= giveUpMs)
       return reject(
         new HighwaterError('NOT_CAUGHT_UP', 'the leader does not know yet where its log ends'),

@@ -9,10 +9,8 @@ import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcRegistry } from '../../proto/runtime/rpc.ts';
-import { latestOffset } from '../replication/core/reading.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { Partition } from '../replication/partition.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
-import { epochAt } from '../storage/core/epoch-history.ts';
 import { shortenedTo } from './failed-parts.ts';
 import { failureFrom, failureOf, watermarkUnknown } from './failure.ts';
 import { type HostedPartitions, namingLeader } from './hosted.ts';
@@ -61,7 +59,7 @@ async function answerQuery(
     const { topic, replica } = found;
     options.authorizer.authorize(principal, 'read', { kind: 'topic', name: topic.name });
     const needsLeader = request.level === 'leader' || request.level === 'linearizable';
-    if (needsLeader && replica.state.role.kind !== 'leader') {
+    if (needsLeader && !replica.isLeader) {
       // Not thrown: one question may name thousands of these, and each error would cost a stack trace.
       const message = 'the question was for the leader';
       const facts = options.partitions.leaderFacts(query);
@@ -80,16 +78,16 @@ async function answerQuery(
 }
 
 async function positionOf(
-  replica: PartitionDriver,
+  replica: Partition,
   query: OffsetQuery,
   { lookUp }: Lookups,
 ): Promise<Pick<OffsetAnswer, 'position' | 'timestamp'>> {
-  const { log, state, watermark } = replica;
+  const { log, highWatermark: watermark } = replica;
   if (query.at?.kind === 'earliest') return { position: place(replica, log.startOffset) };
-  const latest = latestOffset(state);
+  const latest = replica.latestOffset;
   if (query.at?.kind === 'timestamp') {
     const { value } = query.at;
-    const found = await lookUp(() => log.firstAt(value, watermark));
+    const found = await lookUp(() => log.findTimestamp(value, watermark));
     if (found !== undefined)
       return { position: place(replica, found.offset), timestamp: found.timestamp };
     // Of a new leader that is no answer: the record may lie where its watermark is not yet.
@@ -100,9 +98,9 @@ async function positionOf(
 }
 
 function place(
-  replica: PartitionDriver,
+  replica: Partition,
   at: Offset,
 ): { offset: Offset; leaderEpoch: ReturnType<typeof leaderEpoch> } {
   const before = at > replica.log.startOffset ? ((at - 1) as Offset) : at;
-  return { offset: at, leaderEpoch: epochAt(replica.state.log.history, before) ?? leaderEpoch(0) };
+  return { offset: at, leaderEpoch: replica.epochAt(before) ?? leaderEpoch(0) };
 }

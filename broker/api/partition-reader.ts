@@ -11,14 +11,8 @@ import type {
 import { retainedBytes } from '../../proto/model/buffer-retention.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import {
-  decideRead,
-  isSettled,
-  type Position,
-  type ReadVerdict,
-} from '../replication/core/reading.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
-import { epochAt } from '../storage/core/epoch-history.ts';
+import type { Position, ReadVerdict } from '../replication/core/reading.ts';
+import type { Partition } from '../replication/partition.ts';
 import type { LogRead } from '../storage/log-reader.ts';
 import { failureFrom, failureOf } from './failure.ts';
 import { type HostedPartitions, type HostedTopic, namingLeader } from './hosted.ts';
@@ -63,7 +57,7 @@ export interface ReadFreshness {
 
 export class PartitionReader {
   readonly topic: HostedTopic;
-  readonly replica: PartitionDriver;
+  readonly replica: Partition;
   /** What the reader wants of this partition at a time. */
   readonly bytesMax: number;
   readonly #read: PartitionRead;
@@ -82,7 +76,7 @@ export class PartitionReader {
   readonly #partitions: HostedPartitions;
 
   constructor(
-    found: { readonly topic: HostedTopic; readonly replica: PartitionDriver },
+    found: { readonly topic: HostedTopic; readonly replica: Partition },
     read: PartitionRead,
     { level, proof }: ReadFreshness,
     partitions: HostedPartitions,
@@ -106,13 +100,13 @@ export class PartitionReader {
 
   /** One attempt, for at least one batch. */
   step(room: ReadRoom): ReadStep {
-    if (this.#cuts !== this.replica.state.log.cuts) this.#dropCut();
+    if (this.#cuts !== this.replica.truncationCount) this.#dropCut();
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
     if (this.#level === 'linearizable' && !this.#isProved) return this.#prove();
     const position: Position | undefined =
       this.#epoch === undefined ? undefined : { offset: this.#next, epoch: this.#epoch };
-    const verdict = decideRead(this.replica.judgedState, {
+    const verdict = this.replica.decideRead({
       offset: this.#next,
       position,
       token: this.#token(),
@@ -137,7 +131,7 @@ export class PartitionReader {
 
   /** A part that tells why nothing more comes. */
   failed(code: ErrorCode, facts: Readonly<Record<string, string | number>> = {}): ReadStep {
-    const { log, watermark } = this.replica;
+    const { log, highWatermark: watermark } = this.replica;
     const all = {
       ...facts,
       offset: this.#next,
@@ -162,13 +156,13 @@ export class PartitionReader {
   #dropCut(): void {
     if (this.#fetched !== undefined && 'read' in this.#fetched) this.#fetched.read.giveBack();
     this.#fetched = undefined;
-    this.#cuts = this.replica.state.log.cuts;
+    this.#cuts = this.replica.truncationCount;
   }
 
   /** The token may name a record below that place which is lost too: older records lie there, and were not read. */
   #earliest(divergedAt: Offset): Offset {
     const request = { offset: this.#next, position: undefined, token: this.#token() };
-    const verdict = decideRead(this.replica.judgedState, request);
+    const verdict = this.replica.decideRead(request);
     const isEarlier = verdict.kind === 'position-lost' && verdict.divergedAt < divergedAt;
     return isEarlier ? verdict.divergedAt : divergedAt;
   }
@@ -187,7 +181,7 @@ export class PartitionReader {
 
   #refusal(): ReadStep | undefined {
     const needsLeader = this.#level === 'leader' || this.#level === 'linearizable';
-    if (needsLeader && this.replica.state.role.kind !== 'leader')
+    if (needsLeader && !this.replica.isLeader)
       return this.failed('NOT_LEADER', this.#partitions.leaderFacts(this.#read));
     if (this.#fetched === undefined || !('error' in this.#fetched)) return undefined;
     return {
@@ -217,7 +211,7 @@ export class PartitionReader {
     const wanted = Math.min(bytesMax, this.bytesMax);
     const read =
       (fetched !== undefined && 'read' in fetched ? fetched.read : undefined) ??
-      this.replica.log.lend(verdict.from, { bytesMax: wanted, below });
+      this.replica.log.borrow(verdict.from, { maxBytes: wanted, below });
     if (read instanceof Promise)
       return { kind: 'reading', done: this.#awaitDisk(read), bytesWanted: wanted };
     if (read.bytes === 0) {
@@ -232,7 +226,7 @@ export class PartitionReader {
     }
     const { bytes, endOffset: end } = read;
     this.#next = end;
-    this.#epoch = epochAt(this.replica.state.log.history, (end - 1) as Offset) ?? this.#epoch;
+    this.#epoch = this.replica.epochAt((end - 1) as Offset) ?? this.#epoch;
     const isCaughtUp = end >= verdict.upTo || this.isDone;
     const part = this.#part(bytes, end, isCaughtUp);
     return { kind: 'batches', part, read, isFromDisk: fetched !== undefined };
@@ -254,19 +248,19 @@ export class PartitionReader {
       topicId: this.topic.topicId,
       partition: this.replica.partition,
       batchBytes,
-      highWatermark: this.replica.watermark,
+      highWatermark: this.replica.highWatermark,
       logStartOffset: this.replica.log.startOffset,
       nextOffset: next,
       nextEpoch: this.#epoch ?? this.#committedEpochBefore(next),
-      caughtUp: caughtUp && (this.isDone || isSettled(this.replica.state)),
+      caughtUp: caughtUp && (this.isDone || this.replica.isHighWatermarkCurrent),
       tag: this.#read.tag,
     };
   }
 
   /** Readers give it back as their position, and a wrong one would be taken for a history that is lost. */
   #committedEpochBefore(at: Offset): LeaderEpoch | undefined {
-    const { state, watermark } = this.replica;
-    return at <= watermark ? epochAt(state.log.history, (at - 1) as Offset) : undefined;
+    const { highWatermark: watermark } = this.replica;
+    return at <= watermark ? this.replica.epochAt((at - 1) as Offset) : undefined;
   }
 }
 

@@ -28,7 +28,7 @@ import type { RpcCallContext, RpcRegistry } from '../../proto/runtime/rpc.ts';
 import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import type { ProducerVerdict } from '../replication/core/inputs.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { Partition } from '../replication/partition.ts';
 import type { Authorizer, Principal } from '../security/authorizer.ts';
 import { awaitStored } from './await-stored.ts';
 import { errorOf, failureFrom, failureOf } from './failure.ts';
@@ -186,7 +186,7 @@ function append(one: OneWrite, decide: Decide): void {
   options.authorizer.authorize(one.principal, 'produce', { kind: 'topic', name: topic.name });
   if (topic.name.startsWith(internalPrefix))
     throw new HighwaterError('INVALID_TOPIC', `${topic.name} is the system's own`);
-  const stale = epochFailure(one, replica.state.metadata?.leaderEpoch);
+  const stale = epochFailure(one, replica.leaderEpoch);
   if (stale !== undefined) return decide(topic.topicId, { kind: 'failure', value: stale });
   const batch = batchOf(one);
   const header = check(batch, found, options.clock.wall());
@@ -197,7 +197,7 @@ function append(one: OneWrite, decide: Decide): void {
     });
   }
   if (isRefused) return decide(topic.topicId, { kind: 'failure', value: tooMany(found, header) });
-  const endBefore = replica.state.log.end;
+  const endBefore = replica.logEndOffset;
   replica.produce(
     batch,
     header,
@@ -205,14 +205,14 @@ function append(one: OneWrite, decide: Decide): void {
     onResult(options.partitions, found, write, decide),
   );
   // No answer tells whether the log has taken it now: a duplicate may time out as the first one did.
-  if (replica.state.log.end <= endBefore) return;
+  if (replica.logEndOffset <= endBefore) return;
   options.traffic.recordProduce(batch.length, header.recordCount);
   if (write.records.length === 0) batches.appendedBytes += batch.length;
 }
 
 /** A duplicate would wait too, so it is refused too; but it never hears `not-written` (rule 6.9). */
 function tooMany({ replica }: Hosted, header: BatchHeader): Failure {
-  const outcome = isInLog(replica.log.judgeProducer(header)) ? 'maybe-written' : 'not-written';
+  const outcome = isInLog(replica.log.checkSequence(header)) ? 'maybe-written' : 'not-written';
   return failureOf('OVERLOADED', { message: 'too many writes wait', outcome });
 }
 
@@ -225,7 +225,7 @@ function onResult(
   return (result) => {
     if (result.kind !== 'failed') return decide(topicId, receiptOf(result));
     const leader = partitions.leaderFacts({ topicId, topic: name, partition });
-    const logEndOffset = replica.state.log.end;
+    const logEndOffset = replica.logEndOffset;
     decide(topicId, refusalOf(result, { leader, logEndOffset, expectedOffset }));
   };
 }
@@ -241,8 +241,8 @@ function check(batch: Buffer, { topic, replica }: Hosted, nowMs: number): BatchH
 }
 
 /** Only a leader can tell, once it knows its producers: until then the replica itself says so. */
-function isNew({ state, log }: PartitionDriver, batch: BatchHeader): boolean {
-  const verdict = state.role.kind === 'leader' ? log.judgeProducer(batch) : undefined;
+function isNew({ isLeader, log }: Partition, batch: BatchHeader): boolean {
+  const verdict = isLeader ? log.checkSequence(batch) : undefined;
   return verdict !== undefined && !isInLog(verdict);
 }
 

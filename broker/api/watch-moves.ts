@@ -2,9 +2,9 @@
 
 import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { Partition } from '../replication/partition.ts';
 
-type Watched = Pick<PartitionDriver, 'onceMoved'>;
+type Watched = Pick<Partition, 'onceChanged'>;
 
 export interface MoveWatch {
   /** Resolves when the watch is over; nothing is left behind then. */
@@ -30,7 +30,7 @@ export function watchMoves(
     signal?.removeEventListener('abort', end);
     resolve();
   };
-  const stops = replicas.map((replica) => replica.onceMoved(end));
+  const stops = replicas.map((replica) => replica.onceChanged(end));
   const timer = clock.after(ms, end);
   if (signal !== undefined) listenForAbort(signal, end);
   return { over, end };

@@ -11,11 +11,11 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 import { OtherClocks } from './core/other-clocks.ts';
 
 /** What a controller's clock showed, at some moment since this node has asked. */
-export interface ToldTime {
+export interface ClockSample {
   readonly from: NodeId;
   readonly wallMs: number;
   /** By the monotonic clock of this node. */
-  readonly askedMs: number;
+  readonly requestedMs: number;
 }
 
 /** Clocks that are further apart are warned of. */
@@ -39,7 +39,7 @@ export class ClusterTime {
     return this.#others.confirmed(this.#clock.wall(), this.#clock.now());
   }
 
-  heard({ from, wallMs, askedMs }: ToldTime): void {
+  observe({ from, wallMs, requestedMs: askedMs }: ClockSample): void {
     if (from === this.#self) return;
     const nowMs = this.#clock.now();
     this.#others.hear(from, wallMs, nowMs);

@@ -35,7 +35,7 @@ const passing: ReadonlySet<string> = new Set([
 ]);
 
 /** True if another controller, or the same one later, may answer what was asked; false: this is the answer. */
-export function isPassing({ code }: HighwaterError): boolean {
+export function isTransient({ code }: HighwaterError): boolean {
   return passing.has(code);
 }
 
@@ -54,12 +54,12 @@ export class ControllerLinks {
   }
 
   /** Opens a stream to every controller: whichever becomes the active one can say so. */
-  reach(): void {
+  connectAll(): void {
     for (const nodeId of this.nodeIds) this.#own.requestsTo(nodeId);
   }
 
   /** Keeps streams to these. One to a controller that moved or went is closed. */
-  follow(controllers: readonly PeerAddress[]): void {
+  setControllers(controllers: readonly PeerAddress[]): void {
     this.#own.follow(controllers);
     this.#bulk.follow(controllers);
   }

@@ -41,8 +41,8 @@ export class FollowedVoters {
     const others = controllers.filter(
       (one) => !voters.some((voter) => voter.nodeId === one.nodeId),
     );
-    metadata.follow(ownFirst(voters, self.nodeId), others);
-    links.follow([...voters, ...others]);
+    metadata.setControllers(ownFirst(voters, self.nodeId), others);
+    links.setControllers([...voters, ...others]);
     membership.controllersChanged();
   }
 
@@ -53,7 +53,7 @@ export class FollowedVoters {
   activeChanged(): void {
     const { self, metadata, membership } = this.#options;
     const active = membership.activeController;
-    if (active !== undefined && !self.isController) metadata.turnTo(active);
+    if (active !== undefined && !self.isController) metadata.switchTo(active);
   }
 }
 

@@ -13,7 +13,7 @@ import type { BrokerEpoch, Revision, Term } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { type ControllerLinks, isPassing } from './controller-links.ts';
+import { type ControllerLinks, isTransient } from './controller-links.ts';
 import { heartbeatMsMax } from './core/lease.ts';
 import {
   dueAt,
@@ -113,7 +113,7 @@ export class MembershipDriver {
   }
 
   start(): void {
-    this.#options.links.reach();
+    this.#options.links.connectAll();
     this.#tick();
   }
 
@@ -250,8 +250,8 @@ export class MembershipDriver {
       const error = HighwaterError.from(caught);
       const { code, message } = error;
       // It is asked again all the time: who waits for this broker is to hear once what is in its way.
-      const isNews = !isPassing(error) && this.#refusal?.code !== code;
-      if (isPassing(error)) listener.onActiveMissed();
+      const isNews = !isTransient(error) && this.#refusal?.code !== code;
+      if (isTransient(error)) listener.onActiveMissed();
       else this.#refusal = error;
       logger[isNews ? 'warn' : 'debug'](
         'registration-failed',
@@ -292,7 +292,7 @@ export class MembershipDriver {
   #answered(from: NodeId, sentMs: number, answer: HeartbeatResponse): void {
     const { listener, clock } = this.#options;
     const { isActive, revision, nextStorageStamp, wallMs } = answer;
-    if (wallMs !== undefined) listener.onTime({ from, wallMs, askedMs: sentMs });
+    if (wallMs !== undefined) listener.onTime({ from, wallMs, requestedMs: sentMs });
     if (isActive) listener.onCommitted(revision);
     if (isActive && nextStorageStamp > 0) listener.onStorageStamp(nextStorageStamp);
     this.#step({ kind: 'heartbeat-answered', from, sentMs, nowMs: clock.now(), answer });

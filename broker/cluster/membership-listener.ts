@@ -1,6 +1,6 @@
 /** What the rest of a broker is told of its membership. */
 import type { BrokerEpoch, Revision } from '../../proto/model/offset.ts';
-import type { ToldTime } from './cluster-time.ts';
+import type { ClockSample } from './cluster-time.ts';
 
 export interface MembershipListener {
   /** Makes a granted epoch durable, before this broker speaks under it. */
@@ -15,7 +15,7 @@ export interface MembershipListener {
   /** The active controller has committed this much. */
   onCommitted(revision: Revision): void;
   /** Any controller has said what time it is. */
-  onTime(told: ToldTime): void;
+  onTime(told: ClockSample): void;
   /** The stamp to store before the next heartbeat. */
   onStorageStamp(stamp: number): void;
   /** A later incarnation of this node is registered: this process must end. */

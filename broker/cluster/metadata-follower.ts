@@ -83,7 +83,7 @@ export class MetadataFollower {
   }
 
   /** These are asked from the next stream on; the others only as long as there is something to catch up with. */
-  follow(voters: readonly PeerAddress[], others: readonly PeerAddress[]): void {
+  setControllers(voters: readonly PeerAddress[], others: readonly PeerAddress[]): void {
     this.#controllers = [...voters, ...others];
     this.#others = others;
     // The present one is not asked again when it has nothing more to tell.
@@ -94,7 +94,7 @@ export class MetadataFollower {
    * The active controller has told of a revision. A stream from a controller that hangs or is cut off
    * looks alive for long: this finds it out.
    */
-  committed(revision: Revision): void {
+  onCommitted(revision: Revision): void {
     if (revision <= this.#image.revision) {
       this.#behindSinceMs = undefined;
       if (this.#others.some(({ nodeId }) => nodeId === this.#asked?.nodeId)) this.#askVoters();
@@ -105,12 +105,12 @@ export class MetadataFollower {
    * No controller that is known is the active one. Another may know it: the one in the own process hears of
    * nothing until it votes, or where the others look for it at an earlier address.
    */
-  activeMissed(): void {
+  onActiveNotFound(): void {
     this.#leaveSilent();
   }
 
   /** This one is asked at once, if it is known. */
-  turnTo(controller: NodeId): void {
+  switchTo(controller: NodeId): void {
     const at = this.#controllers.findIndex(({ nodeId }) => nodeId === controller);
     if (at < 0 || (this.#stream !== undefined && this.#asked?.nodeId === controller)) return;
     this.#next = at;

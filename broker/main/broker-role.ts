@@ -9,31 +9,31 @@ import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts'
 import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { type BrokerMemory, readBrokerMemory, writeBrokerMemory } from '../cluster/broker-state.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { ControllerLinks } from '../cluster/controller-links.ts';
 import { FollowedVoters, ownFirst, withVoters } from '../cluster/followed-voters.ts';
 import { MembershipDriver } from '../cluster/membership-driver.ts';
 import { superseded } from '../cluster/membership-log.ts';
 import { type ImageChange, MetadataFollower } from '../cluster/metadata-follower.ts';
+import { OwnRegistration } from '../cluster/own-registration.ts';
+import { type AdvertisedAddresses, buildRegistration } from '../cluster/registration.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { TrafficStats } from '../observability/metrics/traffic.ts';
-import { PartitionTable } from '../partitions/partition-table.ts';
 import { ControllerConversation } from '../replication/controller-conversation.ts';
 import { moveRules } from '../replication/move-pace.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { ReplicaManager } from '../replication/replica-manager.ts';
+import { ReplicaRuntime } from '../replication/replica-runtime.ts';
 import { ReplicationStreams } from '../replication/replication-streams.ts';
+import { CatchingUp } from '../replication/startup-catch-up.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import { type BrokerMemory, readBrokerMemory, writeBrokerMemory } from './broker-state.ts';
-import { CatchingUp } from './catching-up.ts';
 import { serveClients } from './client-services.ts';
 import { ImageSource } from './image-source.ts';
 import { tellFenced, tellLease } from './incident-log.ts';
 import type { Machine } from './machine.ts';
-import { OwnRegistration } from './own-registration.ts';
-import { registrationOf, type ToldAddresses } from './registration.ts';
-import { ReplicaSurroundings } from './replica-surroundings.ts';
 
 export interface BrokerRoleOptions {
   readonly machine: Machine;
@@ -61,16 +61,16 @@ export class BrokerRole {
   readonly #links: ControllerLinks;
   readonly #membership: MembershipDriver;
   /** Known once the node listens. */
-  #told: ToldAddresses = { clients: { host: '', port: 0 }, peers: { host: '', port: 0 } };
+  #told: AdvertisedAddresses = { clients: { host: '', port: 0 }, peers: { host: '', port: 0 } };
   readonly #metadata: MetadataFollower;
   readonly #streams: ReplicationStreams;
   readonly #conversation: ControllerConversation;
-  readonly #surroundings: ReplicaSurroundings;
+  readonly #surroundings: ReplicaRuntime;
   readonly source: ImageSource;
   /** What clients have sent and read. */
   readonly traffic = new TrafficStats();
   #memory: BrokerMemory;
-  table: PartitionTable | undefined;
+  table: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
   readonly #registration: OwnRegistration;
   readonly #voters: FollowedVoters;
@@ -127,7 +127,7 @@ export class BrokerRole {
       addressOf: (node) => this.source.peerAddressOf(node),
       moves: moveRules(options.moveBytesPerSecond, () => this.#metadata.image),
     });
-    this.#surroundings = new ReplicaSurroundings({
+    this.#surroundings = new ReplicaRuntime({
       clock,
       logger,
       streams: this.#streams,
@@ -144,7 +144,7 @@ export class BrokerRole {
 
   /** The replicas hosted here. */
   replicas(): Iterable<PartitionDriver> {
-    return this.table?.drivers() ?? [];
+    return this.table?.replicas() ?? [];
   }
 
   /** Registers every public service. */
@@ -160,7 +160,7 @@ export class BrokerRole {
   }
 
   /** Begins to register and to follow; the server listens by now. */
-  start(told: ToldAddresses): void {
+  start(told: AdvertisedAddresses): void {
     this.#told = told;
     this.#metadata.start();
     this.#membership.start();
@@ -214,7 +214,7 @@ export class BrokerRole {
       links: this.#links,
       clock,
       logger,
-      registration: () => registrationOf(this.#options, this.#memory, this.#told),
+      registration: () => buildRegistration(this.#options, this.#memory, this.#told),
       // What is not applied to the replicas yet is not applied.
       appliedRevision: () => (this.#isReady ? this.#metadata.image.revision : revision(0)),
       storageStamp: () => this.#memory.stamp,
@@ -225,7 +225,7 @@ export class BrokerRole {
           this.#registration.made(brokerEpoch, revision);
           this.#maybeStart(this.#metadata.image);
         },
-        onActiveMissed: () => this.#metadata.activeMissed(),
+        onActiveMissed: () => this.#metadata.onActiveNotFound(),
         onLease: (isHeld) => this.#onLease(isHeld),
         onFenced: (isFenced) => tellFenced(logger, isFenced, this.#membership.isStopping),
         onActiveController: () => {
@@ -233,8 +233,8 @@ export class BrokerRole {
           this.#conversation.activeChanged();
           this.#voters.activeChanged();
         },
-        onCommitted: (committed) => this.#metadata.committed(committed),
-        onTime: (told) => time.heard(told),
+        onCommitted: (committed) => this.#metadata.onCommitted(committed),
+        onTime: (told) => time.observe(told),
         onStorageStamp: (stamp) => {
           if (stamp > this.#memory.stamp)
             this.#remember({ ...this.#memory, stamp }).catch((error: unknown) =>
@@ -270,7 +270,7 @@ export class BrokerRole {
       return;
     const { nodeId, logs, machine } = this.#options;
     this.#catchingUp = new CatchingUp(nodeId, image);
-    const table = new PartitionTable({
+    const table = new ReplicaManager({
       nodeId,
       brokerEpoch,
       logs,

@@ -22,7 +22,7 @@ import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { createGroupsTopic } from '../coordinator/group/internal-topic.ts';
 import { timedCalls } from '../observability/metrics/timed-calls.ts';
 import type { TrafficStats } from '../observability/metrics/traffic.ts';
-import type { PartitionTable } from '../partitions/partition-table.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { Authorizer } from '../security/authorizer.ts';
 import { revocableStreams } from '../security/revocable-streams.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
@@ -38,7 +38,7 @@ export interface ClientServicesOptions {
   readonly authorizer: Authorizer;
   readonly source: ImageSource;
   readonly links: ControllerLinks;
-  readonly table: () => PartitionTable | undefined;
+  readonly table: () => ReplicaManager | undefined;
   readonly brokerEpoch: () => BrokerEpoch | undefined;
   readonly traffic: TrafficStats;
   readonly offsetsRetentionMs: number;

@@ -5,13 +5,13 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { failureOf } from '../api/failure.ts';
 import type { HostedPartition, HostedPartitions, PartitionName } from '../api/hosted.ts';
-import type { PartitionTable } from '../partitions/partition-table.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
 
 /** Over the latest image and the table that follows it. */
 export function hostedPartitions(
   nodeId: NodeId,
   image: () => MetadataImage,
-  table: () => PartitionTable | undefined,
+  table: () => ReplicaManager | undefined,
 ): HostedPartitions {
   const topicOf = (name: PartitionName) =>
     name.topicId.length > 0 ? image().topics.get(name.topicId) : topicNamed(image(), name.topic);

@@ -4,8 +4,8 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { TrafficStats } from '../observability/metrics/traffic.ts';
-import type { LogMaintenance, MaintenanceCounts } from '../partitions/log-maintenance.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import type { LogMaintenance, MaintenanceCounts } from '../replication/log-maintenance.ts';
+import type { Partition } from '../replication/partition.ts';
 import type { Machine } from './machine.ts';
 import { NodeReadiness } from './node-readiness.ts';
 import type { NodeParts } from './running-node.ts';
@@ -17,7 +17,7 @@ export interface NodeMetricsSource {
   image(): MetadataImage | undefined;
   /** Calls back with each image from when replicas are hosted: what a start reads is history. */
   followImages(callback: (image: MetadataImage) => void): void;
-  replicas(): Iterable<PartitionDriver>;
+  replicas(): Iterable<Partition>;
   /** What was done to the logs in the background; undefined before replicas are hosted. */
   maintenance(): MaintenanceCounts | undefined;
   /** Room on the disk of the logs; undefined as long. */

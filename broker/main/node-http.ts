@@ -134,7 +134,7 @@ function createDashboard(
     activeController,
     term,
     read: (from, request) => {
-      links.follow(votersOf(image(), quorum));
+      links.setControllers(votersOf(image(), quorum));
       return links.call(from, controlMethods.readEvents, request, 2_000);
     },
   });

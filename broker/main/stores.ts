@@ -6,7 +6,7 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
-import { logConfigOf } from '../partitions/partition-facts.ts';
+import { topicLogConfig } from '../replication/partition-metadata.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import { openIndex } from '../storage/index-store.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
@@ -64,7 +64,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
       unstoredBytesPerLogMax,
       ...machine.logLimits,
     },
-    configOf: (key) => logConfigOf(topicOf(key.topicId)),
+    configOf: (key) => topicLogConfig(topicOf(key.topicId)),
     onFatal: (caught) => options.onFatal(caught),
   });
   // Without it the node runs as well.

@@ -10,9 +10,9 @@ import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts'
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
 import type { PartitionState } from '../replication/core/state.ts';
+import { toLogKey } from '../replication/partition-metadata.ts';
 import type { ReplicaLog } from '../replication/replica-log.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import { keyOfHosted } from './partition-facts.ts';
 
 interface EndedReplica extends LogKey {
   readonly state: Pick<PartitionState, 'streams' | 'forfeitedEpoch'>;
@@ -56,7 +56,7 @@ export class FormerReplicas {
   addEarlierProcess(image: MetadataImage, self: NodeId): void {
     for (const hosted of partitionsOn(image, self)) {
       const { leader, leaderEpoch: epoch } = hosted.partition;
-      if (leader === self) this.#forfeited.set(logName(keyOfHosted(hosted)), epoch);
+      if (leader === self) this.#forfeited.set(logName(toLogKey(hosted)), epoch);
     }
   }
 

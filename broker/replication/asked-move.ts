@@ -23,7 +23,7 @@ export type PlacedPartition = Pick<CommittedState, 'successor' | 'replicas' | 'r
 interface Mover {
   readonly state: PartitionState;
   step(input: Input): void;
-  onceMoved(callback: () => void): () => void;
+  onceChanged(callback: () => void): () => void;
 }
 
 export class AskedMove {
@@ -46,7 +46,7 @@ export class AskedMove {
     this.#stopWaiting?.();
     // It begins to lead when its cut ends, and no metadata comes with that.
     this.#stopWaiting = waitsToLead(replica.state)
-      ? replica.onceMoved(() => this.follow(replica, placed, host))
+      ? replica.onceChanged(() => this.follow(replica, placed, host))
       : undefined;
     const asked = this.#asked;
     if (role.kind !== 'leader' || successor === undefined) {

@@ -18,7 +18,7 @@ import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { Effect, IsrProposal } from './core/effects.ts';
 import { proposalReason } from './core/proposal-reason.ts';
 import { goodPartOf, tailOf } from './good-part.ts';
-import { LagBytes } from './lag-bytes.ts';
+import { LagMeter } from './lag-measurement.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 import { answerTimeoutMs, type ConversationOptions, ProposalLine } from './proposal-line.ts';
 
@@ -38,7 +38,7 @@ export class ControllerConversation {
   /** Messages with answers that a controller has not taken yet. */
   readonly #untaken = new Map<NodeId, number>();
   readonly #openRounds = new Map<PartitionDriver, LeaderEpoch>();
-  readonly #lag: LagBytes;
+  readonly #lag: LagMeter;
   readonly #schedule: () => void;
   #isReasking = false;
   #isClosed = false;
@@ -46,7 +46,7 @@ export class ControllerConversation {
   constructor(options: ConversationOptions) {
     this.#options = options;
     this.#proposals = new ProposalLine(options);
-    this.#lag = new LagBytes(options.clock, evidenceMs);
+    this.#lag = new LagMeter(options.clock, evidenceMs);
     this.#schedule = oncePerTick(options.clock, () => this.#flush());
   }
 

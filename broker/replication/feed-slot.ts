@@ -152,14 +152,14 @@ export class FeedSlot {
     this.next = endOffset;
     this.#underWay.push({ end: endOffset, bytes });
     this.bytesUnderWay += bytes;
-    this.#watermarkSent = this.replica.watermark;
+    this.#watermarkSent = this.replica.highWatermark;
     return {
       slot: this.number,
       stream: this.stream,
       leaderEpoch: this.epoch,
       baseOffset,
       bytes,
-      highWatermark: this.replica.watermark,
+      highWatermark: this.replica.highWatermark,
     };
   }
 
@@ -176,7 +176,7 @@ export class FeedSlot {
 
   /** A watermark or log start that the follower has not been told yet. */
   watermarkToSend(): SlotWatermark | undefined {
-    const { watermark } = this.replica;
+    const { highWatermark: watermark } = this.replica;
     if (!this.isStarted || (watermark === this.#watermarkSent && !this.owesStart)) return undefined;
     this.#watermarkSent = watermark;
     this.#startSent = this.#startToTell;

@@ -7,7 +7,7 @@
 import type { OpenReplica } from '../../proto/generated/highwater/peer/v1/replication.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { LogRead } from '../storage/log-reader.ts';
-import { baseOffsetOf } from './batch-ends.ts';
+import { baseOffsetOf } from './batch-offsets.ts';
 import type { FeedSlot } from './feed-slot.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
@@ -33,11 +33,11 @@ export function readNext(slot: FeedSlot, bytesMax: number): LogRead | Promise<Lo
   const { log } = slot.replica;
   const read = slot.fetched();
   if (slot.next >= log.startOffset) {
-    return read ?? log.lend(slot.next, { bytesMax, below: log.endOffset });
+    return read ?? log.borrow(slot.next, { maxBytes: bytesMax, below: log.endOffset });
   }
   // The log begins inside the batch that is next.
   if (slot.next !== slot.base) return undefined;
-  return read ?? log.lend(log.startOffset, { bytesMax, below: log.endOffset });
+  return read ?? log.borrow(log.startOffset, { maxBytes: bytesMax, below: log.endOffset });
 }
 
 /** Retention has passed what the slot would send next. */

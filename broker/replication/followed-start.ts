@@ -32,7 +32,7 @@ export class FollowedStart {
 
   /** A start beyond the own one counts as far as it is below the watermark. */
   told(start: Offset, stream: number): void {
-    if (start > this.#replica.watermark) return;
+    if (start > this.#replica.highWatermark) return;
     this.#next = { start, stream };
     if (!this.#isDeleting) void this.#delete();
   }

@@ -138,7 +138,7 @@ export class FollowerFeed implements SlotFeed {
     const { role } = replica.state;
     // The follower has heard first how the round ended. Refused, it would pause, and every ack with it.
     if (role.kind === 'promised' && role.epoch === open.leaderEpoch)
-      replica.onceMoved(() => this.#findStart(slot, open));
+      replica.onceChanged(() => this.#findStart(slot, open));
     else this.#findStart(slot, open);
   }
 

@@ -2,10 +2,12 @@
  * Runs one replica: one queue of inputs, stepped one after the other, effects begun in order before
  * the next step. All decisions are the core's; this file only carries them out. Nothing is per record.
  */
+
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { Offset } from '../../proto/model/offset.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { stampBatch } from '../../proto/records/batch-stamp.ts';
+import { epochAt } from '../storage/core/epoch-history.ts';
 import type { LogFailure } from '../storage/partition-log.ts';
 import { additionsAt, type MovedPartition } from './added-replicas.ts';
 import { AskedMove, type PlacedPartition } from './asked-move.ts';
@@ -15,14 +17,30 @@ import type { Input } from './core/inputs.ts';
 import { needsTicks } from './core/leader.ts';
 import { isCoveredByLease } from './core/lease-cover.ts';
 import { step } from './core/partition.ts';
+import { isBelowMinimum } from './core/produce.ts';
+import {
+  decideRead,
+  isSettled,
+  latestOffset,
+  type ReadRequest,
+  type ReadVerdict,
+} from './core/reading.ts';
+import { isDegraded } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';
 import { DeletionPause } from './deletion-pause.ts';
-import { PendingRequests, type ProduceOptions, waitFor } from './pending-requests.ts';
+import {
+  type FollowerLag,
+  followerLags,
+  type ReplicaProgress,
+  replicaProgress,
+} from './lag-measurement.ts';
+import type { Leadership, Partition, ProduceOptions } from './partition.ts';
+import { PendingRequests, waitFor } from './pending-requests.ts';
 import type { Replica, ReplicatedBatches } from './replica.ts';
 import type { ReplicaLog, ReplicaLogListener } from './replica-log.ts';
 import type { ReplicaNode } from './replica-node.ts';
 
-export class PartitionDriver implements Replica, ReplicaLogListener {
+export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
@@ -73,18 +91,123 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     this.#node.troubled.add(this);
   }
 
-  get watermark(): Offset {
+  get nodeId(): NodeId {
+    return this.state.self;
+  }
+
+  get logStartOffset(): Offset {
+    return this.state.log.start;
+  }
+
+  get logEndOffset(): Offset {
+    return this.state.log.end;
+  }
+
+  get storedOffset(): Offset {
+    return this.state.log.stored;
+  }
+
+  get highWatermark(): Offset {
     return this.state.watermark;
+  }
+
+  get isHighWatermarkCurrent(): boolean {
+    return isSettled(this.state);
+  }
+
+  get latestOffset(): Offset | undefined {
+    return latestOffset(this.state);
+  }
+
+  get truncationCount(): number {
+    return this.state.log.cuts;
+  }
+
+  get leaderEpoch(): LeaderEpoch | undefined {
+    return this.state.metadata?.leaderEpoch;
+  }
+
+  get leadership(): Leadership | undefined {
+    const { role } = this.state;
+    return role.kind === 'leader' ? role : undefined;
+  }
+
+  get isLeader(): boolean {
+    return this.state.role.kind === 'leader';
+  }
+
+  get isInIsr(): boolean {
+    return this.state.metadata?.isr.includes(this.nodeId) === true;
+  }
+
+  get isStopped(): boolean {
+    return this.state.role.kind === 'stopped';
+  }
+
+  get isrSize(): number {
+    const { role } = this.state;
+    return role.kind === 'leader' ? role.committed.isr.length : 0;
+  }
+
+  get isUnderMinIsr(): boolean {
+    const { role } = this.state;
+    return role.kind === 'leader' && isBelowMinimum(this.state, role);
+  }
+
+  get isSemiSyncDegraded(): boolean {
+    return isDegraded(this.state);
+  }
+
+  get inFlightBytes(): number {
+    return this.feedSlots.reduce((sum, slot) => sum + slot.bytesUnderWay, 0);
   }
 
   get nowMs(): number {
     return this.#node.clock.now();
   }
 
-  /** For who answers on the lease: after a stall `state` still says what was true before it (rule B3.13). */
-  get judgedState(): PartitionState {
+  decideRead(request: ReadRequest): ReadVerdict {
     this.#node.judgeLease();
-    return this.state;
+    return decideRead(this.state, request);
+  }
+
+  epochAt(at: Offset): LeaderEpoch | undefined {
+    return epochAt(this.state.log.history, at);
+  }
+
+  hasValidLease(): boolean {
+    this.#node.judgeLease();
+    return isCoveredByLease(this.state);
+  }
+
+  storedBy(endOffset: Offset): NodeId[] {
+    const { self, log, role } = this.state;
+    const nodes = log.stored >= endOffset ? [self] : [];
+    if (role.kind !== 'leader') return nodes;
+    for (const [node, { storedEnd }] of role.followers)
+      if (storedEnd !== undefined && storedEnd >= endOffset) nodes.push(node);
+    return nodes;
+  }
+
+  electableLogStarts(): Map<NodeId, number> {
+    const { role, self, metadata } = this.state;
+    if (role.kind !== 'leader') return new Map();
+    const { committed, pending, followers } = role;
+    // Below min ISR, removed members stay eligible (rule B3.7), so any replica may be.
+    const isUnderMinIsr = committed.isr.length < (metadata?.settings.minInsyncReplicas ?? 1);
+    const assigned = metadata?.replicas.map(({ nodeId }) => nodeId) ?? [];
+    const eligible = isUnderMinIsr ? assigned : (pending?.maximalIsr ?? committed.isr);
+    // A semi-sync member outside the ISR can still win because of its records (rule 6.5).
+    const others = [...eligible, ...committed.semiSyncMembers].filter((node) => node !== self);
+    return new Map(others.map((node) => [node, followers.get(node)?.logStart ?? 0]));
+  }
+
+  progress(): ReplicaProgress[] {
+    return replicaProgress(this.state, this.nowMs, this.ledSinceMs);
+  }
+
+  followerLags(): FollowerLag[] {
+    return followerLags(this.state, this.nowMs, this.ledSinceMs, this.additions);
   }
 
   /** Appends a checked batch, or lets go of a duplicate; `done` is called once, perhaps before this returns. */
@@ -94,9 +217,9 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
     options: ProduceOptions,
     done: (result: ProduceResult) => void,
   ): void {
-    const verdict = this.log.judgeProducer(header);
+    const verdict = this.log.checkSequence(header);
     // A duplicate needs no room, and deduplication comes before every other refusal (rule 6.9).
-    const refusal = verdict?.kind === 'fresh' ? this.log.refusalOf(batch.length) : undefined;
+    const refusal = verdict?.kind === 'fresh' ? this.log.checkAppend(batch.length) : undefined;
     if (verdict === undefined || (refusal !== undefined && refusal !== 'DISK_FULL'))
       return done({ kind: 'failed', code: refusal ?? 'OVERLOADED', outcome: 'not-written' });
     this.step({
@@ -113,7 +236,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
   }
 
   /** Waits as a write of what ends there would, and as a duplicate of it does: nothing is appended. */
-  awaitLevel(
+  awaitAcks(
     endOffset: Offset,
     options: Pick<ProduceOptions, 'acks' | 'deadlineMs'>,
     done: (result: ProduceResult) => void,
@@ -123,7 +246,7 @@ export class PartitionDriver implements Replica, ReplicaLogListener {
   }
 
   /** Calls back once, when watermark, role or lease change, or a leader says where its epoch began. Returns how to stop that. */
-  onceMoved(callback: () => void): () => void {
+  onceChanged(callback: () => void): () => void {
     (this.#readers ??= new Set()).add(callback);
     return () => this.#readers?.delete(callback);
   }

@@ -2,18 +2,11 @@
  * Produce requests of one partition until they are answered, each exactly once. Nothing here is per
  * record.
  */
-import type { Acks } from '../../proto/model/acks.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { Numbered } from '../../proto/model/numbered.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ProduceResult } from './core/effects.ts';
 import type { Produce, RequestToken } from './core/inputs.ts';
-
-export interface ProduceOptions {
-  readonly acks: Acks;
-  readonly deadlineMs: number;
-  readonly expectedOffset: Offset | undefined;
-}
 
 type Done = (result: ProduceResult) => void;
 

@@ -12,14 +12,14 @@ import type { LogConfig } from '../storage/log-config.ts';
 import type { LogRead } from '../storage/log-reader.ts';
 import type { LogFailure, LogListener, PartitionLog } from '../storage/partition-log.ts';
 import { BadFiles, isDamage } from './bad-files.ts';
-import { baseOffsetOf } from './batch-ends.ts';
+import { baseOffsetOf } from './batch-offsets.ts';
 import type { ProducerVerdict } from './core/inputs.ts';
 import { cutExactly } from './exact-cut.ts';
 
 /** A range of offsets to read, and at most how many bytes of it. */
 export interface ReadRange {
   /** At least one batch is returned even if it is larger. */
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   /** No batch that begins at or above this is returned. */
   readonly below: Offset;
 }
@@ -121,7 +121,7 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Why a batch of this size cannot be taken now; definite, since nothing is appended. */
-  refusalOf(bytes: number): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
+  checkAppend(bytes: number): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
     return this.cutting === undefined ? this.#log.refusalOf(bytes) : 'OVERLOADED';
   }
 
@@ -134,7 +134,7 @@ export class ReplicaLog implements LogListener {
    * What idempotence says of a batch, after every earlier append. Nothing while a cut is asked for: until the
    * log comes to it, it knows batches that are about to go, and a retry of one would be taken for written.
    */
-  judgeProducer(header: BatchHeader): ProducerVerdict | undefined {
+  checkSequence(header: BatchHeader): ProducerVerdict | undefined {
     if (header.producerId < 0) return fresh;
     if (this.cutting !== undefined) return undefined;
     const verdict = this.#log.checkSequence(header);
@@ -160,12 +160,12 @@ export class ReplicaLog implements LogListener {
 
   /** Batches from the one that holds `from`: at once from memory, else from the files, checked. */
   read(from: Offset, range: ReadRange): readonly Buffer[] | Promise<readonly Buffer[]> {
-    const found = this.lend(from, range);
+    const found = this.borrow(from, range);
     return found instanceof Promise ? found.then((read) => read.buffers) : found.buffers;
   }
 
   /** The same for a reader that can tell when nothing refers to the batches any more. */
-  lend(from: Offset, { bytesMax, below }: ReadRange): LogRead | Promise<LogRead> {
+  borrow(from: Offset, { maxBytes: bytesMax, below }: ReadRange): LogRead | Promise<LogRead> {
     try {
       const found = this.#log.read({ from, maxBytes: bytesMax, upTo: below });
       return found instanceof Promise ? found.catch(this.badFiles.pass) : found;
@@ -182,7 +182,7 @@ export class ReplicaLog implements LogListener {
   /** The base of the batch that holds an offset, which may lie below the start of the log. */
   async baseOf(at: Offset): Promise<Offset> {
     if (at >= this.endOffset) return at;
-    const read = await this.lend(at, { bytesMax: 1, below: this.endOffset });
+    const read = await this.borrow(at, { maxBytes: 1, below: this.endOffset });
     const base = read.buffers[0] === undefined ? at : baseOffsetOf(read.buffers[0]);
     read.giveBack();
     return base < at ? base : at;
@@ -197,7 +197,7 @@ export class ReplicaLog implements LogListener {
    * Where reading from a timestamp begins: the batch that holds the first record of it or later, if
    * that lies below an offset. Records are not decoded here; readers skip what is older inside it.
    */
-  async firstAt(
+  async findTimestamp(
     timestamp: number,
     below: Offset,
   ): Promise<{ readonly offset: Offset; readonly timestamp: number } | undefined> {

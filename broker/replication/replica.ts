@@ -11,7 +11,7 @@ export interface Replica {
   readonly partition: PartitionNumber;
   readonly log: ReplicaLog;
   readonly state: Pick<PartitionState, 'log' | 'role' | 'self'>;
-  readonly watermark: Offset;
+  readonly highWatermark: Offset;
   /** By the clock of its node. */
   readonly nowMs: number;
   /** Of the move that is under way. */
@@ -21,7 +21,7 @@ export interface Replica {
   /** Takes one input; effects run before it returns, unless it is called from one. */
   step(input: Input): void;
   /** Calls back once, when the watermark has moved, or the role or the lease has changed. */
-  onceMoved(callback: () => void): void;
+  onceChanged(callback: () => void): void;
   /** Deletes records below an offset, for good. */
   deleteRecords(to: Offset): Promise<Offset>;
   /** Checks batches from the leader and takes them; false: they are damaged or do not fit. */

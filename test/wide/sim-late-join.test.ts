@@ -46,7 +46,7 @@ it('stays suspect: it does not lead without what was acknowledged', async () => 
   network.healAll();
   leader.start();
   await time.advance(10_000);
-  expect(replica()?.watermark).toBe(records);
+  expect(replica()?.highWatermark).toBe(records);
   expect(replica()?.log.isDamaged).toBe(false);
 });
 

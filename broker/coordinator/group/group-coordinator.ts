@@ -10,8 +10,8 @@ import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import type { PartitionTable } from '../../partitions/partition-table.ts';
-import type { PartitionDriver } from '../../replication/partition-driver.ts';
+import type { Partition } from '../../replication/partition.ts';
+import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import { replicaGroupLog } from './group-log.ts';
 import { GroupShard } from './group-shard.ts';
 import { groupPartitionOf, groupsTopicOf } from './internal-topic.ts';
@@ -22,7 +22,7 @@ export interface GroupCoordinatorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly image: () => MetadataImage;
-  readonly table: () => PartitionTable | undefined;
+  readonly table: () => ReplicaManager | undefined;
   /** Calls back after each change of the image. */
   readonly watchImage: (callback: () => void) => () => void;
   /** Has the internal topic made. */
@@ -56,8 +56,8 @@ const createMsMax = 8_000;
 
 export class GroupCoordinator {
   readonly #options: GroupCoordinatorOptions;
-  readonly #led = new Map<PartitionDriver, Led>();
-  readonly #watched = new Set<PartitionDriver>();
+  readonly #led = new Map<Partition, Led>();
+  readonly #watched = new Set<Partition>();
   readonly #news: LoadNews;
   readonly #stopWatching: () => void;
   /** The last one whose topics were looked at. */
@@ -203,31 +203,31 @@ export class GroupCoordinator {
   }
 
   /** Looks again whenever the replica's role or watermark moves. */
-  #watch(replica: PartitionDriver): void {
+  #watch(replica: Partition): void {
     // One that has stopped never moves again, and would be kept for good.
-    if (this.#watched.has(replica) || replica.state.role.kind === 'stopped') return;
+    if (this.#watched.has(replica) || replica.isStopped) return;
     this.#watched.add(replica);
     const again = (): void => {
-      if (this.#isClosed || replica.state.role.kind === 'stopped') this.#watched.delete(replica);
-      else replica.onceMoved(again);
+      if (this.#isClosed || replica.isStopped) this.#watched.delete(replica);
+      else replica.onceChanged(again);
       this.#look(replica);
     };
-    replica.onceMoved(again);
+    replica.onceChanged(again);
   }
 
   /** Begins or ends the shard of a replica as its role says. */
-  #look(replica: PartitionDriver): void {
-    const { role } = replica.state;
+  #look(replica: Partition): void {
+    const { leadership } = replica;
     const led = this.#led.get(replica);
-    if (role.kind === 'leader' && led?.epoch === role.epoch) return;
+    if (leadership !== undefined && led?.epoch === leadership.epoch) return;
     if (led !== undefined) {
       this.#led.delete(replica);
       led.shard.close();
     }
-    if (role.kind === 'leader' && !this.#isClosed) this.#begin(replica, role.epoch);
+    if (leadership !== undefined && !this.#isClosed) this.#begin(replica, leadership.epoch);
   }
 
-  #begin(replica: PartitionDriver, epoch: LeaderEpoch): void {
+  #begin(replica: Partition, epoch: LeaderEpoch): void {
     const { clock, logger, image, busyBytes } = this.#options;
     const shard = new GroupShard({
       log: replicaGroupLog(replica, epoch, clock),
@@ -249,7 +249,7 @@ export class GroupCoordinator {
   }
 
   /** The shard is over and the node may still lead: what is in the log is read again. */
-  #restart(replica: PartitionDriver, shard: GroupShard, code: string): void {
+  #restart(replica: Partition, shard: GroupShard, code: string): void {
     shard.close();
     if (this.#led.get(replica)?.shard !== shard) return;
     this.#news.failed(replica, code);
@@ -283,8 +283,8 @@ export class GroupCoordinator {
 }
 
 /** The epoch that a replica has come to; -1 before it is open. */
-function epochOf(replica: PartitionDriver | undefined): number {
-  return replica?.state.metadata?.leaderEpoch ?? -1;
+function epochOf(replica: Partition | undefined): number {
+  return replica?.leaderEpoch ?? -1;
 }
 
 /** True if topics came, went or grew; not if only their leaders changed. */

@@ -4,17 +4,15 @@
  */
 
 import type { GroupLag, TopicPartitions } from '../../../proto/generated/highwater/v1/group.ts';
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { topicNamed } from '../../../proto/metadata/image.ts';
+import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { isSettled } from '../../replication/core/reading.ts';
-import { type MeasuringTime, measuredInTime } from '../../replication/measuring-time.ts';
-import type { PartitionDriver } from '../../replication/partition-driver.ts';
+import { type MeasurementDeadline, measureLargestLags } from '../../replication/lag-measurement.ts';
+import type { Partition } from '../../replication/partition.ts';
 import { horizonOf } from '../../storage/cleaner/batch-rewrite.ts';
 import {
   type GroupState,
@@ -58,8 +56,8 @@ export function lagFacts(group: GroupState, image: MetadataImage): Facts[] {
 export async function lagsOf(
   facts: readonly Facts[],
   image: MetadataImage,
-  find: (topicId: TopicId, partition: number) => PartitionDriver | undefined,
-  time: MeasuringTime,
+  find: (topicId: TopicId, partition: number) => Partition | undefined,
+  time: MeasurementDeadline,
 ): Promise<GroupLag[]> {
   const counted = facts.flatMap(({ key, committed, member }) => {
     const { topicId, partition } = placeOf(key);
@@ -71,7 +69,7 @@ export async function lagsOf(
     const isKnown = replica !== undefined && isCurrent(replica);
     return isKnown ? { ...lag, ...countedOn(replica, committed) } : lag;
   });
-  const lags = await measuredInTime(
+  const lags = await measureLargestLags(
     counted,
     time,
     ({ lagRecords = 0 }) => lagRecords,
@@ -83,23 +81,23 @@ export async function lagsOf(
 }
 
 /** One that is being built, has fallen behind or has an old watermark would tell a lag that is too small. */
-function isCurrent({ state }: PartitionDriver): boolean {
-  return state.metadata?.isr.includes(state.self) === true && isSettled(state);
+function isCurrent(replica: Partition): boolean {
+  return replica.isInIsr && replica.isHighWatermarkCurrent;
 }
 
 /** What is known without the disk. */
 function countedOn(
-  replica: PartitionDriver,
+  replica: Partition,
   committed: OffsetRecord | undefined,
 ): Pick<GroupLag, 'highWatermark' | 'lagRecords' | 'lagBytes' | 'lagMs'> {
-  const highWatermark = replica.watermark;
+  const highWatermark = replica.highWatermark;
   const from = Math.max(replica.log.startOffset, committed?.offset ?? 0);
   if (from < highWatermark) return { highWatermark, lagRecords: highWatermark - from };
   return { highWatermark, lagRecords: 0, lagBytes: 0, lagMs: 0 };
 }
 
 async function measuredOn(
-  replica: PartitionDriver | undefined,
+  replica: Partition | undefined,
   lag: GroupLag,
   clock: Clock,
 ): Promise<GroupLag> {
@@ -116,7 +114,7 @@ async function measuredOn(
 
 /** Undefined if they cannot be measured here. */
 async function bytesBetween(
-  replica: PartitionDriver,
+  replica: Partition,
   from: Offset,
   below: Offset,
 ): Promise<number | undefined> {
@@ -130,12 +128,12 @@ async function bytesBetween(
 
 /** When the batch of the first waiting record was made; undefined if it does not say, or cannot be read here. */
 async function timestampAt(
-  replica: PartitionDriver,
+  replica: Partition,
   from: Offset,
   below: Offset,
 ): Promise<number | undefined> {
   try {
-    const [buffer] = await replica.log.read(from, { bytesMax: 1, below });
+    const [buffer] = await replica.log.read(from, { maxBytes: 1, below });
     const header = buffer === undefined ? undefined : readBatchHeader(buffer, 0);
     if (header?.kind !== 'batch') return undefined;
     // Compaction makes the base the time at which marks of deleted keys may go; a batch that it empties keeps that.

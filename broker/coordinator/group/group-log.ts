@@ -1,6 +1,5 @@
 /** A partition of the internal topic as its coordinator uses it: read whole, then append at `all`. */
-import type { ErrorCode } from '../../../proto/model/errors.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
@@ -9,10 +8,8 @@ import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
-import { endOffsetOf } from '../../replication/batch-ends.ts';
-import { isCoveredByLease } from '../../replication/core/lease-cover.ts';
-import { isBelowMinimum } from '../../replication/core/produce.ts';
-import type { PartitionDriver } from '../../replication/partition-driver.ts';
+import { endOffsetOf } from '../../replication/batch-offsets.ts';
+import type { Partition } from '../../replication/partition.ts';
 
 export interface GroupLog {
   /**
@@ -43,33 +40,24 @@ const readBytes = 256 * 1024;
 const changeBytes = 64 * 1024;
 
 /** The log of a replica for as long as it leads in this epoch. */
-export function replicaGroupLog(
-  replica: PartitionDriver,
-  epoch: LeaderEpoch,
-  clock: Clock,
-): GroupLog {
-  const isLed = (): boolean => {
-    const { role } = replica.state;
-    return role.kind === 'leader' && role.epoch === epoch;
-  };
+export function replicaGroupLog(replica: Partition, epoch: LeaderEpoch, clock: Clock): GroupLog {
+  const isLed = (): boolean => replica.leadership?.epoch === epoch;
   /** Until all that is in the log at present is committed, or the leadership is over. */
   const committed = async (): Promise<void> => {
     const end = replica.log.endOffset;
-    while (isLed() && replica.watermark < end)
-      await new Promise<void>((resolve) => void replica.onceMoved(resolve));
+    while (isLed() && replica.highWatermark < end)
+      await new Promise<void>((resolve) => void replica.onceChanged(resolve));
   };
   return {
     get isLed() {
       return isLed();
     },
     get isLeaseHeld() {
-      return isCoveredByLease(replica.judgedState);
+      return replica.hasValidLease();
     },
     get refusal() {
-      const { role } = replica.state;
-      if (role.kind !== 'leader' || isBelowMinimum(replica.state, role))
-        return 'NOT_ENOUGH_REPLICAS';
-      const refusal = replica.log.refusalOf(changeBytes);
+      if (!replica.isLeader || replica.isUnderMinIsr) return 'NOT_ENOUGH_REPLICAS';
+      const refusal = replica.log.checkAppend(changeBytes);
       return refusal === 'DISK_FULL' || refusal === 'OVERLOADED' ? refusal : undefined;
     },
     append(batch, done) {
@@ -95,7 +83,7 @@ export function replicaGroupLog(
       const end = replica.log.endOffset;
       await committed();
       for (let at = replica.log.startOffset; isLed() && at < end; ) {
-        const buffers = await replica.log.read(at, { bytesMax: readBytes, below: end });
+        const buffers = await replica.log.read(at, { maxBytes: readBytes, below: end });
         if (buffers.length === 0) break;
         for (const buffer of buffers) readRecords(buffer, onRecord);
         at = endOffsetOf(buffers);

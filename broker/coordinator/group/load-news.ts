@@ -1,26 +1,26 @@
 /** What the node's log is told of reading the logs of groups. */
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import type { PartitionDriver } from '../../replication/partition-driver.ts';
+import type { Partition } from '../../replication/partition.ts';
 import { logName } from '../../storage/log-key.ts';
 
 /** Owned by the coordinator. */
 export class LoadNews {
   readonly #logger: Logger;
   /** Bad bytes stay, and the log is read again several times a second: they are told once. */
-  readonly #damaged = new WeakSet<PartitionDriver>();
+  readonly #damaged = new WeakSet<Partition>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
   }
 
-  loaded(replica: PartitionDriver, epoch: LeaderEpoch): void {
+  loaded(replica: Partition, epoch: LeaderEpoch): void {
     this.#damaged.delete(replica);
     const facts = { partition: replica.partition, epoch };
     this.#logger.info('groups-loaded', 'This node coordinates the groups of a partition.', facts);
   }
 
-  failed(replica: PartitionDriver, code: string): void {
+  failed(replica: Partition, code: string): void {
     const { topicId, partition } = replica;
     if (code !== 'DAMAGED_LOG') {
       const message = 'The groups of a partition are read again.';

@@ -1,18 +1,18 @@
 /** Keeps the latest events of the flight recorder for browsers that come later. */
 import type { EventRow } from '../../../proto/console/messages.ts';
-import { JournalReader, type JournalSource } from '../../cluster/journal-reader.ts';
+import { EventJournalReader, type EventJournalSource } from '../../cluster/event-journal-reader.ts';
 
 /** Events kept here for browsers; the oldest goes first. */
 const keptMax = 2_000;
 
 export class EventFollower {
-  readonly #reader: JournalReader;
+  readonly #reader: EventJournalReader;
   readonly #kept: EventRow[] = [];
   #fresh: EventRow[] = [];
   #isReading = false;
 
-  constructor(source: JournalSource) {
-    this.#reader = new JournalReader(source, { kind: '', subject: '' }, 0);
+  constructor(source: EventJournalSource) {
+    this.#reader = new EventJournalReader(source, { kind: '', subject: '' }, 0);
   }
 
   /** The latest events, oldest first. */

@@ -5,7 +5,7 @@ import type {
 } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { PartitionDriver } from '../../replication/partition-driver.ts';
+import type { Partition } from '../../replication/partition.ts';
 import type { TrafficStats } from '../metrics/traffic.ts';
 
 export interface TelemetrySource {
@@ -14,7 +14,7 @@ export interface TelemetrySource {
   isReady(): boolean;
   residentBytes(): number;
   loopDelayUs(): number;
-  replicas(): Iterable<PartitionDriver>;
+  replicas(): Iterable<Partition>;
   readonly traffic: TrafficStats;
 }
 
@@ -43,24 +43,24 @@ interface Columns extends TopicTelemetry {
   readonly watermarks: Offset[];
 }
 
-function topicsOf(replicas: Iterable<PartitionDriver>): TopicTelemetry[] {
+function topicsOf(replicas: Iterable<Partition>): TopicTelemetry[] {
   const topics = new Map<TopicId, Columns>();
   let told = 0;
-  for (const { topicId, partition, state } of replicas) {
+  for (const replica of replicas) {
+    const { topicId, partition } = replica;
     if (told++ >= replicasMax) break;
     let topic = topics.get(topicId);
     if (topic === undefined) {
       topic = emptyColumns(topicId);
       topics.set(topicId, topic);
     }
-    const { role, log, metadata, watermark } = state;
-    const epoch = role.kind === 'leader' ? metadata?.leaderEpoch : undefined;
+    const epoch = replica.leadership?.epoch;
     topic.partitions.push(partition);
     topic.leading.push(epoch === undefined ? 0 : epoch + 1);
-    topic.logStarts.push(log.start);
-    topic.logEnds.push(log.end);
-    topic.storedEnds.push(log.stored);
-    topic.watermarks.push(watermark);
+    topic.logStarts.push(replica.logStartOffset);
+    topic.logEnds.push(replica.logEndOffset);
+    topic.storedEnds.push(replica.storedOffset);
+    topic.watermarks.push(replica.highWatermark);
   }
   return [...topics.values()];
 }

@@ -4,8 +4,7 @@ import { isUnderReplicated, minimumOf } from '../../../proto/metadata/partition-
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import type { NodeMetricsSource } from '../../main/metrics-source.ts';
-import type { MaintenanceCounts } from '../../partitions/log-maintenance.ts';
-import { isDegraded } from '../../replication/core/semi-sync.ts';
+import type { MaintenanceCounts } from '../../replication/log-maintenance.ts';
 import { watchLoop } from './loop-delay.ts';
 import { MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';
@@ -40,7 +39,7 @@ export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
   registry.gauge(
     'highwater_partitions_semi_sync_degraded',
     'Partitions led here whose acks=semi-sync is acknowledged as leader for the time being.',
-    () => [...source.replicas()].filter(({ state }) => isDegraded(state)).length,
+    () => [...source.replicas()].filter((replica) => replica.isSemiSyncDegraded).length,
   );
   addReplicationMetrics(registry, source);
   addDiskGauges(registry, source);

@@ -1,9 +1,8 @@
 /** How replication keeps up, for a scrape: in-sync sets that change, followers that lag, bytes that wait. */
 
-import { type FollowerLag, followerLagsOf } from '../../api/replica-progress.ts';
 import type { NodeMetricsSource } from '../../main/metrics-source.ts';
-import { LagBytes, measuredLogsMax } from '../../replication/lag-bytes.ts';
-import type { PartitionDriver } from '../../replication/partition-driver.ts';
+import { type FollowerLag, LagMeter, maxMeasuredLogs } from '../../replication/lag-measurement.ts';
+import type { Partition } from '../../replication/partition.ts';
 import { IsrChanges } from './isr-changes.ts';
 import type { Labels, MetricsRegistry, Sample } from './registry.ts';
 
@@ -14,7 +13,7 @@ const measureMs = 1_000;
 
 /** The followers of a partition that is led here. */
 interface Followers {
-  readonly replica: PartitionDriver;
+  readonly replica: Partition;
   readonly lags: readonly (FollowerLag & { readonly labels: Labels })[];
 }
 
@@ -58,10 +57,10 @@ function addLagGauges(registry: MetricsRegistry, source: NodeMetricsSource): voi
     'Time since a follower last had everything, by partition led here.',
     () => samples('ms'),
   );
-  const lagBytes = new LagBytes(source.clock, measureMs);
+  const lagBytes = new LagMeter(source.clock, measureMs);
   registry.gauge(
     'highwater_follower_lag_bytes',
-    `Bytes that a follower has not stored, by partition led here; of partitions that lag, the ${measuredLogsMax} that lack the most records.`,
+    `Bytes that a follower has not stored, by partition led here; of partitions that lag, the ${maxMeasuredLogs} that lack the most records.`,
     () => bytesBehind(all(), lagBytes),
   );
 }
@@ -76,13 +75,13 @@ export function greatest<Thing>(
 }
 
 function followersAt(source: NodeMetricsSource): Followers[] {
-  const led = [...source.replicas()].filter(({ state }) => state.role.kind === 'leader');
+  const led = [...source.replicas()].filter(({ isLeader }) => isLeader);
   return led.map((replica) => {
     const topic = source.image()?.topics.get(replica.topicId)?.name ?? replica.topicId;
     const { partition } = replica;
-    const lags = followerLagsOf(replica).map((lag) =>
-      Object.assign({ labels: { topic, partition, follower: lag.nodeId } }, lag),
-    );
+    const lags = replica
+      .followerLags()
+      .map((lag) => Object.assign({ labels: { topic, partition, follower: lag.nodeId } }, lag));
     return { replica, lags };
   });
 }
@@ -90,18 +89,18 @@ function followersAt(source: NodeMetricsSource): Followers[] {
 /** A follower that lags and was not measured has no sample: 0 would say that it is well. */
 async function bytesBehind(
   all: readonly Followers[],
-  lagBytes: LagBytes,
+  lagBytes: LagMeter,
 ): Promise<readonly Sample[]> {
   const byRecords = all.map(
     (one) => [one, Math.max(0, ...one.lags.map(({ records }) => records))] as const,
   );
-  const measuring = greatest(byRecords, measuredLogsMax).map(([one]) => measured(one, lagBytes));
+  const measuring = greatest(byRecords, maxMeasuredLogs).map(([one]) => measured(one, lagBytes));
   const well = all.flatMap(({ lags }) => lags.filter(({ records }) => records === 0));
   const behind = (await Promise.all(measuring)).flat();
   return greatest([...behind, ...well.map(({ labels }): Sample => [labels, 0])], lagRowsMax);
 }
 
-async function measured({ replica, lags }: Followers, lagBytes: LagBytes): Promise<Sample[]> {
+async function measured({ replica, lags }: Followers, lagBytes: LagMeter): Promise<Sample[]> {
   const behind = lags.filter(({ records }) => records > 0);
   const stored = new Map(behind.map(({ nodeId, from }) => [nodeId, from]));
   const found = await new Promise<ReadonlyMap<number, number>>((resolve) => {
@@ -116,9 +115,9 @@ async function measured({ replica, lags }: Followers, lagBytes: LagBytes): Promi
 function queuesOf(source: NodeMetricsSource): Sample[] {
   let store = 0;
   let followers = 0;
-  for (const { log, feedSlots } of source.replicas()) {
+  for (const { log, inFlightBytes } of source.replicas()) {
     store += log.unstoredBytes;
-    for (const slot of feedSlots) followers += slot.bytesUnderWay;
+    followers += inFlightBytes;
   }
   const readers = source.traffic().unsentBytes;
   return Object.entries({ store, followers, readers }).map(([queue, bytes]) => [{ queue }, bytes]);

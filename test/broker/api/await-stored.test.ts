@@ -86,9 +86,7 @@ it('a question about records that there are not takes from no write its time to 
   tick();
   expect(await world.run(answer)).toMatchObject({ reached: false });
   const told: unknown[] = [];
-  driver.awaitLevel(offset(1), { acks: 'semi-sync', deadlineMs: Infinity }, (one) =>
-    told.push(one),
-  );
+  driver.awaitAcks(offset(1), { acks: 'semi-sync', deadlineMs: Infinity }, (one) => told.push(one));
   tick();
   await world.settle();
   expect(told).toEqual([]);
@@ -102,9 +100,7 @@ it('a question that was asked before its records were written takes from them no
   await world.settle(200);
   await produce();
   const told: unknown[] = [];
-  driver.awaitLevel(offset(2), { acks: 'semi-sync', deadlineMs: Infinity }, (one) =>
-    told.push(one),
-  );
+  driver.awaitAcks(offset(2), { acks: 'semi-sync', deadlineMs: Infinity }, (one) => told.push(one));
   driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
   expect(told).toEqual([]);
 });

@@ -2,7 +2,7 @@ import { afterEach, expect, it } from 'vitest';
 import { registerAdmin } from '../../../broker/api/admin-service.ts';
 import { describeCluster } from '../../../broker/api/describe-cluster.ts';
 import { hostedPartitions } from '../../../broker/main/hosted-partitions.ts';
-import type { PartitionTable } from '../../../broker/partitions/partition-table.ts';
+import type { ReplicaManager } from '../../../broker/replication/replica-manager.ts';
 import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -65,7 +65,7 @@ it('a partition that moves from one broker to another lacks nothing for that', (
 it('a broker that has just started denies no topic', async () => {
   bed = new MemoryBed();
   const source = new KnownMetadata();
-  const registered = { table: undefined as PartitionTable | undefined };
+  const registered = { table: undefined as ReplicaManager | undefined };
   registerAdmin(bed.server, {
     source,
     partitions: hostedPartitions(
@@ -85,7 +85,7 @@ it('a broker that has just started denies no topic', async () => {
       1_000,
     );
   await expect(describe()).rejects.toMatchObject({ code: 'LEADER_NOT_AVAILABLE', retriable: true });
-  registered.table = { find: () => undefined } as unknown as PartitionTable;
+  registered.table = { find: () => undefined } as unknown as ReplicaManager;
   await expect(describe()).rejects.toMatchObject({
     code: 'UNKNOWN_TOPIC',
     message: 'no topic "orders"',

@@ -30,7 +30,7 @@ export const reads = Array.from({ length: count }, (_, at) => ({ ...read, topicI
 export async function coldLeader() {
   const leader = await leaderOfOne({}, noPeers, { tailCacheBytes: 0 });
   await leader.commit();
-  expect(leader.driver.watermark).toBe(1);
+  expect(leader.driver.highWatermark).toBe(1);
   return leader;
 }
 

@@ -35,7 +35,10 @@ async function producing() {
       await world.settle();
       await bed.settled(answer);
     }
-    const { buffers } = await driver.log.lend(from, { bytesMax: 1e9, below: driver.log.endOffset });
+    const { buffers } = await driver.log.borrow(from, {
+      maxBytes: 1e9,
+      below: driver.log.endOffset,
+    });
     expect(buffers.length).toBeGreaterThanOrEqual(times);
     const pieces = [...new Set(buffers.map(({ buffer }) => buffer))];
     return { pieces: pieces.length, bytes: pieces.reduce((sum, one) => sum + one.byteLength, 0) };

@@ -1,7 +1,9 @@
 /** What a leader must show before it answers a linearizable read. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LeadershipProof, type ProvedReplica } from '../../../broker/api/leadership-proof.ts';
+import { latestOffset } from '../../../broker/replication/core/reading.ts';
 import { everyRule, type Rules } from '../../../broker/replication/core/rules.ts';
+import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
@@ -43,12 +45,17 @@ describe('a proof of leadership', () => {
   });
 
   async function asked(): Promise<void> {
-    const state = replica;
+    const state = replica as unknown as PartitionState;
     const asks = {
       topicId: theTopic,
       partition: partitionNumber(0),
-      state,
-      onceMoved: (callback: () => void) => {
+      get leadership() {
+        return state.role.kind === 'leader' ? state.role : undefined;
+      },
+      get latestOffset() {
+        return latestOffset(state);
+      },
+      onceChanged: (callback: () => void) => {
         moved = callback;
         return () => undefined;
       },

@@ -14,7 +14,7 @@ function nodeOne() {
   const logger = { ...silentLogger, warn: tell, info: tell };
   const cluster = new ClusterTime(nodeId(1), { clock, logger });
   const hear = (from: number, aheadMs: number, askedMs = clock.now()): void =>
-    cluster.heard({ from: nodeId(from), wallMs: clock.wall() + aheadMs, askedMs });
+    cluster.observe({ from: nodeId(from), wallMs: clock.wall() + aheadMs, requestedMs: askedMs });
   return { time, clock, told, hear, heldBackMs: () => clock.wall() - cluster.confirmed() };
 }
 

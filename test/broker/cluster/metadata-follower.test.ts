@@ -17,7 +17,7 @@ it('a snapshot that takes longer than a stream may be silent arrives all the sam
   const { world, follower, images } = await following([...snapshotRecords(image)], 500);
   const { clock } = world.time;
   const tell = (): void => {
-    follower.committed(image.revision);
+    follower.onCommitted(image.revision);
     clock.after(300, tell);
   };
   tell();
@@ -99,14 +99,14 @@ it('a controller that votes no more is left for a voter once there is nothing to
     onImage() {},
     onUnreadable() {},
   });
-  follower.follow([voter.address], [removed.address]);
+  follower.setControllers([voter.address], [removed.address]);
   follower.start();
   await world.until(() => asked.length === 1);
   streams[0]?.close();
   await world.until(() => asked.length === 2);
-  follower.committed(follower.image.revision);
+  follower.onCommitted(follower.image.revision);
   await world.until(() => asked.length === 3);
-  follower.committed(follower.image.revision);
+  follower.onCommitted(follower.image.revision);
   await world.time.advance(1_000);
   expect(asked).toEqual([1, 2, 1]);
   follower.close();

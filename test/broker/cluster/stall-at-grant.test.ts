@@ -64,7 +64,7 @@ it('no replica keeps a lease that ends while the replicas are told of it', async
   await world.until(() => stalledMs > 0);
 
   expect(membership.isLeaseHeld).toBe(false);
-  const held = Array.from(table.drivers(), (replica) => replica.state.isLeaseHeld);
+  const held = Array.from(table.replicas(), (replica) => replica.state.isLeaseHeld);
   expect(held).toEqual([false, false, false]);
   membership.close();
   table.stop();

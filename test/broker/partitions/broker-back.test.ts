@@ -33,7 +33,7 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
   await world.run(table.settled());
   const asking: PartitionDriver[] = [];
   Object.assign(node.conversation, { propose: (driver: PartitionDriver) => asking.push(driver) });
-  for (const driver of table.drivers()) {
+  for (const driver of table.replicas()) {
     const leaderEpoch = driver.state.metadata?.leaderEpoch;
     if (leaderEpoch === undefined) throw new Error('it was told of its partition');
     const logEnd = offset(0);

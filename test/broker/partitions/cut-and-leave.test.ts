@@ -25,7 +25,7 @@ async function cutting({ start, to }: { readonly start: number; readonly to: num
   await world.settle(20_000);
 
   world.stores.flushMs = 1_000;
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   if (driver === undefined) throw new Error('the replica is hosted');
   driver.step({ kind: 'leader-reachable', node: nodeId(1) });
   const answer = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(to) } as const;
@@ -66,7 +66,7 @@ it('the replica that takes its place begins with what the cut leaves', async () 
   const led = state([1, 2, 3], { partitionEpoch: partitionEpoch(2) });
   const changed = after(created, record('partitionChanged', { topicId: theTopic, state: led }));
   table.apply(changed);
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
   const epochs = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(3) };
   const round = state([1, 2, 3], { ...epochs, leader: undefined, roundPurpose: 'leader-lost' });
   table.apply(after(changed, record('roundOpened', { topicId: theTopic, state: round })));

@@ -35,6 +35,6 @@ it('their mark stays though the in-sync set takes the replica in while it is sav
   table.apply(after(behind, record('partitionChanged', { topicId: theTopic, state: inSync })));
   await world.run(table.settled());
   expect(world.directory.damaged()).toEqual([key]);
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
   table.stop();
 });

@@ -12,7 +12,7 @@ const elected = electedWith(2, [2, 3]);
 async function promised() {
   const node = await tableOfNode2({ reserveBytes: 0 });
   await node.world.run(node.table.start(created));
-  const [driver] = node.table.drivers();
+  const [driver] = node.table.replicas();
   if (driver === undefined) throw new Error('the replica is hosted');
   driver.log.append([batch({ baseOffset: 0, epoch: 1 })]);
   node.table.apply(opened);
@@ -35,7 +35,7 @@ it('resigns if bad bytes were found in its log', async () => {
   await world.run(driver.log.markDamage(offset(0)));
   table.apply(elected);
   await world.run(table.settled());
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
   expect(resigned).toEqual([2]);
   table.stop();
 });

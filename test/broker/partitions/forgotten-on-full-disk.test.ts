@@ -70,8 +70,10 @@ it('a log that waits to be set aside is kept, and the next at its place stays, w
   await world.settle(2_000);
   noRoom.remove();
   await world.settle(2_000);
-  const hosted = [...table.drivers()].filter(({ topicId }) => topicId === theTopic);
-  expect(hosted.map((driver) => driver.log.refusalOf(0))).toEqual(Array(logCount).fill(undefined));
+  const hosted = [...table.replicas()].filter(({ topicId }) => topicId === theTopic);
+  expect(hosted.map((driver) => driver.log.checkAppend(0))).toEqual(
+    Array(logCount).fill(undefined),
+  );
   const kept = await world.disk.mount(world.clock).list('/data/quarantine');
   expect(kept).toHaveLength(logCount);
   table.stop();

@@ -26,7 +26,7 @@ it('opens again when there is room, and does not lead on in its epoch', async ()
   table.apply(after(before, topicWith(state([2, 1, 3]))));
   await world.run(table.settled());
   await world.settle();
-  const [leader] = table.drivers();
+  const [leader] = table.replicas();
   if (leader === undefined) throw new Error('the replica is hosted');
   expect(leader.state.role.kind).toBe('leader');
 
@@ -51,12 +51,12 @@ it('opens again when there is room, and does not lead on in its epoch', async ()
   const read = { offset: offset(0), position: undefined, token: undefined };
   expect(decideRead(leader.state, read)).toEqual({ kind: 'refused', code: 'DISK_FULL' });
 
-  expect([...table.drivers()]).toEqual([leader]);
+  expect([...table.replicas()]).toEqual([leader]);
 
   for (const fault of full) fault.remove();
   await world.settle(5_000);
   await world.run(table.settled());
-  const [again] = table.drivers();
+  const [again] = table.replicas();
   expect(again).not.toBe(leader);
   expect(again?.state.role.kind).toBe('promised');
   expect(resigned).toEqual([1, 1]);

@@ -1,7 +1,7 @@
 /** Work in the background on many logs, one of which cannot be worked on. */
 import { expect, it } from 'vitest';
-import { LogMaintenance } from '../../../broker/partitions/log-maintenance.ts';
 import { openReplica } from '../../../broker/partitions/open-replica.ts';
+import { LogMaintenance } from '../../../broker/replication/log-maintenance.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { ReplicaNode } from '../../../broker/replication/replica-node.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
@@ -67,7 +67,7 @@ async function maintained(
   const damages: FoundDamage[] = [];
   const maintenance = new LogMaintenance({
     ...{ logs, clock, logger: recordingLogger(lines) },
-    hosted: { drivers: () => drivers, find: (_topicId, partition) => drivers[partition] },
+    hosted: { replicas: () => drivers, find: (_topicId, partition) => drivers[partition] },
     troubled: node.troubled,
     onDamage: (_driver, damage) => void damages.push(damage),
     onRoom() {},
@@ -207,8 +207,8 @@ it.each([
   flipBit(world.disk, `/data/logs/${keyOf(0).topicId}-0/${name}`, 8 * 500);
   maintenance.start();
   for (let attempt = 0; attempt < 3; attempt++) {
-    const range = { bytesMax: 1_000, below: offset(10) };
-    const reading = Promise.resolve(drivers[0]?.log.lend(offset(at), range));
+    const range = { maxBytes: 1_000, below: offset(10) };
+    const reading = Promise.resolve(drivers[0]?.log.borrow(offset(at), range));
     await expect(world.run(reading)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
     await world.settle(6_000);
     expect(damages).toMatchObject([{ at, reason: 'the checksum differs' }]);
@@ -223,7 +223,7 @@ it('so is a segment that a reader misses in a log that is open', async () => {
   const { maintenance, drivers, damages } = await maintained(world);
   const read = (at: number) =>
     world.run(
-      Promise.resolve(drivers[0]?.log.lend(offset(at), { bytesMax: 1, below: offset(10) })),
+      Promise.resolve(drivers[0]?.log.borrow(offset(at), { maxBytes: 1, below: offset(10) })),
     );
   await read(0);
   const name = (await world.files())[1] ?? '';

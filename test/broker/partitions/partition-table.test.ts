@@ -33,7 +33,7 @@ it('a replica whose partition changes before its log is made is hosted once', as
   table.apply(after(created, record('partitionChanged', { topicId: theTopic, state: used })));
   await world.run(table.settled());
   expect(roles).toEqual(['following']);
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   expect(driver?.state.metadata?.partitionEpoch).toBe(2);
   table.stop();
 });
@@ -43,14 +43,14 @@ it('a replica that was moved away and comes back opens a stream that its leader 
   const empty = clusterOf(1, 2, 3);
   const created = after(empty, topicWith(state([1, 2])));
   await world.run(table.start(created));
-  const [first] = table.drivers();
+  const [first] = table.replicas();
   expect(first?.state.streams).toBe(1);
 
   const moved = state([1, 3], { partitionEpoch: partitionEpoch(2) });
   const gone = after(created, record('partitionChanged', { topicId: theTopic, state: moved }));
   table.apply(gone);
   await world.run(table.settled());
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
 
   const added = state([1, 3, 2], {
     partitionEpoch: partitionEpoch(3),
@@ -59,7 +59,7 @@ it('a replica that was moved away and comes back opens a stream that its leader 
   });
   table.apply(after(gone, record('partitionChanged', { topicId: theTopic, state: added })));
   await world.run(table.settled());
-  const [second] = table.drivers();
+  const [second] = table.replicas();
   expect(second?.state.role.kind).toBe('follower');
   expect(second?.state.streams).toBe(2);
   table.stop();
@@ -84,9 +84,9 @@ it('a replica that comes, goes and comes again before its first log is made has 
     await Promise.resolve();
   }
   await world.run(table.settled());
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   expect(driver?.state.role.kind).toBe('follower');
-  expect(driver?.log.refusalOf(100)).toBeUndefined();
+  expect(driver?.log.checkAppend(100)).toBeUndefined();
   table.stop();
 });
 
@@ -113,7 +113,7 @@ it('judges the lease by the clock before a write that was queued meanwhile', asy
   table.apply(after(empty, topicWith(state([2]))));
   await world.run(table.settled());
   await world.settle();
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   const bytes = batch({ baseOffset: 0, payload: 100 });
   const header = readBatchHeader(bytes, 0);
   if (driver === undefined || header.kind !== 'batch') throw new Error('there is a leader');
@@ -137,12 +137,12 @@ it('a replica that is cut before it is hosted learns what is committed meanwhile
   world.disk.latency = () => 10;
   table.apply(elected);
   await world.settle(5);
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
   const again = after(elected, step('roundOpened', [3, 4]));
   table.apply(again);
   table.apply(after(again, step('partitionElected', [3, 5], 3)));
   await world.run(table.settled());
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   expect(driver?.state.metadata).toMatchObject({ leader: 3, leaderEpoch: 3 });
   table.stop();
 });
@@ -154,7 +154,7 @@ it('a replica that had bad bytes tells so when it is asked who may lead, until i
   table.apply(opened);
   table.apply(elected);
   await world.run(table.settled());
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   expect(driver?.state.isSuspect).toBe(true);
   const epochs = { leaderEpoch: leaderEpoch(2), partitionEpoch: partitionEpoch(4) };
   const joined = state([2, 1, 3], { leader: nodeId(1), isr: nodes(1, 3, 2), ...epochs });
@@ -208,7 +208,7 @@ it('a log that a recovered quorum has forgotten is set aside, and not deleted', 
   table.apply(replaySnapshot(survivor, snapshotRecords(known)).image);
   await world.run(table.settled());
   await world.settle();
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
   expect([...world.directory.keys()]).toEqual([]);
   const kept = await world.run(world.disk.mount(world.clock).list('/data/quarantine'));
   expect(kept).toEqual([expect.stringContaining(logName(key))]);
@@ -228,7 +228,7 @@ it('so is that of a partition which it has forgotten of a topic that it knows', 
   table.apply(replaySnapshot(survivor, snapshotRecords(known)).image);
   await world.run(table.settled());
   await world.settle();
-  expect([...table.drivers()].map(({ partition }) => partition)).toEqual([0]);
+  expect([...table.replicas()].map(({ partition }) => partition)).toEqual([0]);
   const kept = await world.run(world.disk.mount(world.clock).list('/data/quarantine'));
   expect(kept).toEqual([expect.stringContaining(logName(key))]);
   table.stop();
@@ -265,6 +265,6 @@ async function waitingForRepair() {
   await world.run(log.markDamage(offset(4)));
   const created = after(clusterOf(1, 2, 3), topicWith(state([2, 1, 3])));
   await world.run(table.start(created));
-  expect([...table.drivers()]).toEqual([]);
+  expect([...table.replicas()]).toEqual([]);
   return { ...made, created };
 }

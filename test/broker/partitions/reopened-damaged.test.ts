@@ -29,14 +29,17 @@ async function marking(image: typeof created) {
   await world.run(log.flush());
   table.apply(image);
   await world.settle();
-  const [former] = table.drivers();
+  const [former] = table.replicas();
   if (former === undefined) throw new Error('the replica is hosted');
   flipBit(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, 8 * 300);
   world.stores.flushMs = 500;
   await world.time.runUntil(() => log.damage !== undefined, 10_000);
   const next = async () => {
-    await world.time.runUntil(() => ![undefined, former].includes([...table.drivers()][0]), 10_000);
-    return [...table.drivers()][0]?.state;
+    await world.time.runUntil(
+      () => ![undefined, former].includes([...table.replicas()][0]),
+      10_000,
+    );
+    return [...table.replicas()][0]?.state;
   };
   return { world, table, former, next };
 }

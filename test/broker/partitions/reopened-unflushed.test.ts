@@ -12,7 +12,7 @@ import { tableOfNode2 } from './table-of-node2.ts';
 it('counts no more than is stored, also where it is made the leader', async () => {
   const { world, table } = await tableOfNode2();
   await world.run(table.start(created));
-  const [former] = table.drivers();
+  const [former] = table.replicas();
   if (former === undefined) throw new Error('the replica is hosted');
   former.log.append([batch({ baseOffset: 0, epoch: 1 })]);
   await world.settle();
@@ -29,7 +29,7 @@ it('counts no more than is stored, also where it is made the leader', async () =
   const chosen = state([1, 2, 3], { ...epochs, ...alone });
   table.apply(after(opened, record('partitionElected', { topicId: theTopic, state: chosen })));
   await world.settle();
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   expect(driver).not.toBe(former);
   expect([driver?.state.role.kind, driver?.log.storedEnd]).toEqual(['leader', 1]);
   expect(driver?.state.log.stored).toBe(1);

@@ -14,7 +14,7 @@ it('counts the epoch as verified only once it survives a loss of power', async (
   world.disk.capacityBytes = 0;
   // Room is looked for every five seconds: the next time, the commit below is under way.
   await world.settle(3_500);
-  const [former] = table.drivers();
+  const [former] = table.replicas();
   if (former === undefined) throw new Error('the replica is hosted');
   world.stores.flushMs = 2_000;
   former.step({ kind: 'leader-reachable', node: nodeId(1) });
@@ -27,8 +27,8 @@ it('counts the epoch as verified only once it survives a loss of power', async (
   expect(told).toContain('DISK_FULL');
 
   world.disk.capacityBytes = capacityBytes;
-  await world.time.runUntil(() => ![undefined, former].includes([...table.drivers()][0]), 10_000);
-  expect([...table.drivers()].map(({ state }) => state.verifiedEpoch)).toEqual([1]);
+  await world.time.runUntil(() => ![undefined, former].includes([...table.replicas()][0]), 10_000);
+  expect([...table.replicas()].map(({ state }) => state.verifiedEpoch)).toEqual([1]);
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
   expect(world.directory.get(former)?.verifiedEpoch).toBe(1);

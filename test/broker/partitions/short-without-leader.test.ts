@@ -12,7 +12,7 @@ const elected = electedWith(3, [3]);
 async function stopped() {
   const { world, table } = await tableOfNode2({ reserveBytes: 0 });
   await world.run(table.start(created));
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   if (driver === undefined) throw new Error('the replica is hosted');
   driver.log.append([batch({ baseOffset: 0 })]);
   await world.settle(20_000); // The log rests.
@@ -22,7 +22,7 @@ async function stopped() {
   expect(driver.state.role.kind).toBe('stopped');
   const expectBack = async (): Promise<void> => {
     await world.settle(10_000);
-    const [again] = table.drivers();
+    const [again] = table.replicas();
     expect([again?.state.role.kind, again?.log.endOffset]).toEqual(['follower', 0]);
     table.stop();
   };

@@ -27,7 +27,7 @@ it.each(['make-directory', 'rename'] as const)(
     const noName = world.disk.faults.add(onOperation(operation), failWith('ENOSPC'));
     const image = after(clusterOf(1, 2, 3), topicWith(state([1, 2])));
     await world.run(table.start(image));
-    expect([...table.drivers()]).toMatchObject([first]);
+    expect([...table.replicas()]).toMatchObject([first]);
     table.apply(after(image, record('topicDeleted', { topicId: theTopic })));
     await world.settle(1_000);
     expect([...world.directory.keys()]).toEqual([keyOf(0)]);
@@ -48,10 +48,10 @@ it('a replica at whose place a stray lies waits for room alone, and does not lea
   const followed = state([1, 2], { partition: second.partition });
   await world.run(table.start(after(clusterOf(1, 2, 3), topicWith(led, followed))));
   await world.settle(1_000);
-  expect([...table.drivers()]).toMatchObject([second]);
+  expect([...table.replicas()]).toMatchObject([second]);
   noName.remove();
   await world.settle(1_000);
-  expect([...table.drivers()]).toMatchObject([second, first]);
+  expect([...table.replicas()]).toMatchObject([second, first]);
   expect(resigned).toContain(led.leaderEpoch);
   expect(await world.disk.mount().list('/data/quarantine')).toHaveLength(1);
   table.stop();

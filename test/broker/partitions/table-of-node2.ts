@@ -1,5 +1,5 @@
-import { PartitionTable } from '../../../broker/partitions/partition-table.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import { ReplicaManager } from '../../../broker/replication/replica-manager.ts';
 import { ReplicationStreams } from '../../../broker/replication/replication-streams.ts';
 import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -45,7 +45,7 @@ export async function tableOfNode2(limits: Partial<LogLimits> = {}, world = new 
       throw error;
     },
   };
-  const table: PartitionTable = new PartitionTable(
+  const table: ReplicaManager = new ReplicaManager(
     ((options) => options)({
       nodeId: nodeId(2),
       brokerEpoch: brokerEpoch(1),
@@ -67,7 +67,7 @@ export async function leadingNode2() {
   await world.run(table.start(empty));
   table.apply(after(empty, topicWith(led)));
   await world.run(table.settled());
-  const [driver] = table.drivers();
+  const [driver] = table.replicas();
   if (driver === undefined) throw new Error('there is a leader');
   /** The lease is over by the clock, and no timer has run yet. */
   const stall = (): void => {

@@ -32,7 +32,7 @@ it.each([
   await world.run(table.start(before));
   table.apply(after(before, topicWith(state([1, 2, 3]))));
   await world.run(table.settled());
-  const [follower] = table.drivers();
+  const [follower] = table.replicas();
   if (follower === undefined) throw new Error('the replica is hosted');
   for (const baseOffset of [0, 1, 2, 3]) {
     follower.log.append([batch({ baseOffset, payload: 600 })]);

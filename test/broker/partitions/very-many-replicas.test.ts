@@ -19,7 +19,7 @@ it('while very many replicas are opened everything else has its turn', async () 
   const partitions = Array.from({ length: 1_000 }, (_, at) =>
     state([1, 2, 3], { partition: partitionNumber(at) }),
   );
-  const opened = (): number => [...table.drivers()].length;
+  const opened = (): number => [...table.replicas()].length;
   const seen = new Set<number>();
   const look = (): void => {
     seen.add(opened());
@@ -47,7 +47,7 @@ it('the start is over only when no log waits to be opened for what it has missed
   const started = table.start(after(clusterOf(1, 2, 3), topicWith(...partitions)));
   void started.then(() => (isStarted = true));
   await world.settle(1_000);
-  expect([...table.drivers()]).toHaveLength(keys.length);
+  expect([...table.replicas()]).toHaveLength(keys.length);
   expect(isStarted).toBe(false);
   lists.remove();
   await world.run(started);
@@ -59,7 +59,7 @@ it('a stop while they are opened opens no more of them, and lets their logs be c
   const partitions = Array.from({ length: 1_000 }, (_, at) =>
     state([1, 2, 3], { partition: partitionNumber(at) }),
   );
-  const opened = (): number => [...table.drivers()].length;
+  const opened = (): number => [...table.replicas()].length;
   const started = table.start(after(clusterOf(1, 2, 3), topicWith(...partitions)));
   await world.time.runUntil(() => opened() > 0, 1_000);
   table.stop();
@@ -91,7 +91,7 @@ it('a new replica does not wait for a flush of each topic that was deleted befor
   table.apply(after(image, create(2_000)));
   const beganMs = world.clock.now();
   await world.run(table.settled());
-  expect([...table.drivers()]).toHaveLength(1);
+  expect([...table.replicas()]).toHaveLength(1);
   expect([...world.directory.keys()]).toHaveLength(1);
   expect(world.clock.now() - beganMs).toBeLessThan(1_000);
   table.stop();

@@ -33,5 +33,5 @@ it('the replica stops with the batches before it, to be opened again, and its no
   expect(failures).toMatchObject([{ code: 'DAMAGED_LOG', logEndOffset: 10 }]);
   expect(driver.state.role).toMatchObject({ kind: 'stopped', why: 'log-failed' });
   // Whoever looks for room opens it again then.
-  expect(driver.log.refusalOf(100)).toBeUndefined();
+  expect(driver.log.checkAppend(100)).toBeUndefined();
 });

@@ -67,7 +67,7 @@ it('a start above the watermark that the follower knows comes with a higher one,
   const { world, driver } = await loneReplica(2, endpoint);
   driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(1) }) });
   await world.settle(1_000);
-  expect(driver.watermark).toBe(6);
+  expect(driver.highWatermark).toBe(6);
   expect(driver.log.startOffset).toBe(3);
   expect([starts[0], starts.at(-1)]).toEqual([0, 3]);
 });

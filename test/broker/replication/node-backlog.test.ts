@@ -25,7 +25,7 @@ test('the leaders of all partitions wait before one of their batches would be re
   });
   await world.settle(100);
   expect(isDrained).toBe(false);
-  expect(idle?.refusalOf(1_200)).toBeUndefined();
+  expect(idle?.checkAppend(1_200)).toBeUndefined();
   stuck.remove();
   await world.run(Promise.resolve(drained));
   expect(idle?.isBacklogged).toBe(false);

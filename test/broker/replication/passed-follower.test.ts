@@ -14,7 +14,7 @@ async function passedFollower() {
   follower.open({ incarnation: 12, stream: 1, logEnd: 1 });
   await world.settle();
   expect(stuck.hitCount).toBe(1);
-  await world.run(driver.deleteRecords(driver.watermark));
+  await world.run(driver.deleteRecords(driver.highWatermark));
   await world.settle();
   const goOn = async (): Promise<void> => {
     stuck.remove();

@@ -13,7 +13,7 @@ it('is told so once its leader has its lease again, though nothing is written', 
   driver.step({ kind: 'lease', isHeld: false });
   expect(decideRead(driver.state, beyond)).toMatchObject({ kind: 'wait' });
   const verdicts: unknown[] = [];
-  driver.onceMoved(() => verdicts.push(decideRead(driver.state, beyond)));
+  driver.onceChanged(() => verdicts.push(decideRead(driver.state, beyond)));
   driver.step({ kind: 'lease', isHeld: true });
   expect(verdicts).toMatchObject([{ kind: 'refused', code: 'OFFSET_OUT_OF_RANGE' }]);
 });
@@ -32,7 +32,7 @@ it('is not told so by a leader that has handed over, until that is taken back', 
   await handOver();
   expect(step()).toEqual({ kind: 'wait', isBehind: true });
   const woken: unknown[] = [];
-  driver.onceMoved(() => woken.push(step()));
+  driver.onceChanged(() => woken.push(step()));
   driver.step({ kind: 'hand-over-cancelled' });
   expect(woken).toMatchObject([{ part: { failure: { code: 'OFFSET_OUT_OF_RANGE' } } }]);
 });

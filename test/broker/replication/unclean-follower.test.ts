@@ -88,5 +88,5 @@ it('one that has no room to keep what is cut takes no part until there is, and i
   expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 3 }]);
   expect(log.logEndOffset).toBe(3);
   // Whoever looks for room opens it again then.
-  expect(driver.log.refusalOf(100)).toBeUndefined();
+  expect(driver.log.checkAppend(100)).toBeUndefined();
 });

@@ -3,9 +3,10 @@
  * the production functions, replayed onto the image, and told to the brokers as their images tell it.
  * The twin's fields follow the image, so that the checks read both alike.
  */
-import { partitionMetadata } from '../../../broker/partitions/partition-facts.ts';
+
 import type { AnswerPromise, IsrProposal } from '../../../broker/replication/core/effects.ts';
 import type { ProposalAnswer } from '../../../broker/replication/core/inputs.ts';
+import { partitionMetadata } from '../../../broker/replication/partition-metadata.ts';
 import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
 import type { Outcome } from '../../../controller/state/core/decision.ts';
 import { decideElections } from '../../../controller/state/core/elections.ts';

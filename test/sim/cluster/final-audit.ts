@@ -53,7 +53,7 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
       const found = await cluster.world.time.complete(
         recordsOf(
           driver,
-          cluster.hasHalted(state) ? driver.log.endOffset : driver.watermark,
+          cluster.hasHalted(state) ? driver.log.endOffset : driver.highWatermark,
           beside,
         ),
         readMs,
@@ -91,17 +91,17 @@ function expectEqual(place: string, logs: readonly ReadLog[]): void {
 }
 
 function keptBeside({ log, state }: PartitionDriver): KeptBesideLog {
-  return { history: state.log.history, judgeProducer: (header) => log.judgeProducer(header) };
+  return { history: state.log.history, judgeProducer: (header) => log.checkSequence(header) };
 }
 
 async function recordsOf(
   driver: PartitionDriver,
-  below: PartitionDriver['watermark'],
+  below: PartitionDriver['highWatermark'],
   beside: FoundInLog,
 ): Promise<readonly KeyedRecord[]> {
   const found: KeyedRecord[] = [];
   for (let at = driver.log.startOffset; at < below; ) {
-    const batches = await driver.log.read(at, { bytesMax: 4_000_000, below });
+    const batches = await driver.log.read(at, { maxBytes: 4_000_000, below });
     const before = at;
     for (const bytes of batches) at = takeBatches(bytes, found, beside);
     if (at === before) throw new Violation('audit', `nothing can be read at ${at}`);

@@ -1,6 +1,5 @@
 /** What the verbs say of moves and elections that wait, against production nodes. */
 import { expect, it } from 'vitest';
-import { followerLagsOf } from '../../../broker/api/replica-progress.ts';
 import type { Command } from '../../../client/cli/command.ts';
 import { clusterReassignCommand } from '../../../client/cli/commands/cluster.ts';
 import { clusterDrainCommand } from '../../../client/cli/commands/cluster-drain.ts';
@@ -231,7 +230,7 @@ it('a replica that was added and never heard lags since then, not since the lead
   cluster.world.network.cutBoth(nodeId(2), nodeId(3));
   await run(admin.reassign({ topic: 't', partition: 0 }, [2, 3]));
   await time.advance(5_000);
-  const lags = [...(cluster.node(2)?.replicas ?? [])].flatMap(followerLagsOf);
+  const lags = [...(cluster.node(2)?.replicas ?? [])].flatMap((replica) => replica.followerLags());
   expect(lags.map(({ nodeId: node, ms }) => [node, Math.round(ms / 1_000)])).toEqual([[3, 5]]);
 });
 

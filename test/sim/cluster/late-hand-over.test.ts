@@ -42,5 +42,5 @@ it('opens no round: what the leader has acknowledged alone in between stays', as
   const { offset } = await write();
   await time.advance(6_000);
 
-  expect(replicaAt(state()?.leader ?? 0)?.watermark).toBe(Number(offset) + 1);
+  expect(replicaAt(state()?.leader ?? 0)?.highWatermark).toBe(Number(offset) + 1);
 });

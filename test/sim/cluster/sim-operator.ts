@@ -182,7 +182,7 @@ export class SimOperator {
     const { topicId } = found?.topic ?? {};
     if (found === undefined || topicId === undefined) return 0n;
     const marks = found.state.replicas.map(
-      (id) => this.#cluster.replica(id, topicId, found.state.partition)?.watermark ?? 0,
+      (id) => this.#cluster.replica(id, topicId, found.state.partition)?.highWatermark ?? 0,
     );
     const most = Math.max(0, ...marks);
     return BigInt(this.#random.below(5) > 0 ? most : this.#random.below(most + 1));

@@ -24,7 +24,8 @@ it('has no lease before it knows that it leads no more, and then one again', asy
   const seen = new Set<string>();
   for (let ms = 0; ms < 3_000; ms++) {
     await time.advance(1);
-    const state = replica?.judgedState;
+    replica?.hasValidLease(); // Checks the lease against the clock.
+    const state = replica?.state;
     seen.add(`${state?.role.kind} ${state?.isLeaseHeld ? 'with' : 'without'} a lease`);
   }
   expect(seen).toContain('leader without a lease');

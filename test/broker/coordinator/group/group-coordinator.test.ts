@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
-import type { PartitionTable } from '../../../../broker/partitions/partition-table.ts';
+import type { ReplicaManager } from '../../../../broker/replication/replica-manager.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { groupsTopic } from '../../../../proto/metadata/topic-name.ts';
@@ -17,7 +17,7 @@ import { joining } from './group-builders.ts';
 import { commitOf, key, Line } from './shard-world.ts';
 
 /** The table of a broker that has followed the metadata. */
-const noReplicas = { find: () => undefined } as unknown as PartitionTable;
+const noReplicas = { find: () => undefined } as unknown as ReplicaManager;
 
 /** A cluster whose topic of groups has one partition. */
 function ledBy(leader: number) {
@@ -29,7 +29,7 @@ function ledBy(leader: number) {
 }
 
 /** A broker to which the metadata has not brought a topic of groups. */
-function coordinating(table: PartitionTable | undefined, image = emptyImage) {
+function coordinating(table: ReplicaManager | undefined, image = emptyImage) {
   const time = new VirtualTime();
   const watching = new Set<() => void>();
   const asked = { created: 0 };
@@ -99,7 +99,7 @@ async function leading(offsetsRetentionMs = -1, logger = silentLogger) {
     ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
     expiryTime: () => world.clock.wall(),
     image: () => image,
-    table: () => table as unknown as PartitionTable,
+    table: () => table as unknown as ReplicaManager,
     watchImage: (callback) => {
       onImage = callback;
       return () => {};

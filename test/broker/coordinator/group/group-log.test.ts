@@ -31,7 +31,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
   const coordinate = async (epoch: number, isr: readonly number[]): Promise<GroupShard> => {
     lead(1, epoch, isr);
     while (driver.state.role.kind !== 'leader')
-      await world.run(new Promise<void>((moved) => void driver.onceMoved(moved)));
+      await world.run(new Promise<void>((moved) => void driver.onceChanged(moved)));
     const shard = new GroupShard({
       log: replicaGroupLog(driver, leaderEpoch(epoch), clock),
       clock,
@@ -136,7 +136,7 @@ it('commits at the tail of the log keep little more memory than their bytes', as
   const { world, driver, coordinate } = await replica();
   const shard = await coordinate(1, [1]);
   for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitOf('', 0, at)));
-  const batches = await driver.log.read(offset(0), { bytesMax: 1e6, below: driver.log.endOffset });
+  const batches = await driver.log.read(offset(0), { maxBytes: 1e6, below: driver.log.endOffset });
   expect(batches).toHaveLength(20);
   expect(retainedBytes(batches)).toBeLessThanOrEqual(2 * totalLength(batches));
 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { followerLagsOf } from '../../../../broker/api/replica-progress.ts';
 import { needsTicks } from '../../../../broker/replication/core/leader.ts';
+import { followerLags } from '../../../../broker/replication/lag-measurement.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
   brokerEpoch,
@@ -33,6 +33,6 @@ test('back, and still below the start of the epoch, it lags by what it lacks and
     ...{ leaderEpoch: epoch, lastEpoch: leaderEpoch(1), logEnd: offset(900) },
   });
   report(state, 3, 950);
-  const lags = followerLagsOf({ state, watermark: state.watermark, nowMs: 0, ledSinceMs: 0 });
+  const lags = followerLags(state, 0, 0, undefined);
   expect(lags.find((lag) => lag.nodeId === 3)?.records).toBe(50);
 });

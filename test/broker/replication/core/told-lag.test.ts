@@ -1,7 +1,7 @@
 /** The lag in time that a scrape and a description tell: by the node's clock, whatever the leader counted. */
 import { expect, test } from 'vitest';
-import { followerLagsOf } from '../../../../broker/api/replica-progress.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
+import { followerLags } from '../../../../broker/replication/lag-measurement.ts';
 import { partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
   close,
@@ -19,7 +19,7 @@ import {
 const hour = 3_600_000;
 
 function toldOf3(state: PartitionState, nowMs: number): number | undefined {
-  const lags = followerLagsOf({ state, watermark: state.watermark, nowMs, ledSinceMs: 1_000 });
+  const lags = followerLags(state, nowMs, 1_000, undefined);
   return lags.find((lag) => lag.nodeId === 3)?.ms;
 }
 

@@ -5,16 +5,12 @@ import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/met
 import { minimumOf, semiSyncWanted } from '../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
-import type {
-  PartitionMetadata,
-  PartitionSettings,
-  ReplicaMetadata,
-} from '../replication/core/metadata.ts';
 import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
 import type { LogKey } from '../storage/log-key.ts';
+import type { PartitionMetadata, PartitionSettings, ReplicaMetadata } from './core/metadata.ts';
 
 /** The log of a replica that is hosted here. */
-export function keyOfHosted({ topic, partition }: HostedPartition): LogKey {
+export function toLogKey({ topic, partition }: HostedPartition): LogKey {
   return { topicId: topic.topicId, partition: partition.partition };
 }
 
@@ -107,7 +103,7 @@ export function brokersDiffer(before: MetadataImage, after: MetadataImage): bool
 const logConfigs = new WeakMap<TopicImage['settings'], LogConfig>();
 
 /** The settings that a topic's logs obey: one object for all of them, which every batch asks. */
-export function logConfigOf(topic: TopicImage | undefined): LogConfig {
+export function topicLogConfig(topic: TopicImage | undefined): LogConfig {
   if (topic === undefined) return defaultLogConfig;
   const config = logConfigs.get(topic.settings) ?? makeLogConfig(topic);
   logConfigs.set(topic.settings, config);

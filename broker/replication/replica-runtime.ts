@@ -6,15 +6,15 @@
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
-import type { ControllerConversation } from '../replication/controller-conversation.ts';
-import type { PartitionEvent } from '../replication/core/events.ts';
-import { needsTicks } from '../replication/core/leader.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
-import type { ReplicaNode } from '../replication/replica-node.ts';
 import type { LogFailure } from '../storage/partition-log.ts';
+import type { ControllerConversation } from './controller-conversation.ts';
+import type { PartitionEvent } from './core/events.ts';
+import { needsTicks } from './core/leader.ts';
+import type { PartitionDriver } from './partition-driver.ts';
 import { ReplicaNews } from './replica-news.ts';
+import type { ReplicaNode } from './replica-node.ts';
 
-export interface ReplicaSurroundingsOptions {
+export interface ReplicaRuntimeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly streams: ReplicaNode['streams'];
@@ -30,19 +30,19 @@ const tickMs = 25;
 const restShare = 4;
 const tickMsMax = 200;
 
-export class ReplicaSurroundings implements ReplicaNode {
+export class ReplicaRuntime implements ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicaNode['streams'];
   readonly conversation: Omit<ControllerConversation, 'activeChanged'>;
   readonly troubled = new Set<PartitionDriver>();
-  readonly #options: ReplicaSurroundingsOptions;
+  readonly #options: ReplicaRuntimeOptions;
   readonly #news: ReplicaNews;
   readonly #ticking = new Set<PartitionDriver>();
   #lastTickMs = 0;
   #waitMs = tickMs;
   #isTicking = false;
 
-  constructor(options: ReplicaSurroundingsOptions) {
+  constructor(options: ReplicaRuntimeOptions) {
     this.#options = options;
     this.clock = options.clock;
     this.#news = new ReplicaNews(options.clock, options.logger);

@@ -1,6 +1,6 @@
 /** After a loss of power every log that was written at `flush=os` may lack records, however many there are. */
 import { expect, it } from 'vitest';
-import { registrationOf } from '../../../broker/main/registration.ts';
+import { buildRegistration } from '../../../broker/cluster/registration.ts';
 import { RegisterBrokerRequest } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { envelopeBytes } from '../../../proto/link/request-envelope.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
@@ -19,7 +19,7 @@ it.each([limits.repeatedElementsMax + 1, limits.topicPartitionsMax])(
     const { lastBrokerEpoch: brokerEpoch, storageStamp: stamp, ...who } = world.registration(2, 2);
     const facts = { ...who, machine: { bootId: 'b' }, directory: {} };
     const address = { host: 'localhost', port: 9000 };
-    const request = registrationOf(
+    const request = buildRegistration(
       { ...facts, logs: { damaged: () => damaged } } as never,
       { brokerEpoch, stamp, bootId: 'a' },
       { clients: address, peers: address },

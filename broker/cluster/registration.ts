@@ -4,10 +4,10 @@ import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import type { Machine } from '../main/machine.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import type { BrokerMemory } from './broker-state.ts';
-import type { Machine } from './machine.ts';
 
 export interface RegistrationFacts {
   readonly machine: Machine;
@@ -20,16 +20,16 @@ export interface RegistrationFacts {
 }
 
 /** Where clients and nodes are told to come. */
-export interface ToldAddresses {
+export interface AdvertisedAddresses {
   readonly clients: Address;
   readonly peers: Address;
 }
 
 /** From what the start has found and what the directory remembers. */
-export function registrationOf(
+export function buildRegistration(
   facts: RegistrationFacts,
   memory: BrokerMemory,
-  { clients, peers }: ToldAddresses,
+  { clients, peers }: AdvertisedAddresses,
 ): RegisterBrokerRequest {
   const { machine, nodeId, incarnationId, storageId, directory, logs, rack } = facts;
   const { brokerEpoch, stamp, bootId } = memory;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { OwnRegistration } from '../../../broker/main/own-registration.ts';
+import { OwnRegistration } from '../../../broker/cluster/own-registration.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, revision } from '../../../proto/model/offset.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ReplicaSurroundings } from '../../../broker/main/replica-surroundings.ts';
+import { ReplicaRuntime } from '../../../broker/replication/replica-runtime.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
@@ -16,7 +16,7 @@ it('very many replicas that need ticks leave the node most of its time', async (
   await world.run(table.settled());
   const { clock } = world;
   let spentMs = 0;
-  const surroundings = new ReplicaSurroundings({
+  const surroundings = new ReplicaRuntime({
     clock: {
       now: () => clock.now() + spentMs,
       wall: () => clock.wall(),
@@ -34,7 +34,7 @@ it('very many replicas that need ticks leave the node most of its time', async (
   });
   // Each step takes two milliseconds.
   lease.judge = () => (spentMs += 2);
-  for (const driver of table.drivers()) surroundings.wantTicks(driver);
+  for (const driver of table.replicas()) surroundings.wantTicks(driver);
   await world.time.advance(1_000);
   expect(spentMs).toBeGreaterThan(100);
   expect(spentMs).toBeLessThan(300);

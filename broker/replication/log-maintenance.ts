@@ -9,20 +9,20 @@ import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
-import type { ReplicaNode } from '../replication/replica-node.ts';
+import { tellDisk } from '../partitions/disk-news.ts';
+import { RetentionTries } from '../partitions/retention-tries.ts';
 import { IoPace } from '../storage/io-pace.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
-import { tellDisk } from './disk-news.ts';
-import { RetentionTries } from './retention-tries.ts';
+import type { PartitionDriver } from './partition-driver.ts';
+import type { ReplicaNode } from './replica-node.ts';
 
 export interface LogMaintenanceOptions {
   readonly logs: LogDirectory;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly hosted: {
-    drivers(): Iterable<PartitionDriver>;
+    replicas(): Iterable<PartitionDriver>;
     find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined;
   };
   readonly troubled: ReplicaNode['troubled'];
@@ -196,7 +196,7 @@ export class LogMaintenance {
     for (const driver of this.#troubled()) {
       if (!isStoppedByLog(driver)) continue;
       if (driver.log.badFiles.hasNew && mayOthersHaveIt(driver)) continue;
-      const refusal = driver.log.refusalOf(roomBytes);
+      const refusal = driver.log.checkAppend(roomBytes);
       // An election may wait for it, and nothing is read or deleted without a leader.
       const isAsked = refusal === 'DISK_FULL' && driver.state.metadata?.leader === undefined;
       if (refusal === undefined || isAsked) this.#options.onRoom(driver);
@@ -204,7 +204,7 @@ export class LogMaintenance {
   }
 
   /** One after the other; what fails in one log is told, and does not keep the others waiting. */
-  async #each(chore: Chore, drivers = [...this.#options.hosted.drivers()]): Promise<void> {
+  async #each(chore: Chore, drivers = [...this.#options.hosted.replicas()]): Promise<void> {
     let looked = 0;
     for (const driver of drivers) {
       if (looked++ % lookedAtPerTurn === 0) await yieldToEventLoop(this.#options.clock);
@@ -228,7 +228,7 @@ export class LogMaintenance {
   /** A full disk has stopped the replica. Its log is whole, and nobody else could make room there. */
   #waitsForRoom(driver: PartitionDriver): boolean {
     if (!isStoppedByLog(driver) || !this.#isHosted(driver)) return false;
-    const refusal = driver.log.refusalOf(0);
+    const refusal = driver.log.checkAppend(0);
     return refusal === undefined || refusal === 'DISK_FULL';
   }
 

@@ -17,27 +17,32 @@ import {
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
-import type { PartitionDriver } from '../replication/partition-driver.ts';
+import { BrokerNews, type BrokerNewsOptions } from '../partitions/broker-news.ts';
+import { CutEnds } from '../partitions/cut-ends.ts';
+import { FormerReplicas } from '../partitions/former-replicas.ts';
+import { LeavingLogs } from '../partitions/leaving-logs.ts';
+import { openReplica, type ReplicaHost } from '../partitions/open-replica.ts';
+import { ReplicaRepair, repairedReplica } from '../partitions/replica-repair.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
 import type { PartitionLog } from '../storage/partition-log.ts';
 import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
-import { BrokerNews, type BrokerNewsOptions } from './broker-news.ts';
-import { CutEnds } from './cut-ends.ts';
-import { FormerReplicas } from './former-replicas.ts';
-import { LeavingLogs } from './leaving-logs.ts';
 import { LogMaintenance, mayOthersHaveIt } from './log-maintenance.ts';
-import { openReplica, type ReplicaHost } from './open-replica.ts';
-import { brokersDiffer, keyOfHosted, logConfigOf, partitionMetadata } from './partition-facts.ts';
-import { ReplicaRepair, repairedReplica } from './replica-repair.ts';
+import type { PartitionDriver } from './partition-driver.ts';
+import {
+  brokersDiffer,
+  partitionMetadata,
+  toLogKey,
+  topicLogConfig,
+} from './partition-metadata.ts';
 
-export interface PartitionTableOptions extends ReplicaHost, Pick<BrokerNewsOptions, 'toldAtOnce'> {
+export interface ReplicaManagerOptions extends ReplicaHost, Pick<BrokerNewsOptions, 'toldAtOnce'> {
   readonly logs: LogDirectory;
   readonly logger: Logger;
 }
 
-export class PartitionTable {
-  readonly #options: PartitionTableOptions;
+export class ReplicaManager {
+  readonly #options: ReplicaManagerOptions;
   readonly #drivers = new Map<string, PartitionDriver>();
   #image: MetadataImage | undefined;
   /** What the image lacks of the one before it was not taken away, but forgotten. */
@@ -51,7 +56,7 @@ export class PartitionTable {
   /** Makes and removes logs, in the order of the changes that ask for it. */
   #work: Promise<void> = Promise.resolve();
 
-  constructor(options: PartitionTableOptions) {
+  constructor(options: ReplicaManagerOptions) {
     this.#options = options;
     this.#repair = new ReplicaRepair(options.nodeId);
     this.#cutEnds = new CutEnds(options.logs, options.node.clock, (one) => this.#tellAgain(one));
@@ -74,7 +79,7 @@ export class PartitionTable {
     return this.#drivers.get(logName({ topicId, partition }));
   }
 
-  drivers(): IterableIterator<PartitionDriver> {
+  replicas(): IterableIterator<PartitionDriver> {
     return this.#drivers.values();
   }
 
@@ -82,7 +87,7 @@ export class PartitionTable {
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
     this.#former.addEarlierProcess(image, this.#options.nodeId);
-    const wanted = Array.from(partitionsOn(image, this.#options.nodeId), keyOfHosted);
+    const wanted = Array.from(partitionsOn(image, this.#options.nodeId), toLogKey);
     const sorted = this.#leaving.sortOut(wanted, () => this.#image === undefined);
     const opened = sorted.then(() => this.#open(wanted));
     // A stop waits for this as for other work: the logs are closed behind it.
@@ -107,7 +112,7 @@ export class PartitionTable {
         this.#applyTopic(was, topic, added);
       } else if (was !== undefined) this.#dropTopic(was);
     }
-    if (brokersDiffer(before, image)) this.#news.changed(this.drivers());
+    if (brokersDiffer(before, image)) this.#news.changed(this.replicas());
     if (added.length > 0) this.#enqueue(() => this.#open(added));
   }
 
@@ -228,7 +233,7 @@ export class PartitionTable {
     for (const partition of topic.partitions.values()) {
       const driver = this.find(topic.topicId, partition.partition);
       if (driver === undefined) continue;
-      driver.log.configure(logConfigOf(topic));
+      driver.log.configure(topicLogConfig(topic));
       this.maintenance.retainSoon(driver);
       this.#tell(driver, topic, partition);
     }
@@ -283,7 +288,7 @@ export class PartitionTable {
   }
 
   #host(log: PartitionLog, { topic, partition }: HostedPartition): void {
-    log.configure(logConfigOf(topic));
+    log.configure(topicLogConfig(topic));
     this.#repair.hosted(repairedReplica(log, { topic, partition }));
     const driver = openReplica(this.#options, log, partition, this.#former.takePast(log.key));
     this.#drivers.set(logName(log.key), driver);

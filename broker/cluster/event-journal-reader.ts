@@ -11,7 +11,7 @@ import type {
 import { type EventPlace, isBefore } from '../../proto/model/event-order.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 
-export interface JournalSource {
+export interface EventJournalSource {
   readonly activeController: () => NodeId | undefined;
   readonly term: () => number;
   read(from: NodeId, request: ReadEventsRequest): Promise<ReadEventsResponse>;
@@ -33,8 +33,8 @@ export interface ReadPage {
 
 const pageMax = 500;
 
-export class JournalReader {
-  readonly #source: JournalSource;
+export class EventJournalReader {
+  readonly #source: EventJournalSource;
   readonly #filter: EventFilter;
   #next: number;
   /** Whose numbers `#next` counts in, and since when it is the active one. */
@@ -44,7 +44,7 @@ export class JournalReader {
   /** Events before this place were another journal's to tell. */
   #toldTo = this.#readTo;
 
-  constructor(source: JournalSource, filter: EventFilter, fromSequence: number) {
+  constructor(source: EventJournalSource, filter: EventFilter, fromSequence: number) {
     this.#source = source;
     this.#filter = filter;
     this.#next = fromSequence;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ReplicaNews } from '../../../broker/main/replica-news.ts';
+import { ReplicaNews } from '../../../broker/replication/replica-news.ts';
 import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 

@@ -9,8 +9,8 @@ import type { PartitionState } from '../../proto/generated/highwater/metadata/v1
 import { electsFromInSync, isLeaving, needsLeaving } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn, type TopicImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { keyOfHosted } from '../partitions/partition-facts.ts';
 import type { LogKey } from '../storage/log-key.ts';
+import { toLogKey } from './partition-metadata.ts';
 
 export class CatchingUp {
   readonly #self: NodeId;
@@ -21,7 +21,7 @@ export class CatchingUp {
   /** With the image at the broker's registration, or a later one. */
   constructor(self: NodeId, image: MetadataImage) {
     this.#self = self;
-    this.#behind = Array.from(partitionsOn(image, self), keyOfHosted);
+    this.#behind = Array.from(partitionsOn(image, self), toLogKey);
     this.follow(image);
   }
 
