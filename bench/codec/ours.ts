@@ -23,7 +23,7 @@ export function oursContender(isCrcChecked = true): CodecContender {
       records = samples.map(prepareRecord);
     },
     encode() {
-      const builder = new BatchBuilder({ bytesMax: 8_000_000, bytesExpected });
+      const builder = new BatchBuilder({ maxBytes: 8_000_000, expectedBytes: bytesExpected });
       for (const { timestamp, key, value, headers } of records) {
         builder.append(timestamp, key, value, headers);
       }

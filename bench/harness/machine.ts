@@ -2,7 +2,7 @@
 import { mkdir, open, rm, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
-import { checksumsFrom } from '../../proto/records/crc32c.ts';
+import { crc32cProvider } from '../../proto/records/crc32c.ts';
 import { median } from './statistics.ts';
 
 export interface MachineFacts {
@@ -38,7 +38,7 @@ export async function readMachineFacts(dataPath: string): Promise<MachineFacts> 
     memoryGB: Math.round(totalmem() / 1e8) / 10,
     kernel: `${type()} ${release()}`,
     node: process.version,
-    checksums: checksumsFrom(),
+    checksums: crc32cProvider(),
     dataPath,
     fdatasyncMs: await measureFdatasync(dataPath),
     loadAverage: Math.round((loadavg()[0] ?? 0) * 100) / 100,

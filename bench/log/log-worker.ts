@@ -36,11 +36,11 @@ let firstOpened: Opened | undefined;
 async function openLogs(
   path: string,
   config: Partial<LogConfig> = {},
-  writeBytesMax: number = groupBytes,
+  maxWriteBytes: number = groupBytes,
 ): Promise<Opened> {
   const opener = lmdbKeyValueOpener({ clock: nodeClock });
   const directory = await DataDirectory.open(fs, path);
-  await directory.begin();
+  await directory.clearCleanShutdown();
   const meta = await opener.open(`${path}/meta`, { durability: 'synced', tables: logTables });
   const index = await opener.open(`${path}/index`, { durability: 'unsynced', tables: indexTables });
   const logs = await LogDirectory.open({
@@ -52,8 +52,8 @@ async function openLogs(
     index,
     limits: {
       tailCacheBytes: 32e6,
-      unstoredBytesPerLogMax: 2 * windowBytes,
-      writeBytesMax,
+      maxUnstoredBytesPerLog: 2 * windowBytes,
+      maxWriteBytes: maxWriteBytes,
     },
     configOf: () => ({ ...defaultLogConfig, ...config }),
     onFatal: (caught) => {
@@ -115,13 +115,13 @@ function fillWindow(
       onStored(log.storedEnd);
       while (log.logEndOffset < count && log.unstoredBytes < windowBytes) {
         const result = log.append([pool.at(log.logEndOffset)]);
-        if (result.kind === 'refused') return reject(new Error(`refused: ${result.code}`));
+        if (result.kind === 'rejected') return reject(new Error(`refused: ${result.code}`));
       }
       if (log.storedEnd >= count) resolve();
     };
     // Not inside the call: the next write begins behind it, and is under way meanwhile, as that of the reference is.
     const refillSoon = oncePerTick(nodeClock, refill);
-    log.listen({ onStored: refillSoon, onFailure: ({ code }) => reject(new Error(code)) });
+    log.setListener({ onStored: refillSoon, onFailure: ({ code }) => reject(new Error(code)) });
     refill();
   });
 }
@@ -132,7 +132,7 @@ async function rounds(request: Extract<LogRequest, { kind: 'rounds' }>): Promise
   const pool = BatchPool.of(Math.floor(request.roundBytes / request.logs));
   const stored = new StoredCount();
   for (const log of logs) {
-    log.listen({
+    log.setListener({
       onStored: (storedEnd) => stored.note(storedEnd),
       onFailure: ({ code }) => stored.fail(new Error(code)),
     });
@@ -197,7 +197,7 @@ async function verify(log: PartitionLog, pool: BatchPool, count: number): Promis
         next++;
       }
     }
-    read.giveBack();
+    read.release();
   }
   return next === count ? [] : [`${next} batches of ${count}`];
 }
@@ -228,7 +228,7 @@ async function read(path: string): Promise<LogAnswer> {
       const part = await log.read({ from, maxBytes: 1 << 20, upTo });
       bytes += part.bytes;
       from = part.endOffset;
-      part.giveBack();
+      part.release();
     }
     return bytes;
   });

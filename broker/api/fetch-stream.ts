@@ -196,7 +196,7 @@ export class FetchStream {
       this.#bytesBeside += bytesBeside;
       this.#unsent.hold(diskBytes);
       this.#hasRoom = this.#stream.send({ partitions, batches }, () => {
-        for (const read of reads) read.giveBack();
+        for (const read of reads) read.release();
         this.#bytesBeside -= bytesBeside;
         this.#unsent.letGo(diskBytes);
         if (this.#isHeldBack) this.#schedule();

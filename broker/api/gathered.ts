@@ -172,7 +172,7 @@ export class Gathered {
       return read.buffers;
     }
     const copies = copyTogether(read.buffers);
-    read.giveBack();
+    read.release();
     this.#unsent.hold(read.bytes);
     return copies;
   }

@@ -154,7 +154,7 @@ export class PartitionReader {
 
   /** What was read before a cut may be no part of the log any more, though its offsets are taken again. */
   #dropCut(): void {
-    if (this.#fetched !== undefined && 'read' in this.#fetched) this.#fetched.read.giveBack();
+    if (this.#fetched !== undefined && 'read' in this.#fetched) this.#fetched.read.release();
     this.#fetched = undefined;
     this.#cuts = this.replica.truncationCount;
   }

@@ -7,7 +7,7 @@ import { tightened } from './kept-messages.ts';
 
 /** Encodes the records without compression; a record without a timestamp gets the broker's. */
 export function encodePlainRecords(records: readonly PlainRecord[], nowMs: number): Buffer {
-  const builder = new BatchBuilder({ bytesMax: limits.batchBytesMax });
+  const builder = new BatchBuilder({ maxBytes: limits.batchBytesMax });
   for (const record of records) {
     const timestamp = record.timestamp ?? nowMs;
     if (timestamp < 0)

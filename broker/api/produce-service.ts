@@ -20,7 +20,7 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { BatchFault } from '../../proto/records/batch-fault.ts';
+import type { BatchError } from '../../proto/records/batch-fault.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { checkProducedBatch } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -190,7 +190,7 @@ function append(one: OneWrite, decide: Decide): void {
   if (stale !== undefined) return decide(topic.topicId, { kind: 'failure', value: stale });
   const batch = batchOf(one);
   const header = check(batch, found, options.clock.wall());
-  if (header.kind === 'fault') {
+  if (header.kind === 'error') {
     return decide(topic.topicId, {
       kind: 'failure',
       value: failureOf(header.code, { message: header.reason, outcome: 'not-written' }),
@@ -231,11 +231,11 @@ function onResult(
 }
 
 /** What the log has already is no new batch, whatever the topic takes and the clock says by now (rule 6.9). */
-function check(batch: Buffer, { topic, replica }: Hosted, nowMs: number): BatchHeader | BatchFault {
+function check(batch: Buffer, { topic, replica }: Hosted, nowMs: number): BatchHeader | BatchError {
   const span = { at: 0, end: batch.length };
-  const header = checkProducedBatch(batch, span, { batchBytesMax: topic.batchBytesMax, nowMs });
+  const header = checkProducedBatch(batch, span, { maxBatchBytes: topic.batchBytesMax, nowMs });
   if (header.kind === 'batch') return header;
-  const atAnyTime = { batchBytesMax: limits.batchBytesMax, nowMs: Number.POSITIVE_INFINITY };
+  const atAnyTime = { maxBatchBytes: limits.batchBytesMax, nowMs: Number.POSITIVE_INFINITY };
   const copy = checkProducedBatch(batch, span, atAnyTime);
   return copy.kind === 'batch' && !isNew(replica, copy) ? copy : header;
 }

@@ -39,7 +39,10 @@ export interface MembershipOptions {
   /** Facts that each heartbeat tells. */
   readonly appliedRevision: () => Revision;
   readonly storageStamp: () => number;
-  readonly disk: { readonly isStalled: boolean; readonly space: { readonly lacksRoom: boolean } };
+  readonly disk: {
+    readonly isStalled: boolean;
+    readonly space: { readonly isOutOfSpace: boolean };
+  };
   readonly listener: MembershipListener;
 }
 
@@ -278,7 +281,7 @@ export class MembershipDriver {
       wantsShutdown,
       storageStamp: this.#options.storageStamp(),
       diskFailing: this.#options.disk.isStalled,
-      diskFull: this.#options.disk.space.lacksRoom,
+      diskFull: this.#options.disk.space.isOutOfSpace,
     };
     links.call(at, controlMethods.heartbeat, message, sessionMs).then(
       (response) => this.#answered(at, sentMs, response),

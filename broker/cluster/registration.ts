@@ -36,7 +36,7 @@ export function buildRegistration(
   // Of the incarnation that was registered last: a later one that stops in order vouches for nothing that was
   // lost before it.
   const cleanStop =
-    directory.cleanStop !== undefined && directory.cleanStop.brokerEpoch === brokerEpoch;
+    directory.cleanShutdown !== undefined && directory.cleanShutdown.brokerEpoch === brokerEpoch;
   const kernelChanged =
     brokerEpoch !== undefined && (machine.bootId === '' || bootId !== machine.bootId);
   return {
@@ -55,6 +55,6 @@ export function buildRegistration(
     ...featureLevels,
     // Also what an earlier start or a scrub found, if nothing has refilled it since. And what was written at
     // flush=os: the topic may have changed to flush=ack since the power failed. A full list stands for all.
-    damaged: logs.damaged(kernelChanged && !cleanStop).slice(0, limits.repeatedElementsMax),
+    damaged: logs.damagedLogs(kernelChanged && !cleanStop).slice(0, limits.repeatedElementsMax),
   };
 }

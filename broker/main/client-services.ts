@@ -79,7 +79,7 @@ export function serveClients(
   registerFetch(registry, { partitions, authorizer, clock, traffic, proof });
   registerMetadata(registry, { source, authorizer, clock, controller });
   registerEvents(registry, { authorizer, links, source, clock });
-  const isDiskFull = () => table()?.maintenance.space.lacksRoom ?? false;
+  const isDiskFull = () => table()?.maintenance.space.isOutOfSpace ?? false;
   registerAdmin(registry, { source, partitions, authorizer, forward, clock, isDiskFull });
   registerGroups(registry, {
     coordinator,

@@ -14,9 +14,9 @@ import { existingStores } from '../storage/inspect/existing-stores.ts';
 import { dumpLog } from '../storage/inspect/log-dump.ts';
 import { type VerifyReport, verifyLogs } from '../storage/inspect/log-verify.ts';
 import {
-  type StoppedDirectory,
+  type OfflineDirectory,
   strayLogs,
-  withStoppedDirectory,
+  withOfflineDirectory,
 } from '../storage/inspect/stopped-directory.ts';
 import { type LogKey, logName, parseLogName } from '../storage/log-key.ts';
 
@@ -40,7 +40,7 @@ export const logVerifyVerb: Command = {
       const named = await Promise.all(input.positionals.map((name) => keyIn(directory, name)));
       const { logs, batches, bytes, torn, faults } = await verifyLogs(directory, {
         ...(named.length === 0 ? {} : { keys: named }),
-        tell: tellProgress(input),
+        onProgress: tellProgress(input),
         signal,
       });
       if (faults.length > 0)
@@ -131,23 +131,23 @@ function printable(text: string): string {
 
 function open(
   input: CommandContext,
-  work: (directory: StoppedDirectory) => Promise<number>,
+  work: (directory: OfflineDirectory) => Promise<number>,
 ): Promise<number> {
   const fs = nodeFileSystem({});
   const isThere = async (path: string) => (await fs.stat(`${path}/${dataFile}`)) !== undefined;
   const stores = existingStores(lmdbKeyValueOpener({ clock: nodeClock }), isThere);
   const ports = { fs, stores, clock: nodeClock };
-  return withStoppedDirectory(ports, resolve(input.option('data') ?? './data'), work);
+  return withOfflineDirectory(ports, resolve(input.option('data') ?? './data'), work);
 }
 
 /** The log of that name, with a record, with files, or with both. */
-async function keyIn({ fs, path, store }: StoppedDirectory, name: string): Promise<LogKey> {
+async function keyIn({ fs, path, store }: OfflineDirectory, name: string): Promise<LogKey> {
   const key = parseLogName(name);
   if (key === undefined)
     throw new UsageError(
       `${JSON.stringify(name)} names no log: expected <topic id>-<partition>; log dump without a name lists them`,
     );
-  if (store.record(key) === undefined && (await fs.stat(`${path}/logs/${name}`)) === undefined)
+  if (store.metadata(key) === undefined && (await fs.stat(`${path}/logs/${name}`)) === undefined)
     throw new UsageError(`${path} has no log ${name}; log dump without a name lists them`);
   return key;
 }

@@ -15,9 +15,9 @@ export interface MemoryShares {
    */
   readonly tailCacheBytes: number;
   /** Accepted and not yet stored, all logs together; beyond it OVERLOADED. */
-  readonly unstoredBytesMax: number;
+  readonly maxUnstoredBytes: number;
   /** The same of one log. */
-  readonly unstoredBytesPerLogMax: number;
+  readonly maxUnstoredBytesPerLog: number;
   /** Garbage that may pile up before it is collected. */
   readonly garbageBytes: number;
 }
@@ -26,8 +26,8 @@ export interface MemoryShares {
 export function sharesOf(memoryBytes: number): MemoryShares {
   return {
     tailCacheBytes: Math.floor(memoryBytes / 32),
-    unstoredBytesMax: Math.floor(memoryBytes / 4),
-    unstoredBytesPerLogMax: Math.max(16 * MiB, Math.min(32 * MiB, Math.floor(memoryBytes / 8))),
+    maxUnstoredBytes: Math.floor(memoryBytes / 4),
+    maxUnstoredBytesPerLog: Math.max(16 * MiB, Math.min(32 * MiB, Math.floor(memoryBytes / 8))),
     garbageBytes: Math.floor(memoryBytes / 4),
   };
 }

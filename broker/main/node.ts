@@ -88,7 +88,7 @@ class NodeStart {
       this.#machine.absolutePath(this.#text('data')),
     );
     this.#directory = directory;
-    directory.expect(undefined, self);
+    directory.assertIdentity(undefined, self);
     const readiness = new NodeReadiness(directory);
     this.#http = await NodeHttp.listen(this.#settings, this.#machine, readiness);
     const peerAt = hostAndPort(this.#text('peer-listen'));
@@ -149,7 +149,7 @@ class NodeStart {
 
   /** Of a start that failed. It wrote no record, so that whoever stopped in order before it still did. */
   async undo(): Promise<void> {
-    const before = this.#directory?.cleanStop;
+    const before = this.#directory?.cleanShutdown;
     if (before !== undefined) await this.#logs?.close(before).catch(() => undefined);
     await this.abandon();
   }
@@ -157,10 +157,10 @@ class NodeStart {
   async #stop(): Promise<void> {
     this.#machine.logger.info('node-stopping', 'Stopping: leaderships move away first.');
     // A disk that fails here keeps nobody from handing over what it leads.
-    void this.#directory?.giveReserve().catch(() => undefined);
+    void this.#directory?.releaseShutdownSpace().catch(() => undefined);
     const granted = await this.#broker?.stop(this.#number('shutdown-ms'));
     // Never registered, it hands on what it found: whoever stopped in order before it still did.
-    const brokerEpoch = granted ?? this.#directory?.cleanStop?.brokerEpoch;
+    const brokerEpoch = granted ?? this.#directory?.cleanShutdown?.brokerEpoch;
     // Streams end once they owe nothing: this second is for callers that are slow to take their answers.
     await this.#rpc?.stop(1_000);
     await this.#controller?.stop();

@@ -31,8 +31,8 @@ export function shareOpenFiles(processLimits: string): OpenFileShares {
   const http = connections(defaultHttpBounds.connectionsMax, defaultHttpBounds.addressMax);
   return {
     logs: {
-      idleHandlesMax: scaled(defaultLogLimits.idleHandlesMax),
-      ...(told === undefined ? {} : { awakeLogsMax: Math.floor(Number(told) / 2) }),
+      maxIdleHandles: scaled(defaultLogLimits.maxIdleHandles),
+      ...(told === undefined ? {} : { maxLoadedLogs: Math.floor(Number(told) / 2) }),
     },
     rpc: { connectionsMax: rpc.connectionsMax, connectionsPerAddressMax: rpc.addressMax },
     link: connections(limits.linkConnectionsMax, limits.linkConnectionsPerAddressMax),

@@ -8,7 +8,7 @@ import type { KeyValueOpener, KeyValueStore } from '../../proto/runtime/key-valu
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { topicLogConfig } from '../replication/partition-metadata.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import { openIndex } from '../storage/index-store.ts';
+import { openIndexStore } from '../storage/index-store.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
 import { logTables } from '../storage/log-store.ts';
 import type { Machine } from './machine.ts';
@@ -32,17 +32,17 @@ export interface Stores {
 /** Opens and recovers. Indexes are made anew after a stop that was not clean. */
 export async function openStores(options: StoresOptions): Promise<Stores> {
   const { directory, machine, settings, topicOf } = options;
-  const { tailCacheBytes, unstoredBytesMax, unstoredBytesPerLogMax } = sharesOf(
+  const { tailCacheBytes, maxUnstoredBytes, maxUnstoredBytesPerLog } = sharesOf(
     Number(settings.get('memory-bytes')),
   );
   const { keyValue, clock, logger } = machine;
   // A process that did not stop in order has left it; on a full disk this start needs it more.
-  await directory.giveReserve();
+  await directory.releaseShutdownSpace();
   const meta = await openMeta(keyValue, directory.path);
-  if (directory.cleanStop === undefined) await keyValue.wipe(`${directory.path}/index`);
-  const index = await openIndex(keyValue, `${directory.path}/index`);
+  if (directory.cleanShutdown === undefined) await keyValue.wipe(`${directory.path}/index`);
+  const index = await openIndexStore(keyValue, `${directory.path}/index`);
   // A store that cannot be opened leaves a stop in order as it was.
-  await directory.begin();
+  await directory.clearCleanShutdown();
   const logs = await LogDirectory.open({
     directory,
     clock,
@@ -57,18 +57,18 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
       retentionCheckMs: Number(settings.get('retention-check-ms')),
       compactionCheckMs: Number(settings.get('cleaner-check-ms')),
       compactionBytesPerSecond: Number(settings.get('cleaner-bytes-per-second')),
-      compactionMapBytesMax: Number(settings.get('cleaner-memory-bytes')),
+      maxCompactionMapBytes: Number(settings.get('cleaner-memory-bytes')),
       scrubBytesPerSecond: Number(settings.get('scrub-bytes-per-second')),
       tailCacheBytes,
-      unstoredBytesMax,
-      unstoredBytesPerLogMax,
+      maxUnstoredBytes,
+      maxUnstoredBytesPerLog: maxUnstoredBytesPerLog,
       ...machine.logLimits,
     },
     configOf: (key) => topicLogConfig(topicOf(key.topicId)),
     onFatal: (caught) => options.onFatal(caught),
   });
   // Without it the node runs as well.
-  await directory.reserve().catch(() => undefined);
+  await directory.reserveShutdownSpace().catch(() => undefined);
   return { meta, index, logs };
 }
 

@@ -6,7 +6,7 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 import type { ReplicaNode } from '../replication/replica-node.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import { roomRetryMs } from '../storage/write-trouble.ts';
+import { diskFullRetryMs } from '../storage/write-trouble.ts';
 import { makeLogs, setAsideOnceThereIsRoom, setAsideOthers } from './set-aside.ts';
 
 interface Place {
@@ -50,7 +50,7 @@ export class LeavingLogs {
   async make(keys: readonly LogKey[]): Promise<void> {
     const left = await makeLogs(this.#place, keys);
     for (const key of left) this.#aside.add(logName(key));
-    if (left.length > 0) this.#place.node.clock.after(roomRetryMs, () => this.#release(left));
+    if (left.length > 0) this.#place.node.clock.after(diskFullRetryMs, () => this.#release(left));
   }
 
   /**

@@ -77,7 +77,7 @@ export class ReplicaRepair {
     }
     // All below the leader's watermark is at the leader, which is not suspect.
     if (damage.at < log.highWatermark) log.setHighWatermark(damage.at);
-    await log.truncateTo(damage.at, { keepAside: false });
+    await log.truncateTo(damage.at, { keepCopy: false });
   }
 
   /** Bad bytes were found in it, or it goes: what was copied before does not count. */

@@ -4,7 +4,7 @@ import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { type LogKey, logName } from '../storage/log-key.ts';
-import { roomRetryMs } from '../storage/write-trouble.ts';
+import { diskFullRetryMs } from '../storage/write-trouble.ts';
 
 interface Place {
   readonly logs: LogDirectory;
@@ -36,7 +36,7 @@ export async function setAsideOnceThereIsRoom(
 ): Promise<void> {
   for (const key of keys) {
     while (await lacksRoom(setAside(place, key)))
-      await new Promise<void>((resolve) => void clock.after(roomRetryMs, resolve));
+      await new Promise<void>((resolve) => void clock.after(diskFullRetryMs, resolve));
   }
 }
 

@@ -1,7 +1,7 @@
 /** What a follower checks of batches before it takes them (rule B2.9): bytes, order and epochs. */
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { nextBatch } from '../../proto/records/batch-scan.ts';
-import { emptyFrom } from '../../proto/records/empty-batch.ts';
+import { sliceEmptyBatch } from '../../proto/records/empty-batch.ts';
 import type { EpochHistory, EpochStart } from '../storage/core/epoch-history.ts';
 import type { ReplicatedBatches } from './replica.ts';
 
@@ -39,7 +39,7 @@ export function checkReplicated(batches: ReplicatedBatches): CheckedRun | undefi
     const start = isFirst ? batches.baseOffset : batch.baseOffset;
     // A leader that compacted may have put empty batches together beyond where this log ends.
     if (batch.baseOffset < start && batch.recordCount > 0) return undefined;
-    views.push(batch.baseOffset < start ? emptyFrom(view, start) : view);
+    views.push(batch.baseOffset < start ? sliceEmptyBatch(view, start) : view);
     end = (batch.lastOffset + 1) as Offset;
     at += batch.byteLength;
   }

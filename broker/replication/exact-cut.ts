@@ -6,15 +6,15 @@ import type { PartitionLog } from '../storage/partition-log.ts';
 export async function cutExactly(
   log: PartitionLog,
   to: Offset,
-  keepAside: boolean,
+  keepCopy: boolean,
 ): Promise<Offset | undefined> {
   const isWhole = to === log.logStartOffset;
-  const end = await log.truncateTo(to, { keepAside });
+  const end = await log.truncateTo(to, { keepCopy });
   if (end === to) return undefined;
   if (end < to && !isWhole) return end;
   // The start may lie inside a batch; then nothing of that batch is wanted. Or a deletion that was under
   // way has passed the cut; then nothing is left. A log that was closed meanwhile stays as after a crash
   // here: its stores would be closed under this.
-  if (log.refusalOf(0) !== 'CLOSED') await log.resetTo(to);
+  if (log.checkAppend(0) !== 'CLOSED') await log.resetTo(to);
   return undefined;
 }

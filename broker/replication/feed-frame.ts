@@ -54,7 +54,7 @@ export class FeedFrame {
     const reads = this.#reads;
     const entries = { opened, batches: this.#batches, watermarks: this.#watermarks };
     return stream.send(Buffer.concat(LeaderFrame.encode(entries)), this.#payload, () => {
-      for (const read of reads) read.giveBack();
+      for (const read of reads) read.release();
       sent();
     });
   }

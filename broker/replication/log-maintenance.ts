@@ -9,9 +9,9 @@ import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { tellDisk } from '../partitions/disk-news.ts';
 import { RetentionTries } from '../partitions/retention-tries.ts';
-import { IoPace } from '../storage/io-pace.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import type { FoundDamage } from '../storage/scrub/log-scrubber.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -70,9 +70,9 @@ export class LogMaintenance {
     damagesFound: 0,
   };
   readonly #options: LogMaintenanceOptions;
-  readonly #compactionPace: IoPace;
-  readonly #scrubPace: IoPace | undefined;
-  readonly #promptPace: IoPace;
+  readonly #compactionPace: TokenBucket;
+  readonly #scrubPace: TokenBucket | undefined;
+  readonly #promptPace: TokenBucket;
   readonly #timers = new Set<Timer>();
   readonly #tries = new RetentionTries();
   readonly #retention: Chore = {
@@ -106,10 +106,10 @@ export class LogMaintenance {
   constructor(options: LogMaintenanceOptions) {
     this.#options = options;
     const { compactionBytesPerSecond, scrubBytesPerSecond } = options.logs.limits;
-    this.#compactionPace = new IoPace(options.clock, compactionBytesPerSecond);
+    this.#compactionPace = new TokenBucket(options.clock, compactionBytesPerSecond);
     this.#scrubPace =
-      scrubBytesPerSecond > 0 ? new IoPace(options.clock, scrubBytesPerSecond) : undefined;
-    this.#promptPace = new IoPace(options.clock, Number.POSITIVE_INFINITY);
+      scrubBytesPerSecond > 0 ? new TokenBucket(options.clock, scrubBytesPerSecond) : undefined;
+    this.#promptPace = new TokenBucket(options.clock, Number.POSITIVE_INFINITY);
   }
 
   start(): void {
@@ -151,9 +151,9 @@ export class LogMaintenance {
   /** Ends what goes on within one read or write. */
   stop(): void {
     this.#isStopped = true;
-    this.#compactionPace.stop();
-    this.#scrubPace?.stop();
-    this.#promptPace.stop();
+    this.#compactionPace.close();
+    this.#scrubPace?.close();
+    this.#promptPace.close();
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
   }
@@ -170,7 +170,7 @@ export class LogMaintenance {
 
   /** Once for the node, however many writes are refused. */
   #tellRoom(): void {
-    if (this.space.lacksRoom === this.#lacksRoom) return;
+    if (this.space.isOutOfSpace === this.#lacksRoom) return;
     this.#lacksRoom = !this.#lacksRoom;
     tellDisk(this.#options.logs, this.#options.logger);
     if (this.#lacksRoom) void this.#each(this.#makingRoom);
@@ -236,9 +236,9 @@ export class LogMaintenance {
     const { logs, logger } = this.#options;
     const { topicId, partition } = driver;
     const report = await logs.compact(driver, {
-      pace: this.#compactionPace,
-      mapBytesMax: logs.limits.compactionMapBytesMax,
-      mayDropMarks: isEverywhere(driver),
+      throttle: this.#compactionPace,
+      maxMapBytes: logs.limits.maxCompactionMapBytes,
+      mayDropTombstones: isEverywhere(driver),
     });
     if (report === undefined || report.kind === 'nothing-due') return;
     const { kind, passes, bytesBefore, bytesAfter, recordsDropped, damage } = report;
@@ -246,7 +246,7 @@ export class LogMaintenance {
     this.counts.compactedBytes += bytesBefore;
     this.counts.recordsDropped += recordsDropped;
     const facts = { topicId, partition, outcome: kind, passes, bytesBefore, bytesAfter };
-    if (kind !== 'damaged' && kind !== 'no-room')
+    if (kind !== 'damaged' && kind !== 'no-space')
       return logger.info('log-compacted', 'A log was compacted.', { ...facts, recordsDropped });
     const message = 'A log cannot be compacted: it has bad bytes, or the disk has no room for it.';
     logger.warn('compaction-held-up', message, { ...facts, recordsDropped, ...damage });
@@ -268,7 +268,7 @@ export class LogMaintenance {
   }
 
   /** True if damage was found. */
-  async #scrub(driver: PartitionDriver, pace: IoPace, path?: string): Promise<boolean> {
+  async #scrub(driver: PartitionDriver, pace: TokenBucket, path?: string): Promise<boolean> {
     const report = await this.#options.logs.scrub(driver, pace, path);
     this.counts.scrubbedBytes += report?.bytes ?? 0;
     if (report?.damage === undefined) return false;

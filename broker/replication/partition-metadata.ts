@@ -120,8 +120,8 @@ function makeLogConfig({ settings }: TopicImage): LogConfig {
     producerExpiryMs: defaultLogConfig.producerExpiryMs,
     compaction: settings.compacts
       ? {
-          dirtyRatioMin: settings.minDirtyRatio,
-          lagMsMin: settings.minCompactionLagMs,
+          minDirtyRatio: settings.minDirtyRatio,
+          minLagMs: settings.minCompactionLagMs,
           deleteRetentionMs: settings.deleteRetentionMs,
         }
       : undefined,

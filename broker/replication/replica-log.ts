@@ -56,7 +56,7 @@ export class ReplicaLog implements LogListener {
   /** Begins to tell one listener what becomes of the log. */
   listen(listener: ReplicaLogListener): void {
     this.#listener = listener;
-    this.#log.listen(this);
+    this.#log.setListener(this);
   }
 
   onStored(storedEnd: Offset): void {
@@ -104,7 +104,7 @@ export class ReplicaLog implements LogListener {
 
   /** Resolves when writing has caught up, or has failed. */
   drained(): Promise<void> {
-    return this.#log.nodeBacklog.halfFree(() => !this.#isBehind);
+    return this.#log.nodeBacklog.whenHalfFree(() => !this.#isBehind);
   }
 
   get unstoredBytes(): number {
@@ -122,12 +122,12 @@ export class ReplicaLog implements LogListener {
 
   /** Why a batch of this size cannot be taken now; definite, since nothing is appended. */
   checkAppend(bytes: number): 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED' | undefined {
-    return this.cutting === undefined ? this.#log.refusalOf(bytes) : 'OVERLOADED';
+    return this.cutting === undefined ? this.#log.checkAppend(bytes) : 'OVERLOADED';
   }
 
   /** What a leader has sent can be taken; otherwise it is asked for again, once more is stored. */
   hasRoomFor(bytes: number): boolean {
-    return this.#log.hasRoomFor(bytes);
+    return this.#log.hasCapacityFor(bytes);
   }
 
   /**
@@ -140,7 +140,7 @@ export class ReplicaLog implements LogListener {
     const verdict = this.#log.checkSequence(header);
     if (verdict === undefined) return undefined;
     if (verdict.kind === 'append') return fresh;
-    if (verdict.kind === 'refuse') return { kind: 'refused', code: verdict.code };
+    if (verdict.kind === 'reject') return { kind: 'refused', code: verdict.code };
     const { baseOffset, lastOffset } = verdict.batch;
     return { kind: 'duplicate', baseOffset: offset(baseOffset), endOffset: offset(lastOffset + 1) };
   }
@@ -184,7 +184,7 @@ export class ReplicaLog implements LogListener {
     if (at >= this.endOffset) return at;
     const read = await this.borrow(at, { maxBytes: 1, below: this.endOffset });
     const base = read.buffers[0] === undefined ? at : baseOffsetOf(read.buffers[0]);
-    read.giveBack();
+    read.release();
     return base < at ? base : at;
   }
 
@@ -248,7 +248,7 @@ export class ReplicaLog implements LogListener {
 
   /** Applies the topic's retention; resolves to the log start. */
   retain(): Promise<Offset> {
-    return this.#log.retain();
+    return this.#log.applyRetention();
   }
 
   /** Bytes from an offset on are bad; durable when it resolves. */

@@ -95,7 +95,7 @@ export class ReplicaManager {
     await opened;
     await this.settled();
     // What it has missed may wake thousands of logs. Let in before that is over, it would keep every write waiting.
-    await this.#options.logs.woken();
+    await this.#options.logs.whenLoadQueueDrained();
     this.maintenance.start();
   }
 

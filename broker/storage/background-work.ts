@@ -1,22 +1,22 @@
 /**
- * Work on logs that goes on beside everything else, such as compaction and scrub. A long piece has its
- * pace; before the files are closed all of it is stopped and waited for.
+ * Work on logs that goes on beside everything else, such as compaction and scrub. A long chunk has its
+ * throttle; before the files are closed all of it is stopped and waited for.
  */
-import type { IoPace } from './io-pace.ts';
+import type { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 
 /** One per data directory. */
 export class BackgroundWork {
-  readonly #running = new Map<Promise<unknown>, IoPace | undefined>();
+  readonly #running = new Map<Promise<unknown>, TokenBucket | undefined>();
   #isClosed = false;
 
-  /** Runs a piece; undefined once the directory is closing. */
+  /** Runs a chunk; undefined once the directory is closing. */
   async run<Result>(
-    pace: IoPace | undefined,
+    throttle: TokenBucket | undefined,
     work: () => Promise<Result>,
   ): Promise<Result | undefined> {
     if (this.#isClosed) return undefined;
     const running = work();
-    this.#running.set(running, pace);
+    this.#running.set(running, throttle);
     try {
       return await running;
     } finally {
@@ -26,7 +26,7 @@ export class BackgroundWork {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const pace of this.#running.values()) pace?.stop();
+    for (const throttle of this.#running.values()) throttle?.close();
     await Promise.allSettled(this.#running.keys());
   }
 }

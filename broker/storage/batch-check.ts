@@ -6,7 +6,7 @@ import { type BatchHeader, crcMatches } from '../../proto/records/batch-header.t
 import { type EpochHistory, epochAt } from './core/epoch-history.ts';
 
 /** What the batch must continue. */
-export interface BatchContext {
+export interface BatchExpectation {
   /** Undefined where the offset before is not known. */
   readonly nextOffset: number | undefined;
   /** -1 where the epoch before is not known. */
@@ -19,7 +19,7 @@ export interface BatchContext {
 export function checkBatch(
   bytes: Buffer,
   header: BatchHeader,
-  context: BatchContext,
+  context: BatchExpectation,
 ): string | undefined {
   if (context.nextOffset !== undefined && header.baseOffset !== context.nextOffset) {
     return `offset ${context.nextOffset} is missing; ${header.baseOffset} is in its place`;

@@ -26,7 +26,7 @@ const pieceBytes = 2 * limits.batchBytesMax;
 const offsetSpanMax = 2 ** 31;
 
 /**
- * Batches of a log do not overlap, so theirs are the bytes of one piece at most. Heads in a value may
+ * Batches of a log do not overlap, so theirs are the bytes of one chunk at most. Heads in a value may
  * each claim megabytes, hundreds of gigabytes together.
  */
 const checkedBytesMax = 8 * pieceBytes;
@@ -36,24 +36,24 @@ export async function mayHoldBatch(file: FileHandle, range: SearchRange): Promis
   // Pieces overlap by the largest batch, so that one is always seen whole.
   const step = pieceBytes - limits.batchBytesMax;
   for (let start = range.from; start < range.to; start += step) {
-    const piece = Buffer.allocUnsafeSlow(Math.min(pieceBytes, range.to - start));
-    const count = await readFully(file, piece, start);
-    if (searchPiece(piece.subarray(0, count), Math.min(step, count), range.offsetAbove))
+    const chunk = Buffer.allocUnsafeSlow(Math.min(pieceBytes, range.to - start));
+    const count = await readFully(file, chunk, start);
+    if (searchPiece(chunk.subarray(0, count), Math.min(step, count), range.offsetAbove))
       return true;
   }
   return false;
 }
 
-function searchPiece(piece: Buffer, to: number, offsetAbove: number): boolean {
+function searchPiece(chunk: Buffer, to: number, offsetAbove: number): boolean {
   let checkedBytes = 0;
-  for (let at = 0; at < to && at + batchHeaderBytes <= piece.length; at++) {
-    if (piece[at + layout.magic] !== batchMagic) continue;
-    const header = readBatchHeader(piece, at);
+  for (let at = 0; at < to && at + batchHeaderBytes <= chunk.length; at++) {
+    if (chunk[at + layout.magic] !== batchMagic) continue;
+    const header = readBatchHeader(chunk, at);
     if (header.kind !== 'batch') continue;
     if (header.baseOffset < offsetAbove) continue;
     if (header.baseOffset > offsetAbove + offsetSpanMax) continue;
     checkedBytes += header.byteLength;
-    if (checkedBytes > checkedBytesMax || crcMatches(piece, header)) return true;
+    if (checkedBytes > checkedBytesMax || crcMatches(chunk, header)) return true;
   }
   return false;
 }

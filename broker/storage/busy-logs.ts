@@ -5,13 +5,12 @@
  * logs are busy.
  */
 import type { Timer } from '../../proto/runtime/clock.ts';
-import { Semaphore } from '../../proto/runtime/concurrency.ts';
+import { forEachConcurrent, Semaphore } from '../../proto/runtime/concurrency.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import { mayRest } from './core/rest-policy.ts';
+import { shouldUnload } from './core/rest-policy.ts';
 import { bytesAbove, type CheckpointWish, checkpointLog } from './log-checkpoint.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /** Bytes that a recovery may have to read over all logs: about a second's worth. */
 const recoveryBytesMax = 512 * 1024 * 1024;
@@ -70,21 +69,21 @@ export class BusyLogs {
     const large: LogLifecycle[] = [];
     const others: LogLifecycle[] = [];
     for (const life of this.#quietRounds.keys()) {
-      // Each reader that leaves, or reaches the tail, leaves a piece. The room for these is that of all logs.
+      // Each reader that leaves, or reaches the tail, leaves a chunk. The room for these is that of all logs.
       life.forgetAhead();
       if (unflushedBytes(life) >= share) large.push(life);
       else if (resting.has(life) || !isQuiet(life)) others.push(life);
       // What only the journal has would stay in memory.
-      else if (life.writer.unstoredBytes > 0) life.writer.writeFirst();
+      else if (life.writer.unstoredBytes > 0) life.writer.forceWrite();
     }
-    await sideBySide(large, checkpointsAtOnce, checkpoint);
+    await forEachConcurrent(large, checkpointsAtOnce, checkpoint);
     for (let at = 0; at < others.length; at += recordsAtOnce) {
       // Those that were only read need no commit, and would all be let go in one turn.
       if (at > 0) await yieldToEventLoop(this.#context.clock);
       const some = others.slice(at, at + recordsAtOnce);
       // Flushed by their checkpoints they would end one by one, each with a commit of its own.
       const leaving = some.filter((life) => resting.has(life));
-      await sideBySide(leaving, flushesAtOnce, flushIfQuiet);
+      await forEachConcurrent(leaving, flushesAtOnce, flushIfQuiet);
       await Promise.all(some.map(checkpoint));
     }
   }
@@ -92,12 +91,16 @@ export class BusyLogs {
   /** Counts this round. A log that was only read, or whose record alone has changed, is woken for little. */
   #chooseResting(): Set<LogLifecycle> {
     const resting = new Set<LogLifecycle>();
-    const awakeMax = this.#context.limits.awakeLogsMax;
+    const awakeMax = this.#context.limits.maxLoadedLogs;
     for (const [life, before] of this.#quietRounds) {
       const quietRounds = isQuiet(life) ? before + 1 : 0;
       this.#quietRounds.set(life, quietRounds);
       const awake = this.#quietRounds.size - resting.size;
-      if (!life.isMarked || mayRest({ quietRounds, awake, awakeMax })) resting.add(life);
+      if (
+        !life.isMarked ||
+        shouldUnload({ quietRounds, loadedLogs: awake, maxLoadedLogs: awakeMax })
+      )
+        resting.add(life);
     }
     return resting;
   }
@@ -107,7 +110,7 @@ export class BusyLogs {
     const { clock, limits } = this.#context;
     this.#timer = clock.after(limits.checkpointMs, () => {
       void this.checkpoint()
-        .catch((caught: unknown) => this.#context.onFatal(caught))
+        .catch((error: unknown) => this.#context.onFatal(error))
         .finally(() => {
           this.#timer = undefined;
           this.#arm();
@@ -118,7 +121,7 @@ export class BusyLogs {
 
 /** The last checkpoint of each log, when its node stops. */
 export function closeAll(logs: readonly LogLifecycle[]): Promise<void> {
-  return sideBySide(logs, checkpointsAtOnce, (life) => life.close());
+  return forEachConcurrent(logs, checkpointsAtOnce, (life) => life.close());
 }
 
 function isQuiet({ hasChanged, writer, state, loadedSegments }: LogLifecycle): boolean {
@@ -137,7 +140,7 @@ function lastWishOf(life: LogLifecycle, share: number): CheckpointWish {
 function flushIfQuiet(life: LogLifecycle): Promise<void> {
   const { writer, state, context } = life;
   return life.operation(async () => {
-    if (!life.isMarked || !isQuiet(life) || context.fatal() !== undefined) return;
+    if (!life.isMarked || !isQuiet(life) || context.fatalError() !== undefined) return;
     await writer.reached(state.logEndOffset, 'tried');
     await writer.flushInPlace();
   });

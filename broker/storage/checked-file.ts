@@ -23,7 +23,7 @@ export async function writeCheckedFile(
 ): Promise<void> {
   const path = `${place.directory}/${place.name}`;
   const written = rules.replacesWhole ? `${path}.tmp` : path;
-  const bytes = Buffer.from(textOf(content));
+  const bytes = Buffer.from(formatCheckedFile(content));
   const file = await fs.open(written, 'create');
   try {
     await file.truncate(0);
@@ -57,7 +57,7 @@ export async function readCheckedFile(
 }
 
 /** The whole text of a file. */
-export function textOf(content: CheckedContent): string {
+export function formatCheckedFile(content: CheckedContent): string {
   const body = JSON.stringify(content, undefined, 2);
   return `${body}\n${checksumOf(body)}\n`;
 }

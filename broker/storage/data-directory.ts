@@ -29,7 +29,7 @@ import {
 } from '../../proto/runtime/file-system.ts';
 import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
-import { flushWayTo } from './log-folders.ts';
+import { syncAncestors } from './log-folders.ts';
 
 /** The newest layout this code reads and the one it writes; described in docs/storage-format.md. */
 export const directoryFormat = 1;
@@ -45,7 +45,7 @@ export interface DirectoryIdentity {
 }
 
 /** How the last process left: which registration it had, and in which boot of the machine. */
-export interface CleanStop {
+export interface CleanShutdown {
   /** Undefined for a node that was never registered as a broker. */
   readonly brokerEpoch: BrokerEpoch | undefined;
 }
@@ -57,7 +57,7 @@ export class DataDirectory {
   /** Undefined until `format` has been called on an empty directory. */
   #identity: DirectoryIdentity | undefined;
   /** How the process before this one stopped; undefined after a crash, and in a fresh directory. */
-  readonly cleanStop: CleanStop | undefined;
+  readonly cleanShutdown: CleanShutdown | undefined;
   readonly #lock: DirectoryLock;
   readonly #rules: LogRules;
 
@@ -66,7 +66,7 @@ export class DataDirectory {
     path: string,
     found: {
       readonly identity: DirectoryIdentity | undefined;
-      readonly cleanStop: CleanStop | undefined;
+      readonly cleanShutdown: CleanShutdown | undefined;
       readonly lock: DirectoryLock;
       readonly rules: LogRules;
     },
@@ -74,7 +74,7 @@ export class DataDirectory {
     this.fs = fs;
     this.path = path;
     this.#identity = found.identity;
-    this.cleanStop = found.cleanStop;
+    this.cleanShutdown = found.cleanShutdown;
     this.#lock = found.lock;
     this.#rules = found.rules;
   }
@@ -95,12 +95,12 @@ export class DataDirectory {
     try {
       const identity = await readIdentity(fs, path);
       // Whoever made it, or wrote its `formation`, may not have flushed that.
-      if (identity === undefined) await flushWayTo(fs, path);
-      const cleanStop = await readCleanStop(fs, path);
-      return new DataDirectory(fs, path, { identity, cleanStop, lock, rules });
-    } catch (caught) {
+      if (identity === undefined) await syncAncestors(fs, path);
+      const cleanShutdown = await readCleanStop(fs, path);
+      return new DataDirectory(fs, path, { identity, cleanShutdown, lock, rules });
+    } catch (error) {
       await lock.release();
-      throw caught;
+      throw error;
     }
   }
 
@@ -109,31 +109,31 @@ export class DataDirectory {
   }
 
   /** Removes the mark of a clean stop, durably: from here on a crash is a crash. */
-  async begin(): Promise<void> {
-    if (this.cleanStop === undefined) return;
+  async clearCleanShutdown(): Promise<void> {
+    if (this.cleanShutdown === undefined) return;
     await this.fs.remove(`${this.path}/clean-stop`);
     await this.fs.syncDirectory(this.path);
   }
 
   /** Takes the room that an orderly stop may need, unless there is too little. */
-  async reserve(): Promise<void> {
+  async reserveShutdownSpace(): Promise<void> {
     // Tried in vain it would take the last room from what others write.
     if ((await this.fs.freeBytes(this.path)) < 2 * stopReserveBytes) return;
     const file = await this.fs.open(this.#reservePath, 'create');
     try {
       await writeAll(file, [Buffer.alloc(stopReserveBytes)], 0);
       await file.sync();
-    } catch (caught) {
-      if (!(caught instanceof FileSystemError && caught.isFull)) throw caught;
+    } catch (error) {
+      if (!(error instanceof FileSystemError && error.isFull)) throw error;
       // What little there is goes to what the node writes.
-      await this.giveReserve();
+      await this.releaseShutdownSpace();
     } finally {
       await file.close();
     }
   }
 
   /** An orderly stop begins, or the start after another one: it may use what was kept for it. */
-  giveReserve(): Promise<void> {
+  releaseShutdownSpace(): Promise<void> {
     return this.fs.remove(this.#reservePath);
   }
 
@@ -156,7 +156,7 @@ export class DataDirectory {
   }
 
   /** Refuses a directory of another cluster or node. */
-  expect(cluster: ClusterId | undefined, node: NodeId): void {
+  assertIdentity(cluster: ClusterId | undefined, node: NodeId): void {
     const own = this.#identity;
     if (own === undefined) return;
     if (own.nodeId !== node) {
@@ -178,8 +178,8 @@ export class DataDirectory {
    * The last act of a clean stop, after everything else has been flushed and closed. After any
    * storage error the caller leaves it out, so that the next start recovers (rule B3.15).
    */
-  async markCleanStop(stop: CleanStop): Promise<void> {
-    await this.giveReserve().catch(() => undefined);
+  async markCleanShutdown(stop: CleanShutdown): Promise<void> {
+    await this.releaseShutdownSpace().catch(() => undefined);
     await writeCheckedFile(
       this.fs,
       { directory: this.path, name: 'clean-stop' },
@@ -223,7 +223,7 @@ export async function readIdentity(
   return { clusterId: clusterId(cluster), nodeId: nodeId(node), storageId: storageId(storage) };
 }
 
-async function readCleanStop(fs: FileSystem, path: string): Promise<CleanStop | undefined> {
+async function readCleanStop(fs: FileSystem, path: string): Promise<CleanShutdown | undefined> {
   const content = await readCheckedFile(fs, `${path}/clean-stop`);
   if (content === undefined) return undefined;
   const epoch = content['brokerEpoch'];

@@ -60,20 +60,20 @@ export class DiskSpace {
   }
 
   /** Free bytes by the last answer, less what was not stored by then, was appended since, or is promised. */
-  get free(): number {
+  get freeBytes(): number {
     this.#refresh();
     return Math.max(0, this.#free - this.#kept);
   }
 
   /** True if the bytes leave the reserve untouched. */
-  hasRoom(bytes: number): boolean {
+  hasSpace(bytes: number): boolean {
     this.#refresh();
     return this.#free - this.#kept - bytes >= this.#disk.reserveBytes;
   }
 
   /** True if the bytes leave half of the reserve: for what a full disk must not hold up. */
-  mayBorrow(bytes: number): boolean {
-    return this.free - bytes >= this.#disk.reserveBytes / 2;
+  mayUseReserve(bytes: number): boolean {
+    return this.freeBytes - bytes >= this.#disk.reserveBytes / 2;
   }
 
   /** Bytes for which there was room are about to be written. */
@@ -83,7 +83,7 @@ export class DiskSpace {
   }
 
   /** Nobody else is given the bytes while the work goes on; it tells how many of them it has written. */
-  async keepFor<Result>(
+  async withReservation<Result>(
     bytes: number,
     work: (wrote: (bytes: number) => void) => Promise<Result>,
   ): Promise<Result> {
@@ -102,28 +102,28 @@ export class DiskSpace {
   }
 
   /** An append found no room. */
-  refused(bytes: number): void {
+  onAppendRejected(bytes: number): void {
     this.#refusedBytes = Math.max(this.#refusedBytes ?? 0, bytes);
   }
 
   /** Appends are refused for want of room, or would be if any came: until they would fit. Or the disk denies them. */
-  get lacksRoom(): boolean {
-    if (this.isDenying) return true;
-    if (!this.hasRoom(spareBytes)) this.refused(spareBytes);
+  get isOutOfSpace(): boolean {
+    if (this.isFullDespiteFreeBytes) return true;
+    if (!this.hasSpace(spareBytes)) this.onAppendRejected(spareBytes);
     if (this.#refusedBytes === undefined) return false;
-    if (this.hasRoom(this.#refusedBytes + spareBytes)) this.#refusedBytes = undefined;
+    if (this.hasSpace(this.#refusedBytes + spareBytes)) this.#refusedBytes = undefined;
     return this.#refusedBytes !== undefined;
   }
 
   /** The disk says that it is full, and also that bytes are free: it lacks inodes, or a quota is reached. */
-  get isDenying(): boolean {
+  get isFullDespiteFreeBytes(): boolean {
     return this.#clock.now() < this.#deniesUntil;
   }
 
   /** The disk said that it is full: nothing is taken until it was asked again. */
-  isFull(): void {
+  onNoSpaceError(): void {
     // Not at each try of a log that gets no file: followers that have theirs would stop for it.
-    if (!this.isDenying) this.#free = 0;
+    if (!this.isFullDespiteFreeBytes) this.#free = 0;
     this.#saidFull = true;
     this.#ask();
   }
@@ -146,7 +146,7 @@ export class DiskSpace {
       .then(
         (free) => {
           this.#free = Math.max(0, free - this.#unseen);
-          if (!this.hasRoom(spareBytes)) this.#deniesUntil = Number.NEGATIVE_INFINITY;
+          if (!this.hasSpace(spareBytes)) this.#deniesUntil = Number.NEGATIVE_INFINITY;
           else if (this.#saidFull) this.#deniesUntil = this.#clock.now() + denialMs;
           this.#saidFull = false;
         },

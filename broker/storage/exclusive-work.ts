@@ -1,6 +1,6 @@
 /**
  * Work that wants a log for itself: it begins when everything in flight has ended, and nothing begins
- * before it is done. One piece of work at a time, in the order of the calls.
+ * before it is done. One chunk of work at a time, in the order of the calls.
  */
 
 /** What the gate asks its owner. */

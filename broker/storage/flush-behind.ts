@@ -3,7 +3,7 @@
  * the next checkpoint, seconds of writes would go to the disk at once, and whoever writes to a file waits
  * while the file system finds room for its earlier bytes: for hundreds of milliseconds then.
  *
- * Under more than a pace, all logs together, they are left to their checkpoints: there throughput counts,
+ * Under more than a throttle, all logs together, they are left to their checkpoints: there throughput counts,
  * and not how long one write takes.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -15,7 +15,7 @@ const flushedAtOnce = 2 * MiB;
 const leftToCheckpoint = 16 * MiB;
 /**
  * Below what a producer reaches while its brokers also write to their disks: otherwise these writes slow
- * him down to the very pace they keep up with.
+ * him down to the very throttle they keep up with.
  */
 const paceBytesPerMs = (128 * MiB) / 1000;
 /** So much may come at once, and is no sign of more. */
@@ -24,14 +24,14 @@ const burstMs = (4 * MiB) / paceBytesPerMs;
 /** A log whose bytes count as stored before they are flushed. */
 export interface BehindTarget {
   readonly files: { readonly unflushedBytes: number };
-  flushBehind(): Promise<void>;
+  flushStored(): Promise<void>;
 }
 
-export class FlushBehind {
+export class BackgroundFlusher {
   readonly #clock: Clock;
   readonly #due = new Set<BehindTarget>();
   #isRunning = false;
-  /** At the pace, all that was written would be written at this time. */
+  /** At the throttle, all that was written would be written at this time. */
   #pacedMs = 0;
 
   constructor(clock: Clock) {
@@ -39,7 +39,7 @@ export class FlushBehind {
   }
 
   /** The log has written so many bytes more. */
-  written(target: BehindTarget, bytes: number): void {
+  onWritten(target: BehindTarget, bytes: number): void {
     if (this.#isAhead(bytes)) return this.#due.clear();
     const { unflushedBytes } = target.files;
     if (unflushedBytes < flushedAtOnce || unflushedBytes > leftToCheckpoint) return;
@@ -62,7 +62,7 @@ export class FlushBehind {
     for (const target of this.#due) {
       this.#due.delete(target);
       // A flush that fails ends the node, whoever asked for it.
-      await target.flushBehind().catch(() => undefined);
+      await target.flushStored().catch(() => undefined);
     }
     this.#isRunning = false;
   }

@@ -12,6 +12,7 @@
  * Truncation and deletion of a log leave a fence in its record: blocks below it are void for it.
  */
 import { invariant } from '../../proto/model/invariant.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import {
   type FileHandle,
   type FileSystem,
@@ -22,17 +23,16 @@ import type { LogRules } from './core/rules.ts';
 import type { DiskSpace } from './disk-space.ts';
 import {
   blockBytes,
-  blockHeadBytes,
+  blockHeaderBytes,
   encodeBlock,
   type JournalEntry,
   paddedBytes,
 } from './journal-format.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /** A log with bytes in the journal. */
-export interface JournalUser {
+export interface JournaledLog {
   /** Flushes in place what has been written so far. */
-  flushBehind(): Promise<void>;
+  flushStored(): Promise<void>;
 }
 
 interface JournalFile {
@@ -44,22 +44,22 @@ interface JournalFile {
   isNamed: boolean;
   /** Sequence of its first block; undefined while it is free. */
   firstSequence: number | undefined;
-  users: Set<JournalUser>;
+  users: Set<JournaledLog>;
 }
 
 /** Where the ring lives and how large it is. */
-export interface JournalPlace {
+export interface FlushJournalOptions {
   readonly fs: FileSystem;
-  readonly space: Pick<DiskSpace, 'hasRoom' | 'use'>;
+  readonly space: Pick<DiskSpace, 'hasSpace' | 'use'>;
   readonly path: string;
   readonly fileBytes: number;
-  readonly filesMax: number;
+  readonly maxFiles: number;
   readonly rules: LogRules;
   /** Makes it durable that blocks below a sequence are not needed any more. */
   saveFloor(sequence: number): Promise<void>;
   /** Makes it durable that the ring has so many files. */
   saveFileCount(count: number): Promise<void>;
-  onFatal(caught: unknown): void;
+  onFatal(error: unknown): void;
 }
 
 /** Blocks up to this size are put together in memory: those of rounds that touch many logs. */
@@ -74,7 +74,7 @@ export function journalFilePath(path: string, number: number): string {
 }
 
 export class FlushJournal {
-  readonly #place: JournalPlace;
+  readonly #place: FlushJournalOptions;
   readonly #files: JournalFile[];
   #current = 0;
   #position = 0;
@@ -87,10 +87,10 @@ export class FlushJournal {
   #isClosed = false;
 
   /** The ring is taken to be free: what it held has been redone. */
-  constructor(place: JournalPlace, nextSequence: number) {
+  constructor(place: FlushJournalOptions, nextSequence: number) {
     this.#place = place;
     this.#nextSequence = nextSequence;
-    this.#files = Array.from({ length: place.filesMax }, (_, number) => ({
+    this.#files = Array.from({ length: place.maxFiles }, (_, number) => ({
       path: journalFilePath(place.path, number),
       handle: undefined,
       bytes: 0,
@@ -112,9 +112,9 @@ export class FlushJournal {
   }
 
   /** True if a round of `count` entries with so many bytes can be written at once. */
-  hasRoom(bytes: number, count: number): boolean {
+  hasCapacity(bytes: number, count: number): boolean {
     if (this.#isClosed || this.#isBroken) return false;
-    const needed = paddedBytes(blockHeadBytes + 40 * count + bytes);
+    const needed = paddedBytes(blockHeaderBytes + 40 * count + bytes);
     const { fileBytes, space } = this.#place;
     if (needed > fileBytes) return false;
     const mustTurn = this.#position + needed > fileBytes;
@@ -122,11 +122,11 @@ export class FlushJournal {
     const growth = mustTurn
       ? needed - this.#next().bytes
       : this.#position + needed - this.#file(this.#current).bytes;
-    return growth <= 0 || space.hasRoom(growth);
+    return growth <= 0 || space.hasSpace(growth);
   }
 
   /** Makes the entries durable; false: there is no room for them. Any other failure is fatal to the node. */
-  async write(entries: readonly JournalEntry[], users: Iterable<JournalUser>): Promise<boolean> {
+  async write(entries: readonly JournalEntry[], users: Iterable<JournaledLog>): Promise<boolean> {
     const needed = paddedBytes(blockBytes(entries));
     if (this.#position + needed > this.#place.fileBytes) await this.#turn();
     const file = this.#file(this.#current);
@@ -142,8 +142,8 @@ export class FlushJournal {
     try {
       file.handle ??= await fs.open(file.path, 'create');
       await writeAll(file.handle, encodeBlock(entries, sequence, this.#scratch), position);
-    } catch (caught) {
-      if (!(caught instanceof FileSystemError && caught.isFull)) throw caught;
+    } catch (error) {
+      if (!(error instanceof FileSystemError && error.isFull)) throw error;
       this.#breakOff();
       return false;
     }
@@ -212,7 +212,7 @@ export class FlushJournal {
   #retire(work: () => Promise<void>): void {
     this.#retiring = this.#retiring
       .then(work)
-      .catch((caught: unknown) => this.#place.onFatal(caught));
+      .catch((error: unknown) => this.#place.onFatal(error));
   }
 
   #oldestNeeded(): number {
@@ -229,7 +229,7 @@ async function retire(files: readonly JournalFile[], rules: LogRules): Promise<v
   const users = new Set(files.flatMap((file) => [...file.users]));
   // The newest first.
   const newest = rules.freesFlushed ? [...users].reverse() : [];
-  await sideBySide(newest, flushesBehindMax, (user) => user.flushBehind());
+  await forEachConcurrent(newest, flushesBehindMax, (user) => user.flushStored());
   for (const file of files) {
     file.users = new Set();
     file.firstSequence = undefined;

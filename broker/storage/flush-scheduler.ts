@@ -8,34 +8,34 @@
  */
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { type FlushShare, planFlush } from './core/flush-plan.ts';
-import type { FlushJournal, JournalUser } from './flush-journal.ts';
-import type { IoWatch } from './io-watch.ts';
+import type { FlushJournal, JournaledLog } from './flush-journal.ts';
+import type { IoWatchdog } from './io-watch.ts';
 import type { JournalEntry } from './journal-format.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /** A log with written bytes. */
-export interface FlushTarget extends JournalUser {
+export interface FlushTarget extends JournaledLog {
   flushShare(): FlushShare | undefined;
   /** What the journal writes for this log, and up to where that stores it. */
   journalShare(): { readonly entries: JournalEntry[]; readonly upTo: Offset };
   /** The bytes go into their file after all, and into a later round. */
-  writeFirst(): void;
+  forceWrite(): void;
   /** It had nothing for a round that it had asked for: what waits is looked at again. */
-  skipped(): void;
+  onFlushSkipped(): void;
   /** Flushes its own files; on success what was written before is stored. */
   flushInPlace(): Promise<void>;
   /** The same in two calls, for a flush that serves many logs; `undefined` if it failed. */
-  flushBegins(): void;
-  flushEnded(upTo: Offset | undefined): void;
+  onFlushStarted(): void;
+  onFlushFinished(upTo: Offset | undefined): void;
 }
 
 /** What the scheduler rests on. */
 export interface FlushSchedulerOptions {
   readonly clock: Clock;
   readonly journal: FlushJournal;
-  readonly watch: IoWatch;
-  onFatal(caught: unknown): void;
+  readonly watch: IoWatchdog;
+  onFatal(error: unknown): void;
 }
 
 export class FlushScheduler {
@@ -43,7 +43,7 @@ export class FlushScheduler {
   #waiting = new Set<FlushTarget>();
   #isRunning = false;
   /** Rounds for which the journal stays in use. */
-  #crowdedFor = 0;
+  #journalRoundsLeft = 0;
   #hasFailed = false;
 
   constructor(options: FlushSchedulerOptions) {
@@ -51,8 +51,8 @@ export class FlushScheduler {
   }
 
   /** True while rounds touch so many logs that the journal takes them. */
-  get isCrowded(): boolean {
-    return this.#crowdedFor > 0;
+  get isUsingJournal(): boolean {
+    return this.#journalRoundsLeft > 0;
   }
 
   /** The target has written bytes that shall be stored. */
@@ -67,9 +67,9 @@ export class FlushScheduler {
   async #run(): Promise<void> {
     try {
       while (this.#waiting.size > 0) await this.#round();
-    } catch (caught) {
+    } catch (error) {
       this.#hasFailed = true;
-      this.#options.onFatal(caught);
+      this.#options.onFatal(error);
     } finally {
       this.#isRunning = false;
     }
@@ -84,7 +84,7 @@ export class FlushScheduler {
       const share = target.flushShare();
       if (share === undefined) {
         // What waited for the journal may have to be written instead, since memory became scarce.
-        target.skipped();
+        target.onFlushSkipped();
         continue;
       }
       if (share.inPlaceOnly) {
@@ -99,32 +99,33 @@ export class FlushScheduler {
     if (shares.length === 0) return flushEach(inPlace);
 
     const forJournal = [...others, ...unwritten];
-    const { way, crowdedFor } = planFlush(shares, this.#crowdedFor);
-    this.#crowdedFor = crowdedFor;
+    const { method: way, journalRoundsLeft } = planFlush(shares, this.#journalRoundsLeft);
+    this.#journalRoundsLeft = journalRoundsLeft;
     if (way === 'journal') {
       const round = journalRound(forJournal);
-      if (this.#options.journal.hasRoom(round.bytes, round.entries.length)) {
+      if (this.#options.journal.hasCapacity(round.bytes, round.entries.length)) {
         const [isStored] = await Promise.all([this.#writeJournal(round), flushEach(inPlace)]);
         if (isStored) return;
       }
     }
-    for (const target of unwritten) target.writeFirst();
+    for (const target of unwritten) target.forceWrite();
     await flushEach([...inPlace, ...others]);
   }
 
   /** False if there is no room for it. No promise for each log: there may be thousands in a round. */
   async #writeJournal({ targets, entries, ends }: JournalRound): Promise<boolean> {
-    for (const target of targets) target.flushBegins();
+    for (const target of targets) target.onFlushStarted();
     let isStored: boolean;
     try {
       const { journal, watch } = this.#options;
       // Flushes in place are watched one by one: thousands of them may take long on a disk that works.
       isStored = await watch.watch(journal.write(entries, targets));
-    } catch (caught) {
-      for (const target of targets) target.flushEnded(undefined);
-      throw caught;
+    } catch (error) {
+      for (const target of targets) target.onFlushFinished(undefined);
+      throw error;
     }
-    for (const [at, upTo] of ends.entries()) targets[at]?.flushEnded(isStored ? upTo : nothingMore);
+    for (const [at, upTo] of ends.entries())
+      targets[at]?.onFlushFinished(isStored ? upTo : nothingMore);
     return isStored;
   }
 }
@@ -160,7 +161,7 @@ function journalRound(targets: readonly FlushTarget[]): JournalRound {
 const flushesAtOnceMax = 4;
 
 function flushEach(targets: readonly FlushTarget[]): Promise<void> {
-  return sideBySide(targets, flushesAtOnceMax, async (target) => {
+  return forEachConcurrent(targets, flushesAtOnceMax, async (target) => {
     // While others were flushed the target may have begun work that wants to be alone.
     if (target.flushShare() === undefined) return;
     await target.flushInPlace();

@@ -13,7 +13,7 @@ import type { FileHandle, FileSystem } from '../../proto/runtime/file-system.ts'
 export interface HandleLease {
   readonly handle: FileHandle;
   /** A lease of its own on the same file, at once; only while this one is held. */
-  again(): HandleLease;
+  share(): HandleLease;
   release(): void;
 }
 
@@ -44,10 +44,10 @@ export class HandlePool {
     pooled.leases++;
     try {
       return this.#leaseOf(pooled, await pooled.opening);
-    } catch (caught) {
+    } catch (error) {
       // Shared with somebody who only looked for the file, in vain: now it is made.
       if (mode === 'create' && known !== undefined) return this.lease(path, mode);
-      throw caught;
+      throw error;
     }
   }
 
@@ -55,7 +55,7 @@ export class HandlePool {
     let isHeld = true;
     return {
       handle,
-      again: () => {
+      share: () => {
         invariant(isHeld, 'a lease is shared while it is held');
         pooled.leases++;
         return this.#leaseOf(pooled, handle);
@@ -63,7 +63,7 @@ export class HandlePool {
       release: () => {
         invariant(isHeld, 'a lease is given back once');
         isHeld = false;
-        this.#giveBack(pooled);
+        this.#release(pooled);
       },
     };
   }
@@ -74,14 +74,14 @@ export class HandlePool {
    */
   async remove(path: string): Promise<void> {
     await this.#fs.remove(path);
-    await this.forget(path);
+    await this.invalidate(path);
   }
 
   /**
    * For a file that was renamed or removed: the next lease opens whatever is at the path then. A
    * reader that still holds a lease reads on, and the file is closed when it is done.
    */
-  async forget(path: string): Promise<void> {
+  async invalidate(path: string): Promise<void> {
     const pooled = this.#open.get(path);
     if (pooled === undefined) return;
     this.#open.delete(path);
@@ -89,9 +89,9 @@ export class HandlePool {
   }
 
   /** The same for all files of these folders, once they are gone and before logs are made anew there. */
-  async forgetFolders(folders: ReadonlySet<string>): Promise<void> {
+  async invalidateFolders(folders: ReadonlySet<string>): Promise<void> {
     for (const path of [...this.#open.keys()]) {
-      if (folders.has(path.slice(0, path.lastIndexOf('/')))) await this.forget(path);
+      if (folders.has(path.slice(0, path.lastIndexOf('/')))) await this.invalidate(path);
     }
   }
 
@@ -113,7 +113,7 @@ export class HandlePool {
     return pooled;
   }
 
-  #giveBack(pooled: PooledHandle): void {
+  #release(pooled: PooledHandle): void {
     pooled.leases--;
     if (pooled.leases > 0) return;
     if (this.#open.get(pooled.path) !== pooled) {
@@ -123,7 +123,7 @@ export class HandlePool {
     this.#idle.add(pooled);
     if (this.#idle.size <= this.#idleMax) return;
     const [oldest = pooled] = this.#idle;
-    void this.forget(oldest.path);
+    void this.invalidate(oldest.path);
   }
 }
 

@@ -43,12 +43,15 @@ const headsPerTurn = 256;
 const heldMax = 64;
 
 /** What can be made anew keeps nobody from starting: a damaged store is replaced by an empty one. */
-export async function openIndex(keyValue: KeyValueOpener, path: string): Promise<KeyValueStore> {
+export async function openIndexStore(
+  keyValue: KeyValueOpener,
+  path: string,
+): Promise<KeyValueStore> {
   const open = () => keyValue.open(path, { durability: 'unsynced', tables: indexTables });
   try {
     return await open();
-  } catch (caught) {
-    if (HighwaterError.from(caught).code !== 'DAMAGED_LOG') throw caught;
+  } catch (error) {
+    if (HighwaterError.from(error).code !== 'DAMAGED_LOG') throw error;
     await keyValue.wipe(path);
     return open();
   }
@@ -61,12 +64,12 @@ export type IndexedSegment = Pick<Segment, 'baseOffset' | 'bytes'>;
 export class IndexStore {
   readonly #store: KeyValueStore;
   readonly #clock: Clock;
-  readonly #onFatal: (caught: unknown) => void;
+  readonly #onFatal: (error: unknown) => void;
   /** Those whose index is in memory and in the store; oldest first. */
   readonly #held = new Set<SealedSegment>();
   #headsRead = 0;
 
-  constructor(store: KeyValueStore, clock: Clock, onFatal: (caught: unknown) => void) {
+  constructor(store: KeyValueStore, clock: Clock, onFatal: (error: unknown) => void) {
     this.#store = store;
     this.#clock = clock;
     this.#onFatal = onFatal;
@@ -78,11 +81,11 @@ export class IndexStore {
     const key = encodeLogKeyAt(log, segment.baseOffset);
     const value = encodeIndex(segment.index.snapshot());
     // Until then the store may answer with nothing, or with the index of what was there before.
-    void this.#commit({ table, key, value }).then(() => this.hold(segment));
+    void this.#commit({ table, key, value }).then(() => this.markEvictable(segment));
   }
 
   /** The segment's index is the stored one: it is let go when enough others have come behind it. */
-  hold(segment: Segment): void {
+  markEvictable(segment: Segment): void {
     // A part may be being extended, and one that bad bytes have ended would not be loaded again.
     const isWhole = segment.index?.indexedFrom === 0 && segment.index.indexedTo === segment.bytes;
     if (segment.kind === 'active' || !isWhole) return;
@@ -108,7 +111,10 @@ export class IndexStore {
   }
 
   /** The same for whoever goes through all segments. */
-  async largestTimestampInTurn(log: LogKey, segment: IndexedSegment): Promise<number | undefined> {
+  async largestTimestampYielding(
+    log: LogKey,
+    segment: IndexedSegment,
+  ): Promise<number | undefined> {
     if (++this.#headsRead % headsPerTurn === 0) await yieldToEventLoop(this.#clock);
     return this.largestTimestamp(log, segment);
   }

@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 
 /** What happens when an operation takes too long. */
-export interface IoWatchOptions {
+export interface IoWatchdogOptions {
   readonly clock: Clock;
   readonly stalledMs: number;
   /** The oldest operation has been in flight for `stalledMs`: the node should fence itself. */
@@ -15,15 +15,15 @@ export interface IoWatchOptions {
   onDead(ms: number): void;
 }
 
-export class IoWatch {
-  readonly #options: IoWatchOptions;
+export class IoWatchdog {
+  readonly #options: IoWatchdogOptions;
   /** When each operation in flight began; a Map keeps the order. */
   readonly #began = new Map<number, number>();
   #lastBegun = 0;
   #timer: Timer | undefined;
   #isStalled = false;
 
-  constructor(options: IoWatchOptions) {
+  constructor(options: IoWatchdogOptions) {
     this.#options = options;
   }
 
@@ -34,14 +34,14 @@ export class IoWatch {
 
   /** The promise as it is; watched until it settles. */
   watch<Result>(operation: Promise<Result>): Promise<Result> {
-    const begun = this.begins();
-    const ended = (): void => this.ended(begun);
+    const begun = this.begin();
+    const ended = (): void => this.end(begun);
     operation.then(ended, ended);
     return operation;
   }
 
   /** An operation begins; whoever says so says with the returned number that it has ended. */
-  begins(): number {
+  begin(): number {
     const begun = ++this.#lastBegun;
     this.#began.set(begun, this.#options.clock.now());
     this.#arm();
@@ -49,7 +49,7 @@ export class IoWatch {
   }
 
   /** The operation has ended, well or badly. */
-  ended(begun: number): void {
+  end(begun: number): void {
     this.#began.delete(begun);
     if (this.#began.size === 0) this.#isStalled = false;
   }

@@ -29,7 +29,7 @@ export interface JournalEntry {
 }
 
 /** What the head of a block says about the whole of it. */
-export interface BlockHead {
+export interface BlockHeader {
   readonly sequence: number;
   /** Without padding. */
   readonly bytes: number;
@@ -38,7 +38,7 @@ export interface BlockHead {
 /** Blocks begin at multiples of it: the page that the kernel writes at once. */
 export const blockAlignment = 4096;
 
-export const blockHeadBytes = 24;
+export const blockHeaderBytes = 24;
 const entryBytes = logKeyBytes + 20;
 const magic = 0x48574a31;
 
@@ -49,12 +49,12 @@ export function paddedBytes(bytes: number): number {
 
 /** Bytes of a block without padding. */
 export function blockBytes(entries: readonly JournalEntry[]): number {
-  let bytes = blockHeadBytes + entryBytes * entries.length;
+  let bytes = blockHeaderBytes + entryBytes * entries.length;
   for (const entry of entries) bytes += entry.bytes;
   return bytes;
 }
 
-/** Payloads smaller than this, on average, are cheaper copied into one piece than written as they are. */
+/** Payloads smaller than this, on average, are cheaper copied into one chunk than written as they are. */
 const scatteredBytesMin = 16 * 1024;
 
 /**
@@ -68,14 +68,14 @@ export function encodeBlock(
 ): Buffer[] {
   const bytes = blockBytes(entries);
   const padded = paddedBytes(bytes);
-  const headBytes = blockHeadBytes + entryBytes * entries.length;
+  const headBytes = blockHeaderBytes + entryBytes * entries.length;
   const isCopied = padded <= scratch.length && bytes < scatteredBytesMin * entries.length;
   const head = isCopied ? scratch.subarray(0, padded) : Buffer.allocUnsafe(headBytes);
   head.writeUInt32BE(magic, 0);
   writeInt64(head, sequence, 8);
   head.writeUInt32BE(bytes, 16);
   head.writeUInt32BE(entries.length, 20);
-  let at = blockHeadBytes;
+  let at = blockHeaderBytes;
   for (const entry of entries) {
     keyBytesOf(entry.key).copy(head, at);
     writeInt64(head, entry.segmentBase, at + 20);
@@ -118,13 +118,13 @@ function keyBytesOf(key: LogKey): Buffer {
 }
 
 /** Reads the head of a block; undefined if there is none here. */
-export function readBlockHead(bytes: Buffer): BlockHead | undefined {
-  if (bytes.length < blockHeadBytes || bytes.readUInt32BE(0) !== magic) return undefined;
+export function readBlockHeader(bytes: Buffer): BlockHeader | undefined {
+  if (bytes.length < blockHeaderBytes || bytes.readUInt32BE(0) !== magic) return undefined;
   const sequence = readInt64(bytes, 8);
   const length = bytes.readUInt32BE(16);
   if (sequence === undefined || sequence < 1) return undefined;
   const count = bytes.readUInt32BE(20);
-  if (length < blockHeadBytes + entryBytes * count) return undefined;
+  if (length < blockHeaderBytes + entryBytes * count) return undefined;
   return { sequence, bytes: length };
 }
 
@@ -136,8 +136,8 @@ export function decodeBlock(bytes: Buffer): JournalEntry[] | undefined {
   if (crc32c(bytes.subarray(8)) !== bytes.readUInt32BE(4)) return undefined;
   const count = bytes.readUInt32BE(20);
   const entries: JournalEntry[] = [];
-  let payloadAt = blockHeadBytes + entryBytes * count;
-  for (let at = blockHeadBytes; entries.length < count; at += entryBytes) {
+  let payloadAt = blockHeaderBytes + entryBytes * count;
+  for (let at = blockHeaderBytes; entries.length < count; at += entryBytes) {
     const length = bytes.readUInt32BE(at + 36);
     const segmentBase = readInt64(bytes, at + 20) ?? -1;
     const position = readInt64(bytes, at + 28) ?? -1;

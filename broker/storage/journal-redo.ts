@@ -9,22 +9,22 @@ import type { FileHandle, FileSystem } from '../../proto/runtime/file-system.ts'
 import type { LogRules } from './core/rules.ts';
 import type { HandlePool } from './handle-pool.ts';
 import {
-  type BlockHead,
+  type BlockHeader,
   blockAlignment,
-  blockHeadBytes,
+  blockHeaderBytes,
   decodeBlock,
   type JournalEntry,
   paddedBytes,
-  readBlockHead,
+  readBlockHeader,
 } from './journal-format.ts';
 import { isLaterSequence } from './journal-sequence.ts';
 import { logName } from './log-key.ts';
-import type { LogPlace, LogRecord } from './log-record.ts';
-import { RedoneWrites } from './redone-writes.ts';
-import { readFully, unreadable } from './segment-scan.ts';
+import type { LogMetadata, LogPosition } from './log-record.ts';
+import { RedoWriter } from './redone-writes.ts';
+import { ignoreUnreadable, readFully } from './segment-scan.ts';
 
 /** What the redo rests on. */
-export interface RedoPlace {
+export interface RedoOptions {
   readonly fs: FileSystem;
   readonly handles: HandlePool;
   readonly journalPath: string;
@@ -35,7 +35,7 @@ export interface RedoPlace {
   /** So many files the ring has: what is missing may have held what was stored. */
   readonly fileCount: number;
   /** By log name: the records of the logs that are marked active. */
-  readonly active: ReadonlyMap<string, LogRecord>;
+  readonly active: ReadonlyMap<string, LogMetadata>;
 }
 
 /** What the journal held. */
@@ -43,16 +43,16 @@ export interface RedoResult {
   /** The sequence that the next block gets. */
   readonly nextSequence: number;
   /** By log name: how far its bytes are known to have been stored. */
-  readonly storedTo: ReadonlyMap<string, Omit<LogPlace, 'offset'>>;
+  readonly storedTo: ReadonlyMap<string, Omit<LogPosition, 'offset'>>;
   /** A block that was needed and had been durable is unreadable: every active log is suspect. */
   readonly isDamaged: boolean;
   /** Files with places that the disk cannot read: left there they would be damage at each later start. */
-  readonly unreadable: readonly string[];
+  readonly unreadablePaths: readonly string[];
 }
 
 /** After a clean stop, which leaves nothing in the journal. */
 export function nothingRedone(nextSequence: number): RedoResult {
-  return { nextSequence, storedTo: new Map(), isDamaged: false, unreadable: [] };
+  return { nextSequence, storedTo: new Map(), isDamaged: false, unreadablePaths: [] };
 }
 
 /** A journal file, as it is read here. */
@@ -67,7 +67,7 @@ interface Run {
 }
 
 /** Redoes all files of the ring in the order of their sequences. */
-export async function redoJournal(place: RedoPlace): Promise<RedoResult> {
+export async function redoJournal(place: RedoOptions): Promise<RedoResult> {
   const files: FileHandle[] = [];
   const lost = new Set<string>();
   try {
@@ -95,7 +95,7 @@ export async function redoJournal(place: RedoPlace): Promise<RedoResult> {
     // What cannot be read may have been stored.
     const isDamaged = hasLost || lost.size > 0;
     const skipped = isDamaged ? unreadableMax : Number(place.rules.skipsTornSequence);
-    return { nextSequence: last + 1 + skipped, storedTo, isDamaged, unreadable: [...lost] };
+    return { nextSequence: last + 1 + skipped, storedTo, isDamaged, unreadablePaths: [...lost] };
   } finally {
     for (const file of files) await file.close();
   }
@@ -104,7 +104,7 @@ export async function redoJournal(place: RedoPlace): Promise<RedoResult> {
 /** The file ends for its reader where the disk cannot read it. */
 function endingUnreadable(file: FileHandle, onLost: () => void): ReadFile {
   const read = async (target: Uint8Array, position: number): Promise<number> => {
-    const count = await file.read(target, position).catch(unreadable);
+    const count = await file.read(target, position).catch(ignoreUnreadable);
     if (count === undefined) onLost();
     return count ?? 0;
   };
@@ -134,24 +134,24 @@ function hasGap(runs: readonly Run[], floor: number): boolean {
   return false;
 }
 
-async function redoRuns(place: RedoPlace, runs: readonly Run[]): Promise<RedoResult['storedTo']> {
-  const storedTo = new Map<string, Omit<LogPlace, 'offset'>>();
-  const writes = new RedoneWrites(place.fs, place.handles);
-  const redoBlock = async (head: BlockHead, block: Buffer): Promise<boolean> => {
+async function redoRuns(place: RedoOptions, runs: readonly Run[]): Promise<RedoResult['storedTo']> {
+  const storedTo = new Map<string, Omit<LogPosition, 'offset'>>();
+  const writes = new RedoWriter(place.fs, place.handles);
+  const redoBlock = async (head: BlockHeader, block: Buffer): Promise<boolean> => {
     const entries = decodeBlock(block);
     if (entries === undefined) return false;
     for (const entry of entries) {
       const name = logName(entry.key);
       const record = place.active.get(name);
       if (record === undefined || isFlushed(entry, record.recoveryPoint)) continue;
-      if (head.sequence < record.journalFrom && place.rules.keepsFences) continue;
+      if (head.sequence < record.journalFence && place.rules.keepsFences) continue;
       writes.add(`${place.logsPath}/${name}`, entry);
       storedTo.set(name, {
         segmentBase: entry.segmentBase,
         position: entry.position + entry.bytes,
       });
     }
-    await writes.blockEnded(block.length);
+    await writes.endBlock(block.length);
     return true;
   };
   for (const run of runs) await eachBlock(run.file, run.first, redoBlock);
@@ -159,14 +159,14 @@ async function redoRuns(place: RedoPlace, runs: readonly Run[]): Promise<RedoRes
   return storedTo;
 }
 
-function isFlushed({ segmentBase, position, bytes }: JournalEntry, point: LogPlace): boolean {
+function isFlushed({ segmentBase, position, bytes }: JournalEntry, point: LogPosition): boolean {
   if (segmentBase !== point.segmentBase) return segmentBase < point.segmentBase;
   return position + bytes <= point.position;
 }
 
 async function readRun(file: ReadFile): Promise<Run | undefined> {
-  let first: BlockHead | undefined;
-  let last: BlockHead | undefined;
+  let first: BlockHeader | undefined;
+  let last: BlockHeader | undefined;
   const end = await eachBlock(file, undefined, (head, block) => {
     if (decodeBlock(block) === undefined) return Promise.resolve(false);
     first ??= head;
@@ -181,7 +181,7 @@ async function readRun(file: ReadFile): Promise<Run | undefined> {
 async function eachBlock(
   file: ReadFile,
   firstSequence: number | undefined,
-  visit: (head: BlockHead, block: Buffer) => Promise<boolean>,
+  visit: (head: BlockHeader, block: Buffer) => Promise<boolean>,
 ): Promise<number> {
   let expected = firstSequence;
   const fileBytes = await file.size();
@@ -199,10 +199,10 @@ async function eachBlock(
   }
 }
 
-async function readHeadAt(file: ReadFile, position: number): Promise<BlockHead | undefined> {
-  const bytes = Buffer.alloc(blockHeadBytes);
+async function readHeadAt(file: ReadFile, position: number): Promise<BlockHeader | undefined> {
+  const bytes = Buffer.alloc(blockHeaderBytes);
   const count = await readFully(file, bytes, position);
-  return count < blockHeadBytes ? undefined : readBlockHead(bytes);
+  return count < blockHeaderBytes ? undefined : readBlockHeader(bytes);
 }
 
 const pieceBytes = 1024 * 1024;
@@ -215,11 +215,11 @@ async function haveLaterBlock(rests: readonly Rest[], last: number): Promise<boo
 
 async function hasLaterBlock({ file, from }: Rest, last: number): Promise<boolean> {
   const fileBytes = await file.size();
-  const piece = Buffer.allocUnsafeSlow(pieceBytes);
+  const chunk = Buffer.allocUnsafeSlow(pieceBytes);
   for (let start = from; ; start += pieceBytes) {
-    const count = await readFully(file, piece, start);
+    const count = await readFully(file, chunk, start);
     for (let at = 0; at < count; at += blockAlignment) {
-      const head = readBlockHead(piece.subarray(at, count));
+      const head = readBlockHeader(chunk.subarray(at, count));
       if (head === undefined || !isLaterSequence(head.sequence, last)) continue;
       if (start + at + head.bytes > fileBytes) continue;
       const block = Buffer.allocUnsafeSlow(head.bytes);

@@ -13,7 +13,7 @@ const halfRange = 2 ** 26;
 
 /** No node has a larger ring, and all blocks from the floor on are in it together. */
 const blocksMax =
-  (defaultLogLimits.journalFilesMax * defaultLogLimits.journalFileBytes) / blockAlignment;
+  (defaultLogLimits.maxJournalFiles * defaultLogLimits.journalFileBytes) / blockAlignment;
 
 /** Where a journal goes on that holds nothing needed; never before `next`. */
 export function secretSequence(next: number, random: Random): number {

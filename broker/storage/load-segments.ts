@@ -5,17 +5,17 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { finishSwaps } from './cleaner/segment-swap.ts';
 import type { LogContext } from './log-context.ts';
-import { type FilesPlace, trimFiles } from './log-files.ts';
+import { type LogFolder, trimFiles } from './log-files.ts';
 import { type LogKey, logName } from './log-key.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges, removableTo } from './log-store.ts';
-import { type SegmentPlace, SegmentSet } from './segment-set.ts';
+import { type SegmentContext, SegmentSet } from './segment-set.ts';
 
 /**
  * Logs that are opened at one time. One message may wake thousands: all at once they would fill the threads for
  * files for seconds, and behind them wait the commits of the quorum, and so the lease of the node.
  */
-export const loadsAtOnce = 32;
+export const maxConcurrentLoads = 32;
 
 /** What the directory gives each log. */
 export interface LogIdentity {
@@ -27,7 +27,7 @@ export interface LogIdentity {
 export function placeIn(
   context: LogContext,
   { key, folder }: LogIdentity,
-): SegmentPlace & FilesPlace {
+): SegmentContext & LogFolder {
   const { fs, handles, indexes, indexScans, space } = context;
   return { fs, handles, indexes, indexScans, space, key, folder };
 }
@@ -48,11 +48,11 @@ export async function loadSegments(
   const files = await trimFiles(place, { removeTo, end: recoveryPoint }, listed);
   try {
     return await SegmentSet.load(place, files, recoveryPoint);
-  } catch (caught) {
+  } catch (error) {
     // The files do not hold what the record says. The next start looks at them, which it would not at rest.
-    if (HighwaterError.from(caught).code === 'DAMAGED_LOG')
+    if (HighwaterError.from(error).code === 'DAMAGED_LOG')
       await store.commit(new LogChanges().markActive(key));
-    throw caught;
+    throw error;
   }
 }
 

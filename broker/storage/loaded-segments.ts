@@ -38,7 +38,7 @@ export class LoadedSegments {
   get(): Promise<SegmentSet> {
     this.#loading ??= this.#log.context.loads
       .run(() => this.#load())
-      .catch((caught: unknown) => this.#failed(caught));
+      .catch((error: unknown) => this.#failed(error));
     return this.#loading;
   }
 
@@ -69,12 +69,12 @@ export class LoadedSegments {
     return this.#segments;
   }
 
-  #failed(caught: unknown): never {
-    if (caught instanceof FileSystemError) {
-      const isFlush = caught.operation === 'sync' || caught.operation === 'sync-directory';
-      if (isFlush) this.#log.context.onFatal(caught);
+  #failed(error: unknown): never {
+    if (error instanceof FileSystemError) {
+      const isFlush = error.operation === 'sync' || error.operation === 'sync-directory';
+      if (isFlush) this.#log.context.onFatal(error);
       else this.#loading = undefined;
     }
-    throw caught;
+    throw error;
   }
 }

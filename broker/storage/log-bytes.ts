@@ -9,7 +9,7 @@ import type { Segment } from './segment.ts';
 import { scanFile } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
 
-export const byteCountsAtOnce = 8;
+export const maxConcurrentByteCounts = 8;
 
 /** Bytes of the written batches that hold the offsets from `from` to before `to`. */
 export function bytesBetween(
@@ -19,7 +19,7 @@ export function bytesBetween(
   const { handles, byteCounts } = life.context;
   return byteCounts.run(async () => {
     const segments = await life.lookAt();
-    return segments.consistently(async () => {
+    return segments.retryIfSwapped(async () => {
       const begin = await bytesBefore(handles, segments, range.from, 'of-its-batch');
       const end = await bytesBefore(handles, segments, range.to, 'behind-its-batch');
       return Math.max(0, end - begin);
@@ -67,7 +67,7 @@ async function positionIn(
   };
   await scanFile(handles, segment.path, range, ({ header, position }) => {
     found = position;
-    if (header.lastOffset < sought) return 'go-on';
+    if (header.lastOffset < sought) return 'continue';
     if (place === 'behind-its-batch') found += header.byteLength;
     return 'stop';
   });

@@ -6,7 +6,7 @@
 import type { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import { bytesBelow, writtenPlace } from './log-places.ts';
-import type { LogPlace } from './log-record.ts';
+import type { LogPosition } from './log-record.ts';
 import type { LogState } from './log-state.ts';
 import { LogChanges } from './log-store.ts';
 import type { SegmentSet } from './segment-set.ts';
@@ -26,7 +26,7 @@ export async function checkpointLog(
   turns?: Semaphore,
 ): Promise<void> {
   const { state, writer, context } = life;
-  if (context.fatal() !== undefined || life.isAbandoned) return;
+  if (context.fatalError() !== undefined || life.isAbandoned) return;
   const hasChanged = life.takeChanged();
   if (!life.isMarked && writer.unstoredBytes === 0) {
     if (hasChanged) await life.saveRecord();
@@ -36,7 +36,7 @@ export async function checkpointLog(
   // It may have been deleted while it waited to be opened.
   const segments = await life
     .segments()
-    .catch((caught: unknown) => (life.isAbandoned ? undefined : unlessDamaged(caught)));
+    .catch((error: unknown) => (life.isAbandoned ? undefined : unlessDamaged(error)));
   // The files are not what the record says: it stays as it is until a cut or the next start.
   if (segments === undefined) return;
   if (
@@ -85,7 +85,7 @@ export function noteFiles(state: LogState, segments: SegmentSet): void {
 }
 
 /** What lies behind a place: at the recovery point, what recovery would read. */
-export function bytesAbove(segments: SegmentSet, point: LogPlace): number {
+export function bytesAbove(segments: SegmentSet, point: LogPosition): number {
   let bytes = 0;
   for (const segment of segments.all()) bytes += segment.bytes - bytesBelow(segment, point);
   return bytes;

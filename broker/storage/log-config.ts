@@ -33,27 +33,27 @@ export interface LogLimits {
   /** Free bytes below which appends are refused with DISK_FULL (rule B5.3). */
   readonly reserveBytes: number;
   /** Accepted and not yet stored bytes of one log; beyond it OVERLOADED. */
-  readonly unstoredBytesPerLogMax: number;
+  readonly maxUnstoredBytesPerLog: number;
   /** The same over all logs of the directory. */
-  readonly unstoredBytesMax: number;
+  readonly maxUnstoredBytes: number;
   /** Bytes of recent batches kept for readers at the tail; beyond it the oldest go. */
   readonly tailCacheBytes: number;
   /** Memory of finished reads that is kept for the next; beyond it the collector gets it. */
-  readonly readBuffersBytesMax: number;
+  readonly maxPooledReadBytes: number;
   /** Files kept open without being used; beyond it the least recently used is closed. */
-  readonly idleHandlesMax: number;
+  readonly maxIdleHandles: number;
   /** Beyond so many busy logs, each with an open file, those that are quiet rest at once. */
-  readonly awakeLogsMax: number;
+  readonly maxLoadedLogs: number;
   /** Producers remembered per log; beyond it the one whose last batch is oldest is forgotten. */
-  readonly producersPerLogMax: number;
+  readonly maxProducersPerLog: number;
   /** Bytes of one write; what is left goes into the next, while more is accepted and acknowledged. */
-  readonly writeBytesMax: number;
+  readonly maxWriteBytes: number;
   /** Bytes of one journal file. */
   readonly journalFileBytes: number;
   /** Journal files; when all are in use a round flushes in place. */
-  readonly journalFilesMax: number;
+  readonly maxJournalFiles: number;
   /** Bytes of one log that may be in the journal and not in their segment; beyond it they are written. */
-  readonly behindBytesMax: number;
+  readonly maxWriteBehindBytes: number;
   /** How often changed logs are checkpointed. */
   readonly checkpointMs: number;
   /** How often retention looks at all logs. */
@@ -63,7 +63,7 @@ export interface LogLimits {
   /** Rate of compaction, over all logs. */
   readonly compactionBytesPerSecond: number;
   /** Memory for the keys of one pass of compaction; more keys take more passes. */
-  readonly compactionMapBytesMax: number;
+  readonly maxCompactionMapBytes: number;
   /** Rate at which what is flushed of the logs is read again in search of damage; 0: never. */
   readonly scrubBytesPerSecond: number;
   /** A write or flush pending for so long is reported; for twice as long it is fatal (rule B5.9). */
@@ -74,22 +74,22 @@ const MiB = 1024 * 1024;
 
 export const defaultLogLimits: LogLimits = {
   reserveBytes: 256 * MiB,
-  unstoredBytesPerLogMax: 32 * MiB,
-  unstoredBytesMax: 128 * MiB,
+  maxUnstoredBytesPerLog: 32 * MiB,
+  maxUnstoredBytes: 128 * MiB,
   tailCacheBytes: 64 * MiB,
-  readBuffersBytesMax: 8 * MiB,
-  idleHandlesMax: 256,
-  awakeLogsMax: 2_048,
-  producersPerLogMax: 100_000,
-  writeBytesMax: 2 * MiB,
+  maxPooledReadBytes: 8 * MiB,
+  maxIdleHandles: 256,
+  maxLoadedLogs: 2_048,
+  maxProducersPerLog: 100_000,
+  maxWriteBytes: 2 * MiB,
   journalFileBytes: 64 * MiB,
-  journalFilesMax: 4,
-  behindBytesMax: MiB / 8,
+  maxJournalFiles: 4,
+  maxWriteBehindBytes: MiB / 8,
   checkpointMs: 5_000,
   retentionCheckMs: 300_000,
   compactionCheckMs: 15_000,
   compactionBytesPerSecond: 16 * MiB,
-  compactionMapBytesMax: 8 * MiB,
+  maxCompactionMapBytes: 8 * MiB,
   scrubBytesPerSecond: 2 * MiB,
   stalledMs: 10_000,
 };

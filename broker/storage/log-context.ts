@@ -6,16 +6,16 @@ import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { LogRules } from './core/rules.ts';
 import type { DiskSpace } from './disk-space.ts';
-import type { FlushBehind } from './flush-behind.ts';
+import type { BackgroundFlusher } from './flush-behind.ts';
 import type { FlushJournal } from './flush-journal.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
 import type { HandlePool } from './handle-pool.ts';
 import type { IndexStore } from './index-store.ts';
-import type { IoWatch } from './io-watch.ts';
+import type { IoWatchdog } from './io-watch.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogFolders } from './log-folders.ts';
 import type { LogStore } from './log-store.ts';
-import type { ReadBuffers } from './read-buffers.ts';
+import type { ReadBufferPool } from './read-buffers.ts';
 import type { TailCache } from './tail-cache.ts';
 import type { WaitingViews } from './waiting-views.ts';
 
@@ -30,8 +30,8 @@ export interface LogContext {
   readonly folders: LogFolders;
   /** Logs whose files are being opened. */
   readonly loads: Semaphore;
-  readonly buffers: ReadBuffers;
-  /** Counts of bytes between offsets: each holds a piece of a file, and a whole topic is asked at once. */
+  readonly buffers: ReadBufferPool;
+  /** Counts of bytes between offsets: each holds a chunk of a file, and a whole topic is asked at once. */
   readonly byteCounts: Semaphore;
   readonly store: LogStore;
   readonly indexes: IndexStore;
@@ -39,13 +39,13 @@ export interface LogContext {
   readonly tails: TailCache;
   readonly space: DiskSpace;
   readonly flusher: FlushScheduler;
-  readonly flushBehind: FlushBehind;
+  readonly backgroundFlusher: BackgroundFlusher;
   /** Calls a writer when the turn is over, together with all others that have something to write. */
   readonly pumpSoon: (writer: { pump(): void }) => void;
-  readonly watch: IoWatch;
+  readonly watchdog: IoWatchdog;
   readonly journal: FlushJournal;
   /** Accepted and not yet stored bytes over all logs. */
-  readonly unstored: ByteBudget;
+  readonly unstored: WriteBacklog;
   readonly views: WaitingViews;
   /** Folder in which each log has its own. */
   readonly logsPath: string;
@@ -54,13 +54,13 @@ export interface LogContext {
   /** Every rule holds, unless a test breaks one. */
   readonly rules: LogRules;
   /** An error after which nothing may be acknowledged any more: the node ends (rule B5.2). */
-  onFatal(caught: unknown): void;
+  onFatal(error: unknown): void;
   /** The fatal error, once there was one. */
-  fatal(): unknown;
+  fatalError(): unknown;
 }
 
 /** A bound in bytes that several owners draw on. */
-export class ByteBudget {
+export class WriteBacklog {
   readonly #max: number;
   #used = 0;
   /** Who waits until less than half is used. */
@@ -84,7 +84,7 @@ export class ByteBudget {
     return this.#used * 2 > this.#max;
   }
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.#used + bytes <= this.#max;
   }
 
@@ -95,7 +95,7 @@ export class ByteBudget {
   }
 
   /** Resolves when at most half is used and `isReady`, which is asked whenever the use changes; or on failure. */
-  halfFree(isReady: () => boolean): Promise<void> {
+  whenHalfFree(isReady: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.add({ isReady, resolve });
       this.#release();

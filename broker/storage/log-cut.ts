@@ -12,11 +12,11 @@ import { trimEpochs, truncateEpochs } from './core/epoch-history.ts';
 import { noProducers } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import { bytesAbove, checkpointLog } from './log-checkpoint.ts';
-import { keepAside, type LogBounds, trimFiles } from './log-files.ts';
+import { keepCopyFrom, type LogBounds, trimFiles } from './log-files.ts';
 import { logName } from './log-key.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
-import { placeOf } from './log-places.ts';
-import { deleteCompacted, forgetCompaction, LogChanges } from './log-store.ts';
+import { findPosition } from './log-places.ts';
+import { LogChanges, subtractCleanBytes, truncateCleanerCheckpoint } from './log-store.ts';
 import { replayProducers } from './producer-replay.ts';
 import type { SegmentSet } from './segment-set.ts';
 import { segmentsToCut } from './short-end.ts';
@@ -25,10 +25,10 @@ import { segmentsToCut } from './short-end.ts';
 export async function cutLog(
   life: LogLifecycle,
   to: Offset,
-  options: { readonly keepAside: boolean },
+  options: { readonly keepCopy: boolean },
 ): Promise<Offset> {
   const { state, writer, context } = life;
-  if (to < state.highWatermark && !options.keepAside) {
+  if (to < state.highWatermark && !options.keepCopy) {
     throw new HighwaterError(
       'POSSIBLE_LOSS',
       `The log would be cut to ${to}, below its watermark ${state.highWatermark}.`,
@@ -36,7 +36,7 @@ export async function cutLog(
     );
   }
   // What goes anyway is not waited for: on a full disk it may find no room, and hold up who would make it.
-  const isNeeded = options.keepAside || to > state.logEndOffset;
+  const isNeeded = options.keepCopy || to > state.logEndOffset;
   await writer.reached(isNeeded ? state.logEndOffset : to);
   return writer.exclusive(async () => {
     const wanted = to < state.logEndOffset ? to : state.logEndOffset;
@@ -44,25 +44,27 @@ export async function cutLog(
     const segments = await segmentsToCut(life, from);
     await writer.files.flush(writer.written);
     const isDamaged = state.damage !== undefined;
-    const end = await placeOf(context.handles, segments, from, isDamaged);
-    if (options.keepAside) {
+    const end = await findPosition(context.handles, segments, from, isDamaged);
+    if (options.keepCopy) {
       const { space, keptPath } = context;
       const bytes = bytesAbove(segments, end);
       // The cut gives as much back. Until then the commits of the node need room too.
-      if (bytes > 0 && !space.mayBorrow(bytes))
+      if (bytes > 0 && !space.mayUseReserve(bytes))
         throw new FileSystemError('ENOSPC', 'write', keptPath);
       const name = `${logName(life.key)}-${context.clock.wall()}`;
-      await space.keepFor(bytes, () => keepAside(filesOf(life), end, { keptPath, name }));
+      await space.withReservation(bytes, () =>
+        keepCopyFrom(filesOf(life), end, { keptPath, name }),
+      );
     }
     await prepareCut(life);
     if (context.rules.cutsEpochs) state.epochs = truncateEpochs(state.epochs, end.offset);
     if (state.logStartOffset > end.offset) state.logStartOffset = end.offset;
     const changes = new LogChanges();
-    if (context.rules.cutsSnapshots) changes.cutProducers(life.key, end.offset);
-    forgetCompaction(changes, context.store, { key: life.key, end: end.offset });
+    if (context.rules.cutsSnapshots) changes.truncateProducers(life.key, end.offset);
+    truncateCleanerCheckpoint(changes, context.store, { key: life.key, end: end.offset });
     // What lies below the start is still among the loaded segments: it goes when they are loaded anew.
     await carryOut(life, { removeTo: offset(0), end }, changes);
-    segments.cutTo(end);
+    segments.truncateTo(end);
     life.goOnWith(segments);
     await context.indexes.remove(life.key, end.segmentBase);
     const request = { key: life.key, segments, config: life.config, end: end.offset };
@@ -87,8 +89,8 @@ export async function restartAt(life: LogLifecycle, start: Offset): Promise<void
     const end = { offset: start, segmentBase: start, position: 0 };
     const changes = new LogChanges();
     // Nobody is known here: what is known of the old log may never have been in the one that begins.
-    changes.cutProducers(life.key, start).producers(life.key, nobody(start), start);
-    forgetCompaction(changes, context.store, { key: life.key, end: 0 });
+    changes.truncateProducers(life.key, start).producers(life.key, nobody(start), start);
+    truncateCleanerCheckpoint(changes, context.store, { key: life.key, end: 0 });
     await carryOut(life, { removeTo: start, end }, changes);
     segments.restart(end);
     life.goOnWith(segments);
@@ -119,13 +121,13 @@ async function carryOut(life: LogLifecycle, left: LogBounds, changes: LogChanges
   state.oldestTimestamp = -1; // It may have been that of a batch that goes.
   state.compactedBeyond = undefined;
   if (state.highWatermark > end.offset) state.highWatermark = end.offset;
-  state.journalFrom = context.journal.nextSequence;
+  state.journalFence = context.journal.nextSequence;
   state.isTruncating = context.rules.decidesCutFirst;
   if (state.isTruncating) await life.saveRecord(changes);
-  await trimFiles(filesOf(life), left).catch((caught: unknown) => {
+  await trimFiles(filesOf(life), left).catch((error: unknown) => {
     // Also for want of room: the log is not as it was, and the next start would cut what it stored from here on.
-    context.onFatal(caught);
-    throw caught;
+    context.onFatal(error);
+    throw error;
   });
   state.isTruncating = false;
   await life.saveRecord(context.rules.decidesCutFirst ? new LogChanges() : changes);
@@ -162,7 +164,7 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
     // All of it goes: the active segment is sealed, so that it can go like the others.
     await writer.exclusive(() => {
       const isAllWritten = writer.stored <= writer.written;
-      if (segments.active.bytes > 0 && isAllWritten) writer.files.sealed(segments.roll());
+      if (segments.active.bytes > 0 && isAllWritten) writer.files.onSealed(segments.roll());
       return Promise.resolve();
     });
   }
@@ -177,7 +179,7 @@ export async function deleteBelow(life: LogLifecycle, to: Offset): Promise<Offse
   const removeTo = to < baseOffset ? to : baseOffset;
   const changes = await keepProducers(life, segments, removeTo);
   const bytes = bytesBelow(segments, removeTo);
-  deleteCompacted(changes, life.context.store, { key: life.key, bytes });
+  subtractCleanBytes(changes, life.context.store, { key: life.key, bytes });
   state.logStartOffset = to;
   state.epochs = trimEpochs(state.epochs, to);
   // After a crash nothing would correct the time of a segment that is gone, and retention would wait for it.
@@ -196,10 +198,10 @@ async function removeDropped(life: LogLifecycle, segments: SegmentSet): Promise<
   const last = await segments.removeDropped();
   if (last === undefined) return;
   void context.indexes.remove(life.key, 0, last.endOffset);
-  await context.fs.syncDirectory(life.folder).catch((caught: unknown) => {
+  await context.fs.syncDirectory(life.folder).catch((error: unknown) => {
     // The next flush might succeed without the name of a segment that was begun meanwhile (rule B5.2).
-    if (caught instanceof FileSystemError && caught.errno === 'EIO') context.onFatal(caught);
-    throw caught;
+    if (error instanceof FileSystemError && error.errno === 'EIO') context.onFatal(error);
+    throw error;
   });
   // Not read for it: where nobody has looked yet, retention will.
   state.oldestTimestamp = segments.oldestTimestamp ?? -1;
@@ -213,7 +215,7 @@ async function checkpointBelow(life: LogLifecycle, to: Offset): Promise<void> {
   if (state.recoveryPoint.offset < to && to <= writer.written)
     await checkpointLog(life, { unflushedBytesMax: 0 });
   // After a failure a checkpoint does nothing.
-  if (context.fatal() !== undefined)
+  if (context.fatalError() !== undefined)
     throw new HighwaterError('STORAGE_ERROR', 'Storage has failed: nothing is deleted any more.');
 }
 

@@ -24,11 +24,11 @@ export async function deleteInTurn(life: LogLifecycle, to: Offset): Promise<Offs
   if (to > deletion.to) deletion.to = to;
   try {
     return await deletion.done;
-  } catch (caught) {
+  } catch (error) {
     // A full disk lets go of what is in the files, which is all that some have asked for.
-    const isFull = caught instanceof HighwaterError && caught.code === 'DISK_FULL';
+    const isFull = error instanceof HighwaterError && error.code === 'DISK_FULL';
     if (onlyWaits || (isFull && to <= state.logStartOffset)) return offset(state.logStartOffset);
-    throw caught;
+    throw error;
   }
 }
 

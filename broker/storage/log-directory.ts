@@ -9,6 +9,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type BrokerEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
+import type { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { BackgroundWork } from './background-work.ts';
 import { BusyLogs, closeAll } from './busy-logs.ts';
 import {
@@ -18,12 +19,11 @@ import {
   mayCompact,
 } from './cleaner/log-compactor.ts';
 import type { DiskSpace } from './disk-space.ts';
-import type { IoPace } from './io-pace.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogKey, logName } from './log-key.ts';
 import { LogLifecycle } from './log-lifecycle.ts';
-import { freshRecord, mayLackRecords } from './log-record.ts';
+import { mayLackRecords, newLogMetadata } from './log-record.ts';
 import type { RecoveryReport } from './log-recovery.ts';
 import { removeLogs } from './log-removal.ts';
 import { mayExpire } from './log-retention.ts';
@@ -73,11 +73,11 @@ export class LogDirectory {
 
   /** The disk has not answered for too long: the node is to be fenced until it does (rule B5.9). */
   get isStalled(): boolean {
-    return this.#context.watch.isStalled;
+    return this.#context.watchdog.isStalled;
   }
 
   /** Resolves when no log waits to be opened that waits now. */
-  woken(): Promise<void> {
+  whenLoadQueueDrained(): Promise<void> {
     return this.#context.loads.run(() => Promise.resolve());
   }
 
@@ -95,16 +95,16 @@ export class LogDirectory {
   /** Makes logs that begin at offset 0, or at `start`; durable when it resolves. */
   async create(keys: readonly LogKey[], start: Offset = offset(0)): Promise<PartitionLog[]> {
     for (const key of keys) {
-      if (this.#leaving.has(logName(key)) || this.#context.store.record(key) !== undefined) {
+      if (this.#leaving.has(logName(key)) || this.#context.store.metadata(key) !== undefined) {
         throw new HighwaterError('TOPIC_EXISTS', `There is a log ${logName(key)} already.`);
       }
       await this.#keepStray(key);
     }
     const changes = new LogChanges();
-    const journalFrom = this.#context.journal.nextSequence;
+    const journalFence = this.#context.journal.nextSequence;
     const states = keys.map((key) => {
-      const record = freshRecord(start, this.#options.configOf(key).flush, journalFrom);
-      changes.record(key, record);
+      const record = newLogMetadata(start, this.#options.configOf(key).flush, journalFence);
+      changes.metadata(key, record);
       return { key, state: new LogState(record) };
     });
     await this.#context.store.commit(changes);
@@ -155,7 +155,7 @@ export class LogDirectory {
   /** Durable when it resolves. A failure is fatal: the store takes nothing after it (rule B5.2). */
   async renewStorageStamp(stamp: Buffer): Promise<void> {
     const committed = this.#context.store.commit(new LogChanges().nodeValue('stamp', stamp));
-    committed.catch((caught: unknown) => this.#context.onFatal(caught));
+    committed.catch((error: unknown) => this.#context.onFatal(error));
     await committed;
   }
 
@@ -163,7 +163,7 @@ export class LogDirectory {
   mayExpire(key: LogKey): boolean {
     const { store, expiryTime } = this.#context;
     const open = this.#logs.get(logName(key));
-    const record = open?.life.retentionHint ?? store.record(key);
+    const record = open?.life.retentionHint ?? store.metadata(key);
     if (record === undefined || record === 'damaged') return false;
     return mayExpire(open?.life.config ?? this.#options.configOf(key), record, expiryTime());
   }
@@ -174,7 +174,7 @@ export class LogDirectory {
   }
 
   /** Room on the disk, and whether appends are refused for want of it. */
-  get space(): Pick<DiskSpace, 'free' | 'lacksRoom' | 'isDenying'> {
+  get space(): Pick<DiskSpace, 'freeBytes' | 'isOutOfSpace' | 'isFullDespiteFreeBytes'> {
     return this.#context.space;
   }
 
@@ -182,16 +182,16 @@ export class LogDirectory {
    * Logs that lack what they once had, and nothing has refilled them: recovery or a scrub found it, or it was
    * in the page cache alone, and that is lost.
    */
-  damaged(hasLostPageCache = false): LogKey[] {
+  damagedLogs(hasLostPageCache = false): LogKey[] {
     const { store } = this.#context;
-    return [...store.keys()].filter((key) => mayLackRecords(store.record(key), hasLostPageCache));
+    return [...store.keys()].filter((key) => mayLackRecords(store.metadata(key), hasLostPageCache));
   }
 
   /** Reads what is flushed of a log again, or of one segment; undefined if there is no such log. */
-  async scrub(key: LogKey, pace: IoPace, path?: string): Promise<ScrubReport | undefined> {
+  async scrub(key: LogKey, throttle: TokenBucket, path?: string): Promise<ScrubReport | undefined> {
     const life = this.#lifeOf(key);
     if (life === undefined) return undefined;
-    return this.#background.run(pace, () => scrubLog(life, pace, path));
+    return this.#background.run(throttle, () => scrubLog(life, throttle, path));
   }
 
   /** Whether there is anything to read again; cheap, since it is asked of every log. */
@@ -202,14 +202,14 @@ export class LogDirectory {
 
   /** Compacts a log if that is due; undefined where nothing can be. One log at a time. */
   async compact(key: LogKey, request: CompactionRequest): Promise<CompactionReport | undefined> {
-    const life = this.#compactable(key, request.mayDropMarks);
+    const life = this.#compactable(key, request.mayDropTombstones);
     if (life === undefined) return undefined;
-    return this.#background.run(request.pace, () => compactLog(life, request));
+    return this.#background.run(request.throttle, () => compactLog(life, request));
   }
 
   /** Whether a pass over the log may find anything to do; cheap, since it is asked of every log. */
-  mayCompact(key: LogKey, mayDropMarks: boolean): boolean {
-    return this.#compactable(key, mayDropMarks) !== undefined;
+  mayCompact(key: LogKey, mayDropTombstones: boolean): boolean {
+    return this.#compactable(key, mayDropTombstones) !== undefined;
   }
 
   /** Brings all records up to their files; what is quiet becomes idle. */
@@ -225,25 +225,25 @@ export class LogDirectory {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#busy.stop();
-    const { store, handles, journal, flushBehind } = this.#context;
+    const { store, handles, journal, backgroundFlusher: flushBehind } = this.#context;
     flushBehind.stop();
     await this.#background.close();
     await closeAll(Array.from(this.#logs.values(), ({ life }) => life));
     await journal.close();
     await Promise.all([handles.close(), this.#options.index.close()]);
-    if (this.#context.fatal() !== undefined) return;
+    if (this.#context.fatalError() !== undefined) return;
     await store.commit(journalFloor(journal.nextSequence));
-    this.#context.watch.close();
-    await this.#options.directory.markCleanStop(stop);
+    this.#context.watchdog.close();
+    await this.#options.directory.markCleanShutdown(stop);
   }
 
   #folderOf(key: LogKey): string {
     return `${this.#context.logsPath}/${logName(key)}`;
   }
 
-  #compactable(key: LogKey, mayDropMarks: boolean): LogLifecycle | undefined {
+  #compactable(key: LogKey, mayDropTombstones: boolean): LogLifecycle | undefined {
     const life = this.#lifeOf(key);
-    return life !== undefined && mayCompact(life, mayDropMarks) ? life : undefined;
+    return life !== undefined && mayCompact(life, mayDropTombstones) ? life : undefined;
   }
 
   #lifeOf(key: LogKey): LogLifecycle | undefined {
@@ -255,10 +255,10 @@ export class LogDirectory {
     if (this.#leaving.has(name)) return undefined;
     const open = this.#logs.get(name);
     if (open !== undefined) return open;
-    const record = this.#context.store.record(key);
+    const record = this.#context.store.metadata(key);
     if (record === undefined || record === 'damaged') return undefined;
     const used = this.#remember(key, new LogState(record));
-    if (record.wasCached) used.life.changed(); // Recorded anew, it says so no more.
+    if (record.reliedOnPageCache) used.life.changed(); // Recorded anew, it says so no more.
     return used;
   }
 
@@ -286,7 +286,7 @@ export class LogDirectory {
 
   /** Nothing is left of the logs at their place. Others may be made there, and must meet no open file. */
   async #left(keys: readonly LogKey[]): Promise<void> {
-    await this.#context.handles.forgetFolders(new Set(keys.map((key) => this.#folderOf(key))));
+    await this.#context.handles.invalidateFolders(new Set(keys.map((key) => this.#folderOf(key))));
     for (const key of keys) this.#leaving.delete(logName(key));
   }
 }

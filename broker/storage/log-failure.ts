@@ -16,11 +16,11 @@ import { replayProducers } from './producer-replay.ts';
 import type { SegmentSet } from './segment-set.ts';
 
 /** The log ends at `end` now. Nothing is accepted until its memory agrees with its files again. */
-export function failLog(life: LogLifecycle, caught: unknown, end: Offset): void {
+export function failLog(life: LogLifecycle, error: unknown, end: Offset): void {
   const { state, context } = life;
-  const code = failureCode(caught);
-  if (code === 'DISK_FULL') context.space.isFull();
-  if (code === 'STORAGE_ERROR') context.onFatal(caught);
+  const code = failureCode(error);
+  if (code === 'DISK_FULL') context.space.onNoSpaceError();
+  if (code === 'STORAGE_ERROR') context.onFatal(error);
 
   state.logEndOffset = end;
   // A follower is told of a watermark as soon as it has accepted what lies below.
@@ -28,29 +28,29 @@ export function failLog(life: LogLifecycle, caught: unknown, end: Offset): void 
   state.epochs = truncateEpochs(state.epochs, offset(end + 1));
   state.producers = undefined;
   // Nothing else holds what is gone: left here it could never be let go, being never written.
-  life.tail.cutTo(end);
+  life.tail.truncateTo(end);
   life.isCutting = true;
   state.awaitsRepair = true;
   const { cuts } = life;
   const repaired = life.operation(() => repair(life, code, { end, cuts }));
   repaired.catch((second: unknown) => context.onFatal(second));
-  life.listener?.onFailure({ code, logEndOffset: end, cause: caught });
+  life.listener?.onFailure({ code, logEndOffset: end, cause: error });
 }
 
 /**
  * What a reader is told. Files that this user may not open end the node, as they do at the next write: it would
  * stay ready and lead, and every reader would fail here while other replicas have the records.
  */
-export function readFailure({ context }: LogLifecycle, caught: unknown): unknown {
-  if (!(caught instanceof FileSystemError && caught.isDenied)) return caught;
-  const failure = new HighwaterError('STORAGE_ERROR', caught.message, { cause: caught });
+export function readFailure({ context }: LogLifecycle, error: unknown): unknown {
+  if (!(error instanceof FileSystemError && error.isDenied)) return error;
+  const failure = new HighwaterError('STORAGE_ERROR', error.message, { cause: error });
   context.onFatal(failure);
   return failure;
 }
 
-function failureCode(caught: unknown): LogFailure['code'] {
-  if (caught instanceof FileSystemError && caught.isFull) return 'DISK_FULL';
-  if (caught instanceof HighwaterError && caught.code === 'DAMAGED_LOG') return 'DAMAGED_LOG';
+function failureCode(error: unknown): LogFailure['code'] {
+  if (error instanceof FileSystemError && error.isFull) return 'DISK_FULL';
+  if (error instanceof HighwaterError && error.code === 'DAMAGED_LOG') return 'DAMAGED_LOG';
   return 'STORAGE_ERROR';
 }
 
@@ -91,6 +91,6 @@ async function repair(
  */
 async function forgetJournal(life: LogLifecycle, segments: SegmentSet): Promise<void> {
   life.state.recoveryPoint = writtenPlace(segments);
-  life.state.journalFrom = life.context.journal.nextSequence;
+  life.state.journalFence = life.context.journal.nextSequence;
   await life.saveRecord();
 }

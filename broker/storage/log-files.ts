@@ -5,20 +5,20 @@
 import type { Offset } from '../../proto/model/offset.ts';
 import { type FileHandle, type FileSystem, writeAll } from '../../proto/runtime/file-system.ts';
 import type { HandlePool } from './handle-pool.ts';
-import { makeDurably } from './log-folders.ts';
-import type { LogPlace } from './log-record.ts';
+import { createDirectoryDurably } from './log-folders.ts';
+import type { LogPosition } from './log-record.ts';
 import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
-import { readFully, unreadable } from './segment-scan.ts';
+import { ignoreUnreadable, readFully } from './segment-scan.ts';
 
 /** Which files of a log stay. */
 export interface LogBounds {
   /** Segments wholly below it go. */
   readonly removeTo: Offset;
-  readonly end: LogPlace;
+  readonly end: LogPosition;
 }
 
 /** What these functions need of their directory. */
-export interface FilesPlace {
+export interface LogFolder {
   readonly fs: FileSystem;
   readonly handles: HandlePool;
   readonly folder: string;
@@ -30,7 +30,7 @@ export interface FilesPlace {
  * resolves, to the files that are left. Whoever has just `listed` them saves it that.
  */
 export async function trimFiles(
-  place: FilesPlace,
+  place: LogFolder,
   bounds: LogBounds,
   listed?: SegmentFile[],
 ): Promise<SegmentFile[]> {
@@ -81,13 +81,13 @@ export interface KeptPlace {
  * Copies everything behind a place into files of its own, for repair or for an operator. Durable
  * once it resolves; the paths of the copies are returned.
  */
-export async function keepAside(
-  place: FilesPlace,
-  end: LogPlace,
+export async function keepCopyFrom(
+  place: LogFolder,
+  end: LogPosition,
   kept: KeptPlace,
 ): Promise<string[]> {
   const { fs, handles, folder } = place;
-  await makeDurably(fs, kept.keptPath);
+  await createDirectoryDurably(fs, kept.keptPath);
   const paths: string[] = [];
   try {
     for (const file of await listSegmentFiles(fs, folder)) {
@@ -96,12 +96,12 @@ export async function keepAside(
       if (file.bytes <= from) continue;
       const path = `${kept.keptPath}/${kept.name}-${file.baseOffset}-${from}.bytes`;
       paths.push(path);
-      await copyAside(fs, handles, { source: file, from, path });
+      await copySegmentFrom(fs, handles, { source: file, from, path });
     }
-  } catch (caught) {
+  } catch (error) {
     // Each further try makes copies of its own, and on a full disk these would take what room there is.
     for (const path of paths) await fs.remove(path).catch(() => undefined);
-    throw caught;
+    throw error;
   }
   await fs.syncDirectory(kept.keptPath);
   return paths;
@@ -112,7 +112,7 @@ const copyBytes = 1024 * 1024;
 const blockBytes = 4096;
 
 /** Copies a file from a position on, durably. What the disk cannot read is left out: zeros take its place. */
-export async function copyAside(
+export async function copySegmentFrom(
   fs: FileSystem,
   handles: HandlePool,
   copy: { readonly source: SegmentFile; readonly from: number; readonly path: string },
@@ -121,14 +121,14 @@ export async function copyAside(
   let target: FileHandle | undefined;
   try {
     target = await fs.open(copy.path, 'create');
-    let piece = Buffer.allocUnsafeSlow(copyBytes);
+    let chunk = Buffer.allocUnsafeSlow(copyBytes);
     for (let at = copy.from; at < copy.source.bytes; ) {
-      const count = await readFully(lease.handle, piece, at).catch(unreadable);
+      const count = await readFully(lease.handle, chunk, at).catch(ignoreUnreadable);
       if (count === 0) break;
       if (count !== undefined) {
-        await writeAll(target, [piece.subarray(0, count)], at - copy.from);
+        await writeAll(target, [chunk.subarray(0, count)], at - copy.from);
         at += count;
-      } else if (piece.length > blockBytes) piece = piece.subarray(0, blockBytes);
+      } else if (chunk.length > blockBytes) chunk = chunk.subarray(0, blockBytes);
       else at += blockBytes;
     }
     await target.sync();

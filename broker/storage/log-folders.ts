@@ -26,24 +26,24 @@ export class LogFolders {
 }
 
 /** Makes a folder of the data directory. Its name is flushed in any case: whoever has made it may not be so far. */
-export async function makeDurably(fs: FileSystem, path: string): Promise<void> {
+export async function createDirectoryDurably(fs: FileSystem, path: string): Promise<void> {
   await fs.makeDirectory(path);
   await fs.syncDirectory(above(path));
 }
 
 /** Flushes a directory and those above it: each of them is an entry that a power loss may take. */
-export async function flushWayTo(fs: FileSystem, path: string): Promise<void> {
+export async function syncAncestors(fs: FileSystem, path: string): Promise<void> {
   await fs.syncDirectory(path);
   for (let at = path; at !== '/'; at = above(at)) {
-    await fs.syncDirectory(above(at)).catch((caught: unknown) => {
-      if (!isNotOursToFlush(caught)) throw caught;
+    await fs.syncDirectory(above(at)).catch((error: unknown) => {
+      if (!isNotOursToFlush(error)) throw error;
     });
   }
 }
 
 /** No failure of the disk: this process may not read the directory, or its file system knows no flushes. */
-function isNotOursToFlush(caught: unknown): boolean {
-  return caught instanceof FileSystemError && caught.errno !== 'EIO' && !caught.isFull;
+function isNotOursToFlush(error: unknown): boolean {
+  return error instanceof FileSystemError && error.errno !== 'EIO' && !error.isFull;
 }
 
 function above(path: string): string {
@@ -54,7 +54,7 @@ function above(path: string): string {
  * An earlier process may have moved a folder to quarantine, and died before it flushed that. A power loss would
  * bring it back, with its records, to the place of the log that is made there.
  */
-export async function flushSetAside(fs: FileSystem, dataPath: string): Promise<void> {
+export async function syncQuarantine(fs: FileSystem, dataPath: string): Promise<void> {
   if ((await fs.stat(`${dataPath}/quarantine`)) === undefined) return;
   await fs.syncDirectory(`${dataPath}/quarantine`);
   await fs.syncDirectory(`${dataPath}/logs`);

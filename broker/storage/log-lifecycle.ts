@@ -158,13 +158,13 @@ export class LogLifecycle {
     // Its record was or will be removed: written now it would stand for whatever comes in its place.
     if (this.isAbandoned) return;
     // Also where the topic has just changed to flush=ack: what was stored before is not flushed by that.
-    const isCached = this.config.flush === 'os' || this.writer.files.hasCached;
+    const isCached = this.config.flush === 'os' || this.writer.files.reliesOnPageCache;
     const record = this.state.record(isCached ? 'os' : 'ack');
     try {
-      await this.context.store.commit(changes.record(this.key, record));
-    } catch (caught) {
-      this.context.onFatal(caught);
-      throw caught;
+      await this.context.store.commit(changes.metadata(this.key, record));
+    } catch (error) {
+      this.context.onFatal(error);
+      throw error;
     }
   }
 
@@ -172,7 +172,7 @@ export class LogLifecycle {
     const segments = await this.lookAt();
     // Made for these segments: when the log was idle in between, it has others.
     if (this.#reader?.segments !== segments) {
-      this.#reader?.forgetPlaces();
+      this.#reader?.invalidate();
       this.#reader = new LogReader(this.context, segments, this);
     }
     // What is not written is in the tail; a reader that came for it has been served from there.
@@ -183,10 +183,10 @@ export class LogLifecycle {
 
   /** Gives back what was read ahead: who still wants it reads it again. */
   forgetAhead(): void {
-    this.#reader?.forgetAhead();
+    this.#reader?.dropReadAhead();
   }
 
-  truncateTo(to: Offset, options: { readonly keepAside: boolean }): Promise<Offset> {
+  truncateTo(to: Offset, options: { readonly keepCopy: boolean }): Promise<Offset> {
     return this.operation(() => this.#cutting(() => cutLog(this, to, options)));
   }
 
@@ -207,9 +207,9 @@ export class LogLifecycle {
   /** Only in the writer's exclusive work, with everything recorded: back to the record alone. */
   becomeIdle(): void {
     this.writer.rest();
-    if (!this.isAbandoned) this.loadedSegments?.keepIndex();
+    if (!this.isAbandoned) this.loadedSegments?.saveActiveIndex();
     this.#segments.replace(undefined);
-    this.#reader?.forgetPlaces();
+    this.#reader?.invalidate();
     this.#reader = undefined;
     this.#marked = undefined;
     this.state.producers = undefined;
@@ -222,13 +222,13 @@ export class LogLifecycle {
 
   /** Only inside a cut: memory agrees with the files again. */
   resetMemory(end: Offset): void {
-    this.#reader?.forgetPlaces();
+    this.#reader?.invalidate();
     this.cuts++;
     this.state.awaitsRepair = false;
     this.state.logEndOffset = end;
-    this.tail.cutTo(end);
+    this.tail.truncateTo(end);
     this.writer.reset(end);
-    this.tail.written(end);
+    this.tail.markWritten(end);
     this.storedMoved();
   }
 
@@ -283,8 +283,8 @@ export class LogLifecycle {
       const request = { key, segments, config: this.config, end: state.logEndOffset };
       state.producers = await replayProducers(context, request);
     })
-      .catch((caught: unknown) => {
-        if (!this.isAbandoned) failLog(this, caught, state.logEndOffset);
+      .catch((error: unknown) => {
+        if (!this.isAbandoned) failLog(this, error, state.logEndOffset);
       })
       .finally(() => {
         this.#isReplaying = false;

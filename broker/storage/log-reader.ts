@@ -13,13 +13,13 @@ import type { LogRules } from './core/rules.ts';
 import { indexIntervalBytes } from './core/sparse-index.ts';
 import type { HandleLease, HandlePool } from './handle-pool.ts';
 import type { LogBatch } from './log-batch.ts';
-import type { LogPlace } from './log-record.ts';
-import { ReadAhead, type ReadPiece } from './read-ahead.ts';
-import type { ReadBuffers } from './read-buffers.ts';
+import type { LogPosition } from './log-record.ts';
+import { ReadAhead, type ReadChunk } from './read-ahead.ts';
+import type { ReadBufferPool } from './read-buffers.ts';
 import type { Segment } from './segment.ts';
-import { readFully, unreadable, unreadableReason } from './segment-scan.ts';
+import { ignoreUnreadable, readFully, unreadableReason } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
-import { damaged, takeBatches } from './take-batches.ts';
+import { corruptionError, takeBatches } from './take-batches.ts';
 
 /** What a reader wants. */
 export interface ReadRequest {
@@ -41,7 +41,7 @@ export interface LogRead {
    * Optional: nothing refers to the buffers any more, and their memory may be read into again. The
    * memory of a reader that never says so is collected. Only the first call counts.
    */
-  giveBack(): void;
+  release(): void;
 }
 
 const placesRemembered = 16;
@@ -51,7 +51,7 @@ const aheadBytesMin = 256 * 1024;
 /** What readers of all logs share. */
 export interface ReaderContext {
   readonly handles: HandlePool;
-  readonly buffers: ReadBuffers;
+  readonly buffers: ReadBufferPool;
   readonly rules: LogRules;
 }
 
@@ -69,7 +69,7 @@ export class LogReader {
   readonly #log: ReadLog;
   readonly #ahead: ReadAhead;
   /** Where earlier reads ended, by offset; oldest first. */
-  readonly #places = new Map<number, LogPlace>();
+  readonly #places = new Map<number, LogPosition>();
   /** The version of the segments that the places belong to. */
   #placesVersion = 0;
   /** Rises when the places become void: a read that began before leaves none. */
@@ -83,34 +83,34 @@ export class LogReader {
   }
 
   /** Places are void once the log was cut or let go, or its files were exchanged. */
-  forgetPlaces(): void {
+  invalidate(): void {
     this.#places.clear();
     this.#ahead.clear();
     this.#generation++;
   }
 
-  forgetAhead(): void {
+  dropReadAhead(): void {
     this.#ahead.clear();
   }
 
   /** From one segment: what comes behind it is for the next read. */
   read(request: ReadRequest): Promise<LogRead> {
-    return this.segments.consistently(() => this.#readOn(request));
+    return this.segments.retryIfSwapped(() => this.#readOn(request));
   }
 
   async #readOn(request: ReadRequest): Promise<LogRead> {
     if (this.#placesVersion !== this.segments.version) {
-      this.forgetPlaces();
+      this.invalidate();
       this.#placesVersion = this.segments.version;
     }
     const { from, upTo } = request;
     const segment = this.segments.floor(from);
     const endOffset = segment?.endOffset ?? upTo;
     const found =
-      segment === undefined ? noBatches(from) : await this.#readSegment(segment, request);
+      segment === undefined ? emptyRead(from) : await this.#readSegment(segment, request);
     if (found.bytes > 0 || from >= endOffset || endOffset > upTo) return found;
     // Offsets have no gaps: what is wanted and not here is lost, and neither passed over nor waited for.
-    throw damaged(segment ?? this.segments.active, 0, `offset ${from} is missing`);
+    throw corruptionError(segment ?? this.segments.active, 0, `offset ${from} is missing`);
   }
 
   async #readSegment(segment: Segment, request: ReadRequest): Promise<LogRead> {
@@ -122,8 +122,8 @@ export class LogReader {
     const slack = start.offset === request.from ? 0 : indexIntervalBytes;
     let wanted = Math.min(request.maxBytes + slack, segment.bytes - start.position);
     let needed = Math.min(wanted, slack + batchHeaderBytes);
-    if (wanted <= 0) return noBatches(request.from);
-    const onEnd = (place: LogPlace): void => {
+    if (wanted <= 0) return emptyRead(request.from);
+    const onEnd = (place: LogPosition): void => {
       if (generation !== this.#generation) return;
       this.#remember(segment, place);
       if (isSequential) this.#readAhead(lease, segment, { place, wanted });
@@ -134,24 +134,24 @@ export class LogReader {
     const lease = await handles.lease(segment.path, 'write');
     try {
       for (;;) {
-        const { piece, count } =
+        const { chunk, count } =
           ahead ??
           (await this.#readPiece(lease, start.position, { wanted, needed }).catch(
-            (caught: unknown) => {
-              unreadable(caught);
-              throw damaged(segment, start.position, unreadableReason);
+            (error: unknown) => {
+              ignoreUnreadable(error);
+              throw corruptionError(segment, start.position, unreadableReason);
             },
           ));
         ahead = undefined;
         const search = { start, request, segment, rules, epochs: this.#epochsSince(cuts), onEnd };
-        const taken = takeBatches(piece.bytes, count, search);
-        if (taken.kind === 'batches') return { ...taken.read, giveBack: () => piece.giveBack() };
-        piece.giveBack();
-        if (taken.kind === 'none') return noBatches(request.from);
+        const taken = takeBatches(chunk.bytes, count, search);
+        if (taken.kind === 'batches') return { ...taken.read, release: () => chunk.release() };
+        chunk.release();
+        if (taken.kind === 'none') return emptyRead(request.from);
         // Not even one wanted batch fitted: read as much as it needs.
         const left = segment.bytes - start.position;
-        if (piece.bytes.length >= left)
-          throw damaged(segment, taken.needed, 'a batch is cut short');
+        if (chunk.bytes.length >= left)
+          throw corruptionError(segment, taken.needed, 'a batch is cut short');
         needed = taken.needed;
         wanted = Math.min(left, Math.max(needed, wanted * 2));
       }
@@ -166,20 +166,20 @@ export class LogReader {
     return log.isCutting || log.cuts !== cuts ? [] : log.state.epochs;
   }
 
-  /** Before a place that the disk cannot read a shorter piece, while what is needed may lie before it. */
+  /** Before a place that the disk cannot read a shorter chunk, while what is needed may lie before it. */
   async #readPiece(
     { handle }: HandleLease,
     position: number,
     { wanted, needed }: { readonly wanted: number; readonly needed: number },
-  ): Promise<ReadPiece> {
+  ): Promise<ReadChunk> {
     for (let length = wanted; ; length = Math.max(needed, length >>> 1)) {
-      const piece = this.#context.buffers.lend(length);
+      const chunk = this.#context.buffers.acquire(length);
       try {
-        return { piece, count: await readFully(handle, piece.bytes, position) };
-      } catch (caught) {
-        piece.giveBack();
-        if (length <= needed) throw caught;
-        unreadable(caught);
+        return { chunk, count: await readFully(handle, chunk.bytes, position) };
+      } catch (error) {
+        chunk.release();
+        if (length <= needed) throw error;
+        ignoreUnreadable(error);
       }
     }
   }
@@ -191,18 +191,18 @@ export class LogReader {
   #readAhead(
     lease: HandleLease,
     segment: Segment,
-    { place, wanted }: { readonly place: LogPlace; readonly wanted: number },
+    { place, wanted }: { readonly place: LogPosition; readonly wanted: number },
   ): void {
     const next = Math.min(wanted, segment.bytes - place.position);
     if (next < aheadBytesMin) return;
     this.#ahead.begin(place, next, () => {
-      const own = lease.again();
-      const piece = { wanted: next, needed: next };
-      return this.#readPiece(own, place.position, piece).finally(() => own.release());
+      const own = lease.share();
+      const chunk = { wanted: next, needed: next };
+      return this.#readPiece(own, place.position, chunk).finally(() => own.release());
     });
   }
 
-  async #startIn(segment: Segment, from: Offset): Promise<LogPlace> {
+  async #startIn(segment: Segment, from: Offset): Promise<LogPosition> {
     const known = this.#places.get(from);
     if (known !== undefined && known.segmentBase === segment.baseOffset) return known;
     const entry = await this.segments.entryFor(segment, from);
@@ -213,7 +213,7 @@ export class LogReader {
     };
   }
 
-  #remember(segment: Segment, place: LogPlace): void {
+  #remember(segment: Segment, place: LogPosition): void {
     if (place.position >= segment.bytes && segment.kind === 'sealed') return;
     this.#places.delete(place.offset);
     this.#places.set(place.offset, place);
@@ -226,19 +226,19 @@ export class LogReader {
 }
 
 /** A read that found nothing; there is nothing to give back. */
-export function noBatches(from: Offset): LogRead {
-  return { buffers: [], bytes: 0, endOffset: from, giveBack: nothingLent };
+export function emptyRead(from: Offset): LogRead {
+  return { buffers: [], bytes: 0, endOffset: from, release: nothingLent };
 }
 
 /** Batches from memory, the very buffers that were appended. */
-export function readOf(batches: readonly LogBatch[], from: Offset): LogRead {
+export function readFromMemory(batches: readonly LogBatch[], from: Offset): LogRead {
   let bytes = 0;
   for (const batch of batches) bytes += batch.bytes.length;
   return {
     buffers: batches.map((batch) => batch.bytes),
     bytes,
     endOffset: offset(batches.at(-1)?.endOffset ?? from),
-    giveBack: nothingLent,
+    release: nothingLent,
   };
 }
 

@@ -20,46 +20,50 @@ import { readInt64 } from '../../proto/records/int64.ts';
 import type { EpochHistory, EpochStart } from './core/epoch-history.ts';
 
 /** A place in a log, by offset and by byte. */
-export interface LogPlace {
+export interface LogPosition {
   readonly offset: Offset;
   readonly segmentBase: Offset;
   readonly position: number;
 }
 
 /** Bytes that were bad below what had been stored; kept until replication says that it is healed. */
-export interface DamageMark {
+export interface LogDamage {
   readonly at: Offset;
   readonly logEndBefore: Offset;
 }
 
 /** What survives every crash about one log. */
-export interface LogRecord {
+export interface LogMetadata {
   readonly flushMode: FlushMode;
   readonly logStartOffset: Offset;
   /** A lower bound: the watermark moves on without being stored each time. */
   readonly highWatermark: Offset;
   /** Everything below is flushed. For a log that is not marked active it is also the log end. */
-  readonly recoveryPoint: LogPlace;
+  readonly recoveryPoint: LogPosition;
   /** Set while a truncation to the recovery point has been decided and its files are being cut. */
   readonly isTruncating: boolean;
   readonly bytes: number;
   /** -1 if the oldest segment holds no record, or was not looked at yet. */
   readonly oldestTimestamp: number;
   /** Journal entries with a smaller sequence belong to a past that was cut or deleted. */
-  readonly journalFrom: number;
+  readonly journalFence: number;
   /** -1 if no epoch has been verified. */
   readonly verifiedEpoch: number;
   readonly epochs: EpochHistory;
-  readonly damage: DamageMark | undefined;
+  readonly damage: LogDamage | undefined;
   /** A process ended while the page cache alone had some of what counted as stored; not used since. */
-  readonly wasCached: boolean;
+  readonly reliedOnPageCache: boolean;
 }
 
 const flags = { os: 1, truncating: 2, damaged: 4, cached: 8 } as const;
 const version = 1;
 
 /** The record of a log that has just been created, with its first offset. */
-export function freshRecord(start: Offset, flushMode: FlushMode, journalFrom: number): LogRecord {
+export function newLogMetadata(
+  start: Offset,
+  flushMode: FlushMode,
+  journalFence: number,
+): LogMetadata {
   return {
     flushMode,
     logStartOffset: start,
@@ -68,24 +72,24 @@ export function freshRecord(start: Offset, flushMode: FlushMode, journalFrom: nu
     isTruncating: false,
     bytes: 0,
     oldestTimestamp: -1,
-    journalFrom,
+    journalFence,
     verifiedEpoch: -1,
     epochs: [],
     damage: undefined,
-    wasCached: false,
+    reliedOnPageCache: false,
   };
 }
 
 /** Whether a log lacks what it once had, or may: its bytes are bad, or went with the page cache. */
 export function mayLackRecords(
-  record: LogRecord | 'damaged' | undefined,
+  record: LogMetadata | 'damaged' | undefined,
   hasLostPageCache: boolean,
 ): boolean {
   if (record === undefined || record === 'damaged') return record === 'damaged';
-  return record.damage !== undefined || (hasLostPageCache && record.wasCached);
+  return record.damage !== undefined || (hasLostPageCache && record.reliedOnPageCache);
 }
 
-export function encodeLogRecord(record: LogRecord): Buffer {
+export function encodeLogMetadata(record: LogMetadata): Buffer {
   const numbers = [
     record.logStartOffset,
     record.highWatermark,
@@ -94,7 +98,7 @@ export function encodeLogRecord(record: LogRecord): Buffer {
     record.recoveryPoint.position,
     record.bytes,
     record.oldestTimestamp,
-    record.journalFrom,
+    record.journalFence,
     record.verifiedEpoch,
   ];
   if (record.damage !== undefined) numbers.push(record.damage.at, record.damage.logEndBefore);
@@ -105,7 +109,7 @@ export function encodeLogRecord(record: LogRecord): Buffer {
     (record.flushMode === 'os' ? flags.os : 0) |
     (record.isTruncating ? flags.truncating : 0) |
     (record.damage === undefined ? 0 : flags.damaged) |
-    (record.wasCached ? flags.cached : 0);
+    (record.reliedOnPageCache ? flags.cached : 0);
   let at = 2;
   for (const number of numbers) at = bytes.writeBigInt64BE(BigInt(number), at);
   at = bytes.writeUInt32BE(record.epochs.length, at);
@@ -121,7 +125,7 @@ export function encodeLogRecord(record: LogRecord): Buffer {
  * Undefined if the bytes are damaged, or have a good checksum and say what no log can be; a newer
  * version is refused by the directory's own version.
  */
-export function decodeLogRecord(bytes: Buffer): LogRecord | undefined {
+export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
   if (bytes.length < 6 || bytes[0] !== version) return undefined;
   const end = bytes.length - 4;
   if (crc32c(bytes.subarray(0, end)) !== bytes.readUInt32BE(end)) return undefined;
@@ -141,7 +145,7 @@ export function decodeLogRecord(bytes: Buffer): LogRecord | undefined {
     segmentBase: offset(number()),
     position: number(),
   };
-  const [size, oldestTimestamp, journalFrom, verifiedEpoch] = [
+  const [size, oldestTimestamp, journalFence, verifiedEpoch] = [
     number(),
     number(),
     number(),
@@ -159,11 +163,11 @@ export function decodeLogRecord(bytes: Buffer): LogRecord | undefined {
     isTruncating: (set & flags.truncating) !== 0,
     bytes: size,
     oldestTimestamp,
-    journalFrom,
+    journalFence,
     verifiedEpoch,
     epochs: decodeEpochs(bytes.subarray(at, end)),
     damage,
-    wasCached: (set & flags.cached) !== 0,
+    reliedOnPageCache: (set & flags.cached) !== 0,
   };
 }
 

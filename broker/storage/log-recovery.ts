@@ -13,17 +13,17 @@ import type { TailVerdict } from './core/tail-verdict.ts';
 import { type LogIdentity, placeIn } from './load-segments.ts';
 import { defaultLogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
-import { type FilesPlace, keepAside, trimFiles } from './log-files.ts';
+import { keepCopyFrom, type LogFolder, trimFiles } from './log-files.ts';
 import { type LogKey, logName } from './log-key.ts';
 import { bytesBelow } from './log-places.ts';
-import { freshRecord, type LogRecord } from './log-record.ts';
-import { forgetCompaction, LogChanges, removableTo } from './log-store.ts';
+import { type LogMetadata, newLogMetadata } from './log-record.ts';
+import { LogChanges, removableTo, truncateCleanerCheckpoint } from './log-store.ts';
 import { replayProducers } from './producer-replay.ts';
 import { fromOldest, reaches, shortened } from './recovery-start.ts';
-import { type FoundEnd, judgeEnd, type RecoveryInput } from './recovery-verdict.ts';
+import { classifyLogEnd, type RecoveryInput, type TailScan } from './recovery-verdict.ts';
 import { RewrittenFile } from './rewritten-file.ts';
 import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
-import { scanSegment, unreadable } from './segment-scan.ts';
+import { ignoreUnreadable, scanSegment } from './segment-scan.ts';
 import { SegmentSet } from './segment-set.ts';
 
 /** What recovery did to one log. */
@@ -34,7 +34,7 @@ export interface RecoveryReport {
   /** Bytes that were read and checked. */
   readonly bytesScanned: number;
   /** Bytes that were cut. */
-  readonly bytesCut: number;
+  readonly bytesTruncated: number;
   /** Why the first bad bytes were bad. */
   readonly reason: string | undefined;
   /** Copies of the cut bytes, where they were damage. */
@@ -50,12 +50,12 @@ export async function recoverLog(
   const stored = input.record;
   const folder = `${context.logsPath}/${logName(key)}`;
   const { fs } = context;
-  const place: FilesPlace = { fs, handles: context.handles, folder };
+  const place: LogFolder = { fs, handles: context.handles, folder };
   const files = await finishSwaps(place);
   const known =
-    stored === 'damaged' ? freshRecord(files[0]?.baseOffset ?? offset(0), 'ack', 0) : stored;
+    stored === 'damaged' ? newLogMetadata(files[0]?.baseOffset ?? offset(0), 'ack', 0) : stored;
 
-  if (known.isTruncating && !input.isGone && context.rules.finishesCut) {
+  if (known.isTruncating && !input.hadMissingFiles && context.rules.finishesCut) {
     // The decision was durable before the files were touched: all that is left is to carry it out.
     const removeTo = removableTo(context.store, { ...known, key });
     const left = await trimFiles(place, { removeTo, end: known.recoveryPoint }, files);
@@ -63,24 +63,24 @@ export async function recoverLog(
     const whole = { verdict: 'whole', suspicion: undefined } as const;
     return finish(context, place, { key, known, files: left, found, ...whole });
   }
-  const isReachable = stored !== 'damaged' && !input.isGone && reaches(files, known);
+  const isReachable = stored !== 'damaged' && !input.hadMissingFiles && reaches(files, known);
   const from = isReachable ? known : fromOldest(known, files);
   const found = await scan(context, from, files, known);
-  const isKnownGood = isReachable && !input.isSuspect;
-  const verdict = await judgeEnd(context, { input, found, files, isKnownGood });
+  const isKnownGood = isReachable && !input.isJournalDamaged;
+  const verdict = await classifyLogEnd(context, { input, found, files, isKnownGood });
   const suspicion = isReachable
-    ? input.isSuspect
+    ? input.isJournalDamaged
       ? 'the journal is damaged'
       : undefined
     : 'the files end below what the record says was stored';
   const kept = isReachable ? known : shortened(from, found.epochs);
   const outcome = { key, known: kept, files, found, verdict, suspicion };
-  return finish(context, place, outcome).catch(async (caught: unknown) => {
+  return finish(context, place, outcome).catch(async (error: unknown) => {
     // The disk cannot read a place below what was checked: the good part ends there.
-    unreadable(caught);
+    ignoreUnreadable(error);
     const filesLeft = await listSegmentFiles(fs, folder);
     const left = await scan(context, fromOldest(known, files), filesLeft, known);
-    if (left.reason === undefined) throw caught;
+    if (left.reason === undefined) throw error;
     const shorter = { known: shortened(known, left.epochs), files: filesLeft, found: left };
     return finish(context, place, { ...outcome, ...shorter, verdict: 'damaged' });
   });
@@ -89,10 +89,10 @@ export async function recoverLog(
 /** Checks what lies behind the recovery point of `from`, and writes again what lies behind that of `known`. */
 async function scan(
   context: LogContext,
-  from: LogRecord,
+  from: LogMetadata,
   files: readonly SegmentFile[],
-  known: LogRecord,
-): Promise<FoundEnd> {
+  known: LogMetadata,
+): Promise<TailScan> {
   let end = from.recoveryPoint;
   let epochs: EpochHistory = from.epochs.filter((entry) => entry.startOffset <= end.offset);
   let bytesScanned = 0;
@@ -112,7 +112,7 @@ async function scan(
       nextOffset: end.offset,
       epoch: end.offset === 0 ? -1 : (epochAt(epochs, offset(end.offset - 1)) ?? -1),
       checkCrc: context.rules.recoversFromPoint || file === files.at(-1),
-      endsUnreadable: true,
+      stopAtUnreadable: true,
     };
     scanned.push(file);
     const lease = await context.handles.lease(file.path, 'write');
@@ -123,7 +123,7 @@ async function scan(
       const rewritten = new RewrittenFile(lease.handle, flushedTo);
       const result = await scanSegment(rewritten, range, ({ header }) => {
         epochs = withBatch(epochs, header.leaderEpoch, header.baseOffset);
-        return 'go-on';
+        return 'continue';
       });
       await rewritten.settled();
       bytesScanned += result.position - range.from;
@@ -155,20 +155,20 @@ function withBatch(epochs: EpochHistory, epoch: number, baseOffset: Offset): Epo
 /** Keeps what is damaged, cuts, flushes, and commits what the log is now. */
 async function finish(
   context: LogContext,
-  place: FilesPlace,
+  place: LogFolder,
   outcome: {
     readonly key: LogKey;
-    readonly known: LogRecord;
+    readonly known: LogMetadata;
     /** All that the folder holds: a scan changes the length of none. */
     readonly files: SegmentFile[];
-    readonly found: FoundEnd;
+    readonly found: TailScan;
     readonly verdict: TailVerdict;
     readonly suspicion: string | undefined;
   },
 ): Promise<RecoveryReport> {
   const { key, known, files: before, found, verdict } = outcome;
   const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
-  const keptPaths = verdict === 'damaged' ? await keepAside(place, found.end, kept) : [];
+  const keptPaths = verdict === 'damaged' ? await keepCopyFrom(place, found.end, kept) : [];
   // Bad bytes below what was checked are still there, and only their mark has them cut.
   const holdsDamage = known.damage !== undefined && known.damage.at < found.start.offset;
   const damage =
@@ -176,10 +176,10 @@ async function finish(
       ? { at: found.end.offset, logEndBefore: known.recoveryPoint.offset }
       : known.damage;
   // A bad record tells of the damage by itself, and one in its place would have no fence against the journal.
-  const hasRecord = context.store.record(key) !== 'damaged';
+  const hasRecord = context.store.metadata(key) !== 'damaged';
   if (verdict === 'damaged' && hasRecord && context.rules.marksDamageFirst) {
     // What is cut can be found bad no more: a start after a crash in between has to know of it.
-    const marked = new LogChanges().record(key, { ...known, damage });
+    const marked = new LogChanges().metadata(key, { ...known, damage });
     await context.store.commit(marked.markActive(key));
   }
   for (const file of found.scanned) {
@@ -198,7 +198,7 @@ async function finish(
   }
 
   // No new fence: a start after this one may find a block less, and give a lower sequence to the next.
-  const record: LogRecord = {
+  const record: LogMetadata = {
     ...known,
     logStartOffset,
     highWatermark,
@@ -207,19 +207,19 @@ async function finish(
     bytes: bytesOf(left),
     epochs: found.epochs,
     damage,
-    wasCached: known.flushMode === 'os',
+    reliedOnPageCache: known.flushMode === 'os',
   };
   const snapshot = await replayEnd(context, { key, folder: place.folder }, found, left);
-  const changes = new LogChanges().cutProducers(key, found.end.offset);
-  forgetCompaction(changes, context.store, { key, end: found.end.offset });
-  changes.producers(key, snapshot, 0).record(key, record).markIdle(key);
+  const changes = new LogChanges().truncateProducers(key, found.end.offset);
+  truncateCleanerCheckpoint(changes, context.store, { key, end: found.end.offset });
+  changes.producers(key, snapshot, 0).metadata(key, record).markIdle(key);
   await context.store.commit(changes);
   return {
     key,
     verdict,
     logEndOffset: found.end.offset,
     bytesScanned: found.bytesScanned,
-    bytesCut: bytesOf(before) - bytesOf(left),
+    bytesTruncated: bytesOf(before) - bytesOf(left),
     reason: found.reason ?? outcome.suspicion,
     keptPaths,
   };
@@ -229,14 +229,14 @@ async function finish(
 async function replayEnd(
   context: LogContext,
   log: LogIdentity,
-  { start, end }: FoundEnd,
+  { start, end }: TailScan,
   files: readonly SegmentFile[],
 ): Promise<ProducerSnapshot> {
   await context.indexes.remove(log.key, start.segmentBase);
   const segments = await SegmentSet.load(placeIn(context, log), files, end);
   await segments.indexFrom(start);
-  segments.keepIndex();
-  const whole = { config: defaultLogConfig, end: end.offset, needsAll: true };
+  segments.saveActiveIndex();
+  const whole = { config: defaultLogConfig, end: end.offset, failIfUnreadable: true };
   const request = { key: log.key, segments, ...whole };
   return (await replayProducers(context, request)).snapshot(end.offset);
 }

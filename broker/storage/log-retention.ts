@@ -6,7 +6,7 @@ import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { deleteBelow } from './log-cut.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
-import { youngestOf } from './log-timestamps.ts';
+import { newestRecordTime } from './log-timestamps.ts';
 import type { SegmentSet } from './segment-set.ts';
 
 /** What is known of a log without opening a file. */
@@ -55,7 +55,9 @@ async function describe(
   const described: RetainedSegment[] = [];
   let isYoung = config.retentionMs < 0;
   for (const segment of segments.all()) {
-    const largestTimestamp = isYoung ? nowMs : await youngestOf(fs, segments, { segment, nowMs });
+    const largestTimestamp = isYoung
+      ? nowMs
+      : await newestRecordTime(fs, segments, { segment, nowMs });
     if (nowMs - largestTimestamp <= config.retentionMs) isYoung = true;
     const { baseOffset, endOffset, bytes } = segment;
     described.push({ baseOffset, endOffset, bytes, largestTimestamp });

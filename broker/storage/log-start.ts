@@ -15,28 +15,28 @@ import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
 import { everyRule, type LogRules } from './core/rules.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
-import { FlushBehind } from './flush-behind.ts';
+import { BackgroundFlusher } from './flush-behind.ts';
 import { FlushJournal } from './flush-journal.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { HandlePool } from './handle-pool.ts';
 import { IndexStore } from './index-store.ts';
-import { IoWatch } from './io-watch.ts';
-import { nothingRedone, type RedoPlace, type RedoResult, redoJournal } from './journal-redo.ts';
+import { IoWatchdog } from './io-watch.ts';
+import { nothingRedone, type RedoOptions, type RedoResult, redoJournal } from './journal-redo.ts';
 import { secretSequence } from './journal-sequence.ts';
-import { loadsAtOnce } from './load-segments.ts';
-import { byteCountsAtOnce } from './log-bytes.ts';
+import { maxConcurrentLoads } from './load-segments.ts';
+import { maxConcurrentByteCounts } from './log-bytes.ts';
 import { defaultLogLimits, type LogConfig, type LogLimits } from './log-config.ts';
-import { ByteBudget, type LogContext } from './log-context.ts';
-import { flushSetAside, LogFolders } from './log-folders.ts';
+import { type LogContext, WriteBacklog } from './log-context.ts';
+import { LogFolders, syncQuarantine } from './log-folders.ts';
 import { type LogKey, logName } from './log-key.ts';
-import type { LogRecord } from './log-record.ts';
+import type { LogMetadata } from './log-record.ts';
 import type { RecoveryReport } from './log-recovery.ts';
 import { finishRemovals } from './log-removal.ts';
 import { LogChanges, LogStore } from './log-store.ts';
 import { logsWithoutFolder, markShortLogs } from './missing-logs.ts';
-import { ReadBuffers } from './read-buffers.ts';
+import { ReadBufferPool } from './read-buffers.ts';
 import { recoverAll, tellRecovery } from './recovery-round.ts';
-import { indexScansAtOnce } from './segment-index.ts';
+import { maxConcurrentIndexScans } from './segment-index.ts';
 import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
 import { WaitingViews } from './waiting-views.ts';
@@ -59,7 +59,7 @@ export interface LogDirectoryOptions {
   /** Settings of the topic that a log belongs to; asked when a log is first used. */
   configOf(key: LogKey): LogConfig;
   /** Called once: storage has failed, nothing is acknowledged any more, the node must end. */
-  onFatal(caught: unknown): void;
+  onFatal(error: unknown): void;
 }
 
 /** What a start results in. */
@@ -72,10 +72,10 @@ export interface StorageStart {
 /** Builds, redoes, recovers; afterwards every log can be used. */
 export function startStorage(options: LogDirectoryOptions): Promise<StorageStart> {
   const fatal = new FatalLatch(options);
-  return start(options, fatal).catch(async (caught: unknown) => {
+  return start(options, fatal).catch(async (error: unknown) => {
     await leaveAsFound(options, fatal).catch(() => undefined);
     const { path } = options.directory;
-    throw caught instanceof FileSystemError && caught.isFull ? noRoomToStart(path, caught) : caught;
+    throw error instanceof FileSystemError && error.isFull ? noRoomToStart(path, error) : error;
   });
 }
 
@@ -88,24 +88,26 @@ async function leaveAsFound(
   fatal: FatalLatch,
 ): Promise<void> {
   await index.close();
-  const { cleanStop } = directory;
-  if (cleanStop !== undefined && fatal.error === undefined)
-    await directory.markCleanStop(cleanStop);
+  const { cleanShutdown } = directory;
+  if (cleanShutdown !== undefined && fatal.error === undefined)
+    await directory.markCleanShutdown(cleanShutdown);
 }
 
 async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<StorageStart> {
-  const { fs, path, cleanStop } = options.directory;
+  const { fs, path, cleanShutdown } = options.directory;
   await fs.makeDirectory(`${path}/logs`);
   await fs.makeDirectory(`${path}/journal`);
   await fs.syncDirectory(path);
-  await flushSetAside(fs, path);
+  await syncQuarantine(fs, path);
 
   const parts = prepare(options, fatal);
-  if (cleanStop === undefined) tellRecovery(options.logger, parts.store.activeKeys().length);
+  if (cleanShutdown === undefined) tellRecovery(options.logger, parts.store.activeKeys().length);
   const missing = await logsWithoutFolder(options.directory, parts.store);
   const short = await markShortLogs(options.directory, parts.store, missing);
   const redo =
-    cleanStop === undefined ? await redoFrom(options, parts) : nothingRedone(floorOf(parts.store));
+    cleanShutdown === undefined
+      ? await redoFrom(options, parts)
+      : nothingRedone(floorOf(parts.store));
   const context = await buildContext(options, parts, redo);
   await finishRemovals(context);
   const recovered = await recoverAll(context, redo, [...missing, ...short]);
@@ -113,11 +115,12 @@ async function start(options: LogDirectoryOptions, fatal: FatalLatch): Promise<S
   const floor = secretSequence(redo.nextSequence, options.random);
   const emptied = journalFloor(floor);
   // What is missing of them has been missed now, or was not needed: no later start is to miss it.
-  if (redo.isDamaged || cleanStop !== undefined) emptied.nodeValue(fileCountName, numberBytes(0));
+  if (redo.isDamaged || cleanShutdown !== undefined)
+    emptied.nodeValue(fileCountName, numberBytes(0));
   await parts.store.commit(emptied);
   context.journal.beginAt(floor);
-  for (const file of redo.unreadable) await fs.remove(file);
-  if (redo.unreadable.length > 0) await fs.syncDirectory(`${path}/journal`);
+  for (const file of redo.unreadablePaths) await fs.remove(file);
+  if (redo.unreadablePaths.length > 0) await fs.syncDirectory(`${path}/journal`);
   return { context, recovered, strays: await findStrays(context) };
 }
 
@@ -152,15 +155,15 @@ function floorOf(store: LogStore): number {
 
 /** Redoes the journal of a directory by what its store knows of the logs. */
 export function redoByStore(
-  place: Pick<RedoPlace, 'fs' | 'handles' | 'rules'> & {
+  place: Pick<RedoOptions, 'fs' | 'handles' | 'rules'> & {
     readonly path: string;
     readonly store: LogStore;
   },
 ): Promise<RedoResult> {
   const { path, store, ...files } = place;
-  const active = new Map<string, LogRecord>();
+  const active = new Map<string, LogMetadata>();
   for (const key of store.activeKeys()) {
-    const record = store.record(key);
+    const record = store.metadata(key);
     if (typeof record === 'object') active.set(logName(key), record);
   }
   return redoJournal({
@@ -183,10 +186,10 @@ function redoFrom(options: LogDirectoryOptions, parts: StartParts): Promise<Redo
  * Nothing is lost by it: the journal stays until all that it holds is in the logs, and bad bytes stay in their log
  * until there is a copy of them.
  */
-function noRoomToStart(path: string, caught: FileSystemError): HighwaterError {
+function noRoomToStart(path: string, error: FileSystemError): HighwaterError {
   const message = `The disk of ${path} is full, and its logs need some room to start.`;
   return new HighwaterError('DISK_FULL', `${message} Make room and start again; nothing is lost.`, {
-    cause: caught,
+    cause: error,
     facts: { path },
   });
 }
@@ -195,7 +198,7 @@ interface StartParts {
   readonly limits: LogLimits;
   readonly rules: LogRules;
   readonly fatal: FatalLatch;
-  readonly watch: IoWatch;
+  readonly watch: IoWatchdog;
   readonly handles: HandlePool;
   readonly store: LogStore;
 }
@@ -213,20 +216,20 @@ class FatalLatch {
     this.#options = options;
   }
 
-  raise(caught: unknown): void {
+  raise(error: unknown): void {
     if (this.error !== undefined) return;
-    this.error = caught;
+    this.error = error;
     this.#resolve();
     const message = 'Storage has failed; the node acknowledges nothing any more.';
-    this.#options.logger.error('storage-failed', message, { error: String(caught) });
-    this.#options.onFatal(caught);
+    this.#options.logger.error('storage-failed', message, { error: String(error) });
+    this.#options.onFatal(error);
   }
 }
 
 function prepare(options: LogDirectoryOptions, fatal: FatalLatch): StartParts {
   const limits = { ...defaultLogLimits, ...options.limits };
   const rules = options.rules ?? everyRule;
-  const watch = new IoWatch({
+  const watch = new IoWatchdog({
     clock: options.clock,
     stalledMs: limits.stalledMs,
     onStalled: (ms) => {
@@ -237,7 +240,7 @@ function prepare(options: LogDirectoryOptions, fatal: FatalLatch): StartParts {
       fatal.raise(new HighwaterError('STORAGE_ERROR', `The disk has not answered for ${ms} ms.`));
     },
   });
-  const handles = new HandlePool(options.directory.fs, limits.idleHandlesMax);
+  const handles = new HandlePool(options.directory.fs, limits.maxIdleHandles);
   return { limits, rules, fatal, watch, handles, store: new LogStore(options.meta, watch) };
 }
 
@@ -249,8 +252,8 @@ async function buildContext(
   const { directory, clock, logger } = options;
   const { fs, path } = directory;
   const { limits, rules, fatal, watch } = parts;
-  const onFatal = (caught: unknown): void => fatal.raise(caught);
-  const unstored = new ByteBudget(limits.unstoredBytesMax, fatal.raised);
+  const onFatal = (error: unknown): void => fatal.raise(error);
+  const unstored = new WriteBacklog(limits.maxUnstoredBytes, fatal.raised);
   const { reserveBytes } = limits;
   const space = await DiskSpace.watch(fs, clock, { path, reserveBytes, unstored });
   const place = {
@@ -258,7 +261,7 @@ async function buildContext(
     space,
     path: `${path}/journal`,
     fileBytes: limits.journalFileBytes,
-    filesMax: limits.journalFilesMax,
+    maxFiles: limits.maxJournalFiles,
     rules,
     saveFloor: (sequence: number) => parts.store.commit(journalFloor(sequence)),
     saveFileCount: (count: number) => saveFileCount(parts.store, count),
@@ -272,26 +275,26 @@ async function buildContext(
     logger,
     limits,
     rules,
-    watch,
+    watchdog: watch,
     handles: parts.handles,
     folders: new LogFolders(fs, `${path}/logs`),
-    loads: new Semaphore(loadsAtOnce),
-    buffers: new ReadBuffers(limits.readBuffersBytesMax),
-    byteCounts: new Semaphore(byteCountsAtOnce),
+    loads: new Semaphore(maxConcurrentLoads),
+    buffers: new ReadBufferPool(limits.maxPooledReadBytes),
+    byteCounts: new Semaphore(maxConcurrentByteCounts),
     store: parts.store,
     indexes: new IndexStore(options.index, options.clock, onFatal),
-    indexScans: new Semaphore(indexScansAtOnce),
+    indexScans: new Semaphore(maxConcurrentIndexScans),
     tails: new TailCache(limits.tailCacheBytes),
     space,
     flusher: new FlushScheduler({ clock, journal, watch, onFatal }),
-    flushBehind: new FlushBehind(clock),
+    backgroundFlusher: new BackgroundFlusher(clock),
     pumpSoon: batchPerTick(clock, (writer) => writer.pump()),
     journal,
     unstored,
-    views: new WaitingViews(limits.unstoredBytesMax / 2),
+    views: new WaitingViews(limits.maxUnstoredBytes / 2),
     logsPath: `${path}/logs`,
     keptPath: `${path}/kept`,
     onFatal,
-    fatal: () => fatal.error,
+    fatalError: () => fatal.error,
   };
 }

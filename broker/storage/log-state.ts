@@ -9,7 +9,7 @@ import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { CompactionProgress } from './cleaner/compaction-mark.ts';
 import { type EpochHistory, latestEpoch } from './core/epoch-history.ts';
 import type { ProducerState } from './core/producer-state.ts';
-import type { DamageMark, LogPlace, LogRecord } from './log-record.ts';
+import type { LogDamage, LogMetadata, LogPosition } from './log-record.ts';
 
 export class LogState {
   /** First retained offset. Rises; survives a crash. */
@@ -19,15 +19,15 @@ export class LogState {
   /** Exclusive end of what was accepted. What is not stored may be lost in a crash. */
   logEndOffset: Offset;
   /** Everything below is flushed in place. Survives a crash, as of the last checkpoint. */
-  recoveryPoint: LogPlace;
+  recoveryPoint: LogPosition;
   #epochs: EpochHistory = [];
   #latestEpoch: LeaderEpoch | undefined;
   /** Set by replication, durable before it counts; -1 if none. */
   verifiedEpoch: number;
-  damage: DamageMark | undefined;
+  damage: LogDamage | undefined;
   /** Undefined while the log is idle: then the stored snapshot covers all of the log. */
   producers: ProducerState | undefined;
-  journalFrom: number;
+  journalFence: number;
   /** A cut is decided and not done: each record says so until then, or a crash would undo half of it. */
   isTruncating = false;
   /** The topic has changed to flush=os, and no record says so yet. */
@@ -41,7 +41,7 @@ export class LogState {
   /** How far compaction has come behind a batch that holds its mark back; a cut forgets it. */
   compactedBeyond: CompactionProgress | undefined;
 
-  constructor(record: LogRecord) {
+  constructor(record: LogMetadata) {
     this.logStartOffset = record.logStartOffset;
     this.logEndOffset = record.recoveryPoint.offset;
     this.recoveryPoint = record.recoveryPoint;
@@ -51,7 +51,7 @@ export class LogState {
     this.epochs = record.epochs.filter((entry) => entry.startOffset <= end);
     this.verifiedEpoch = record.verifiedEpoch;
     this.damage = record.damage;
-    this.journalFrom = record.journalFrom;
+    this.journalFence = record.journalFence;
     this.bytes = record.bytes;
     this.oldestTimestamp = record.oldestTimestamp;
   }
@@ -71,7 +71,7 @@ export class LogState {
   }
 
   /** The checkpoint as of now. */
-  record(flushMode: FlushMode): LogRecord {
+  record(flushMode: FlushMode): LogMetadata {
     return {
       flushMode: this.awaitsCache ? 'os' : flushMode,
       logStartOffset: this.logStartOffset,
@@ -80,11 +80,11 @@ export class LogState {
       isTruncating: this.isTruncating,
       bytes: this.bytes,
       oldestTimestamp: this.oldestTimestamp,
-      journalFrom: this.journalFrom,
+      journalFence: this.journalFence,
       verifiedEpoch: this.verifiedEpoch,
       epochs: this.epochs,
       damage: this.damage,
-      wasCached: false,
+      reliedOnPageCache: false,
     };
   }
 }

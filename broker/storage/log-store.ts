@@ -9,14 +9,14 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import { readInt64 } from '../../proto/records/int64.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import {
-  type CompactionMark,
+  type CleanerCheckpoint,
   decodeCompactionMark,
   encodeCompactionMark,
 } from './cleaner/compaction-mark.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
-import type { IoWatch } from './io-watch.ts';
+import type { IoWatchdog } from './io-watch.ts';
 import { decodeLogKey, encodeLogKey, encodeLogKeyAt, type LogKey } from './log-key.ts';
-import { decodeLogRecord, encodeLogRecord, type LogRecord } from './log-record.ts';
+import { decodeLogMetadata, encodeLogMetadata, type LogMetadata } from './log-record.ts';
 import { decodeProducers, encodeProducers } from './producer-snapshot.ts';
 
 /** Tables of the `meta` store that belong to the logs. */
@@ -36,8 +36,8 @@ const empty = Buffer.alloc(0);
 export class LogChanges {
   readonly list: KeyValueChange[] = [];
 
-  record(key: LogKey, record: LogRecord): this {
-    this.list.push({ table: records, key: encodeLogKey(key), value: encodeLogRecord(record) });
+  metadata(key: LogKey, record: LogMetadata): this {
+    this.list.push({ table: records, key: encodeLogKey(key), value: encodeLogMetadata(record) });
     return this;
   }
 
@@ -67,14 +67,14 @@ export class LogChanges {
   }
 
   /** Forgets the snapshots that cover anything at or above an offset. */
-  cutProducers(key: LogKey, end: number): this {
+  truncateProducers(key: LogKey, end: number): this {
     const removeTo = encodeLogKeyAt(key, Number.MAX_SAFE_INTEGER);
     this.list.push({ table: producers, key: encodeLogKeyAt(key, end + 1), removeTo });
     return this;
   }
 
   /** How far the log is compacted; undefined: its order of keys is not known any more. */
-  compaction(key: LogKey, mark: CompactionMark | undefined): this {
+  cleanerCheckpoint(key: LogKey, mark: CleanerCheckpoint | undefined): this {
     const value = mark === undefined ? undefined : encodeCompactionMark(mark);
     this.list.push({ table: compactions, key: encodeLogKey(key), value });
     return this;
@@ -82,7 +82,7 @@ export class LogChanges {
 
   /** Forgets the log altogether. */
   remove(key: LogKey): this {
-    this.compaction(key, undefined);
+    this.cleanerCheckpoint(key, undefined);
     this.list.push({ table: records, key: encodeLogKey(key), value: undefined });
     this.markIdle(key);
     this.list.push({
@@ -94,7 +94,7 @@ export class LogChanges {
   }
 
   /** Notes that the files of a deleted log are to go, or that they are gone. */
-  filesToGo(key: LogKey, areThere: boolean): this {
+  pendingRemoval(key: LogKey, areThere: boolean): this {
     this.list.push({
       table: removed,
       key: encodeLogKey(key),
@@ -110,25 +110,25 @@ export class LogChanges {
 }
 
 /** For a cut below what is compacted: what comes there has older records of its keys below it. */
-export function forgetCompaction(
+export function truncateCleanerCheckpoint(
   changes: LogChanges,
   store: LogStore,
   cut: { readonly key: LogKey; readonly end: number },
 ): void {
-  const mark = store.compaction(cut.key);
-  if (mark !== undefined && mark.cleanedTo > cut.end) changes.compaction(cut.key, undefined);
+  const mark = store.cleanerCheckpoint(cut.key);
+  if (mark !== undefined && mark.cleanedTo > cut.end) changes.cleanerCheckpoint(cut.key, undefined);
 }
 
 /** For the beginning of a log that goes: it was compacted before anything behind it was. */
-export function deleteCompacted(
+export function subtractCleanBytes(
   changes: LogChanges,
   store: LogStore,
   gone: { readonly key: LogKey; readonly bytes: number },
 ): void {
-  const mark = store.compaction(gone.key);
+  const mark = store.cleanerCheckpoint(gone.key);
   if (mark === undefined || gone.bytes === 0) return;
   const cleanBytes = Math.max(0, mark.cleanBytes - gone.bytes);
-  changes.compaction(gone.key, { ...mark, cleanBytes });
+  changes.cleanerCheckpoint(gone.key, { ...mark, cleanBytes });
 }
 
 /**
@@ -148,9 +148,9 @@ export function removableTo(
 /** Reads, and commits in order. */
 export class LogStore {
   readonly #store: KeyValueStore;
-  readonly #watch: IoWatch;
+  readonly #watch: IoWatchdog;
 
-  constructor(store: KeyValueStore, watch: IoWatch) {
+  constructor(store: KeyValueStore, watch: IoWatchdog) {
     this.#store = store;
     this.#watch = watch;
   }
@@ -160,13 +160,13 @@ export class LogStore {
   }
 
   /** The record; `damaged` if there is one that cannot be trusted. */
-  record(key: LogKey): LogRecord | undefined | 'damaged' {
+  metadata(key: LogKey): LogMetadata | undefined | 'damaged' {
     const value = this.#store.get(records, encodeLogKey(key));
-    return value === undefined ? undefined : (decodeLogRecord(value) ?? 'damaged');
+    return value === undefined ? undefined : (decodeLogMetadata(value) ?? 'damaged');
   }
 
   /** How far the log is compacted; undefined: not at all, or that is not known. */
-  compaction(key: LogKey): CompactionMark | undefined {
+  cleanerCheckpoint(key: LogKey): CleanerCheckpoint | undefined {
     const value = this.#store.get(compactions, encodeLogKey(key));
     return value === undefined ? undefined : decodeCompactionMark(value);
   }
@@ -182,14 +182,14 @@ export class LogStore {
   }
 
   /** Deleted logs of which files may be left. */
-  keysOfFilesToGo(): LogKey[] {
+  pendingRemovals(): LogKey[] {
     return [...this.#store.range(removed, {})].map((entry) => decodeLogKey(entry.key));
   }
 
   /** Logs whose record cannot be trusted: their files are all that is known of them. */
   damagedKeys(): LogKey[] {
     return [...this.#store.range(records, {})]
-      .filter(({ value }) => decodeLogRecord(value) === undefined)
+      .filter(({ value }) => decodeLogMetadata(value) === undefined)
       .map(({ key }) => decodeLogKey(key));
   }
 

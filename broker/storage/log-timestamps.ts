@@ -8,32 +8,32 @@ import type { LogBatch } from './log-batch.ts';
 import { readFailure } from './log-failure.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
 import type { Segment } from './segment.ts';
-import { scanFile, unreadable } from './segment-scan.ts';
+import { ignoreUnreadable, scanFile } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
-import { damaged } from './take-batches.ts';
+import { corruptionError } from './take-batches.ts';
 
 /** The batch that holds the first record with a timestamp at or above the one asked for. */
-export type TimestampPlace = Pick<LogBatch, 'baseOffset' | 'maxTimestamp'>;
+export type TimestampMatch = Pick<LogBatch, 'baseOffset' | 'maxTimestamp'>;
 
 /** The first batch whose largest timestamp reaches the one asked for. */
 export async function findTimestamp(
   life: LogLifecycle,
   timestamp: number,
-): Promise<TimestampPlace | undefined> {
+): Promise<TimestampMatch | undefined> {
   const { state, writer, tail, context } = life;
   // What is not written yet is in memory. It is not waited for: a full disk may have no room for it.
   const unwritten = tail.firstSince(timestamp, writer.written);
-  const segments = await life.lookAt().catch((caught: unknown) => {
-    throw readFailure(life, caught);
+  const segments = await life.lookAt().catch((error: unknown) => {
+    throw readFailure(life, error);
   });
   for (;;) {
     const wanted = { timestamp, from: state.logStartOffset };
     try {
       const look = () => findWritten(context.handles, segments, wanted);
-      return (await segments.consistently(look)) ?? unwritten;
-    } catch (caught) {
+      return (await segments.retryIfSwapped(look)) ?? unwritten;
+    } catch (error) {
       // A file may have gone with records that were deleted meanwhile: then the rest is looked through.
-      if (state.logStartOffset <= wanted.from) throw readFailure(life, caught);
+      if (state.logStartOffset <= wanted.from) throw readFailure(life, error);
     }
   }
 }
@@ -42,32 +42,33 @@ async function findWritten(
   handles: HandlePool,
   segments: SegmentSet,
   wanted: { readonly timestamp: number; readonly from: number },
-): Promise<TimestampPlace | undefined> {
+): Promise<TimestampMatch | undefined> {
   for (const segment of segments.all()) {
     if (segment.endOffset <= wanted.from || segment.bytes === 0) continue;
-    const largest = await segments.largestTimestampOf(segment);
+    const largest = await segments.findLargestTimestamp(segment);
     if (largest !== undefined && largest < wanted.timestamp) continue;
-    const index = largest === undefined ? undefined : await segments.indexOf(segment);
+    const index = largest === undefined ? undefined : await segments.fullIndex(segment);
     const entry = index?.floorByTimestamp(wanted.timestamp);
-    let found: TimestampPlace | undefined;
+    let found: TimestampMatch | undefined;
     const range = {
       from: entry?.position ?? 0,
       to: segment.bytes,
-      endsUnreadable: true,
+      stopAtUnreadable: true,
       nextOffset: entry?.offset ?? segment.baseOffset,
       epoch: -1,
       checkCrc: false,
     };
     const end = await scanFile(handles, segment.path, range, ({ header }) => {
       if (header.maxTimestamp < wanted.timestamp || header.lastOffset < wanted.from) {
-        return 'go-on';
+        return 'continue';
       }
       found = header;
       return 'stop';
     });
     if (found !== undefined) return found;
     // What is wanted may lie there: behind it readers would begin too late.
-    if (end.kind === 'bad') throw damaged(segment, end.position, end.reason ?? 'it ends early');
+    if (end.kind === 'bad')
+      throw corruptionError(segment, end.position, end.reason ?? 'it ends early');
   }
   return undefined;
 }
@@ -77,12 +78,12 @@ async function findWritten(
  * it is as old as the last write to the file: as if from the beginning of time it would be compacted at once, and
  * as if from now stay for ever.
  */
-export async function youngestOf(
+export async function newestRecordTime(
   fs: FileSystem,
   segments: SegmentSet,
   { segment, nowMs }: { readonly segment: Segment; readonly nowMs: number },
 ): Promise<number> {
-  const largest = await segments.largestTimestampOf(segment).catch(unreadable);
+  const largest = await segments.findLargestTimestamp(segment).catch(ignoreUnreadable);
   if (largest !== undefined && largest >= 0) return largest;
   return (await fs.stat(segment.path))?.modifiedMs ?? nowMs;
 }

@@ -74,7 +74,7 @@ export class LogWriter {
 
   enqueue(batch: LogBatch): void {
     this.#pending.push(batch);
-    if (this.#context.flusher.isCrowded) this.#context.views.added(this.#pending, batch.bytes);
+    if (this.#context.flusher.isUsingJournal) this.#context.views.added(this.#pending, batch.bytes);
     this.#context.unstored.add(batch.bytes.length);
     this.#schedulePump();
   }
@@ -89,7 +89,7 @@ export class LogWriter {
     while (this.#written < end && !this.#trouble.hasFailed) {
       if (this.#pending.isEmpty && !this.#isWriting) return; // It was cut.
       if (wish === 'tried' && this.#trouble.waitsForRoom) return;
-      this.writeFirst();
+      this.forceWrite();
       await this.#exclusive.somethingEnds();
     }
   }
@@ -117,10 +117,10 @@ export class LogWriter {
   /** What a flush round would flush; undefined if there is nothing, or not now. */
   flushShare(): FlushShare | undefined {
     if (this.#exclusive.isHeld || this.#trouble.hasFailed) return undefined;
-    const { count: files, hasCached: inPlaceOnly } = this.files;
+    const { count: files, reliesOnPageCache: inPlaceOnly } = this.files;
     const written = this.#unstored.bytes;
     if (written > 0) return { files, bytes: written, inPlaceOnly, isWritten: true };
-    const bytes = this.#pending.freshBytes;
+    const bytes = this.#pending.unjournaledBytes;
     if (bytes === 0 || this.#isHeldUp || !this.#isForJournal()) return undefined;
     return { files: 1, bytes, inPlaceOnly: false, isWritten: false };
   }
@@ -134,13 +134,13 @@ export class LogWriter {
   }
 
   /** What waits is written, and not left to the journal. */
-  writeFirst(): void {
+  forceWrite(): void {
     this.#mustWrite = true;
     this.#schedulePump();
   }
 
   /** Whether to journal or to write is decided again: the reasons may have changed since it asked. */
-  skipped(): void {
+  onFlushSkipped(): void {
     this.#schedulePump();
   }
 
@@ -148,22 +148,22 @@ export class LogWriter {
   async flushInPlace(): Promise<void> {
     const upTo = this.#written;
     let reached: Offset | undefined;
-    this.flushBegins();
+    this.onFlushStarted();
     try {
       await this.files.flush(upTo);
       reached = upTo;
     } finally {
-      this.flushEnded(reached);
+      this.onFlushFinished(reached);
     }
   }
 
   /** A flush is in flight: no exclusive work begins until it has ended. */
-  flushBegins(): void {
+  onFlushStarted(): void {
     this.#flushes++;
   }
 
   /** Everything below `upTo` is stored; undefined after a failure. */
-  flushEnded(upTo: Offset | undefined): void {
+  onFlushFinished(upTo: Offset | undefined): void {
     if (upTo === undefined) this.#trouble.hasFailed = true;
     else this.#advanceStored(upTo);
     this.#flushes--;
@@ -171,7 +171,7 @@ export class LogWriter {
   }
 
   /** Flushes in place what the journal holds of this log, which forgets it; after a failure too. */
-  async flushBehind(): Promise<void> {
+  async flushStored(): Promise<void> {
     await this.#exclusive.released();
     await this.reached(this.#stored);
     await this.#exclusive.released();
@@ -197,7 +197,7 @@ export class LogWriter {
     if (this.#isHeldUp || this.#exclusive.isHeld || this.#trouble.hasFailed) return;
     if (this.#pending.isEmpty) return;
     if (this.#isForJournal()) {
-      if (this.#pending.freshBytes > 0) this.#context.flusher.request(this);
+      if (this.#pending.unjournaledBytes > 0) this.#context.flusher.request(this);
     } else if (!this.#isWriting) {
       this.#isWriting = true;
       void this.#writePending();
@@ -206,7 +206,7 @@ export class LogWriter {
 
   /** What comes next waits for the write in flight; not for one behind the journal. */
   get #isHeldUp(): boolean {
-    return this.#isWriting && !this.#pending.isWrittenBehind;
+    return this.#isWriting && !this.#pending.isWritingBehind;
   }
 
   /** True while what waits is better stored by the journal than written at once. */
@@ -214,15 +214,15 @@ export class LogWriter {
     const { flusher, unstored, limits } = this.#context;
     const active = this.#segments?.active;
     if (active === undefined || this.#mustWrite) return false;
-    if (!flusher.isCrowded || this.#host.config().flush === 'os') return false;
-    if (this.#unstored.bytes > 0 || this.files.hasCached) return false;
-    if (this.#pending.bytes > limits.behindBytesMax || unstored.isHalfUsed) return false;
+    if (!flusher.isUsingJournal || this.#host.config().flush === 'os') return false;
+    if (this.#unstored.bytes > 0 || this.files.reliesOnPageCache) return false;
+    if (this.#pending.bytes > limits.maxWriteBehindBytes || unstored.isHalfUsed) return false;
     const { segmentBytes } = this.#host.config();
-    return !this.#isOver(active) && this.#pending.bytesWith(active) <= segmentBytes;
+    return !this.#isOver(active) && this.#pending.projectedSegmentBytes(active) <= segmentBytes;
   }
 
   #isOver(active: ActiveSegment): boolean {
-    return this.#pending.outgrow(active, this.#host.config(), this.#context.clock.now());
+    return this.#pending.shouldRoll(active, this.#host.config(), this.#context.clock.now());
   }
 
   async #writePending(): Promise<void> {
@@ -234,28 +234,28 @@ export class LogWriter {
       while (!this.#pending.isEmpty && !this.#exclusive.isHeld) {
         active = this.#segmentFor(segments);
         const room = this.#host.config().segmentBytes - active.bytes;
-        const group = this.#pending.take(Math.min(room, this.#context.limits.writeBytesMax));
+        const group = this.#pending.take(Math.min(room, this.#context.limits.maxWriteBytes));
         const position = active.bytes;
-        this.files.writing(active);
-        if (!active.writeAtOnce(group)) {
+        this.files.beforeWrite(active);
+        if (!active.tryWriteSync(group)) {
           const writing = active.write(group, this.#context);
           this.pump(); // The journal may take what comes next at once.
           await writing;
         }
-        this.#pending.written();
+        this.#pending.completeWrite();
         const { baseOffset: segmentBase, endOffset } = active;
         const isCacheEnough = this.#host.config().flush === 'os';
         if (isCacheEnough || endOffset <= this.#stored) this.#context.unstored.add(-group.bytes);
         else this.#unstored.push({ segmentBase, position, endOffset, group });
-        this.files.wrote(group.bytes);
+        this.files.afterWrite(group.bytes);
         this.#afterWrite(endOffset, group.bytes, isCacheEnough);
-        if (this.files.areTooMany) await this.flushInPlace();
+        if (this.files.isOverLimit) await this.flushInPlace();
         if (this.#isForJournal()) break; // It was written behind the journal, which takes the rest.
       }
       if (this.#pending.isEmpty) this.#mustWrite = false;
-    } catch (caught) {
+    } catch (error) {
       this.#pending.putBack(this.#stored);
-      await this.#failWrite(caught, active);
+      await this.#failWrite(error, active);
     } finally {
       this.#isWriting = false;
       this.#exclusive.ended();
@@ -265,8 +265,8 @@ export class LogWriter {
 
   /** The segment for the next batch: the active one, or a fresh one where that is full. */
   #segmentFor(segments: SegmentSet): ActiveSegment {
-    const { isPlaced } = this.#pending;
-    if (!isPlaced && this.#isOver(segments.active)) this.files.sealed(segments.roll());
+    const { isPositionFixed: isPlaced } = this.#pending;
+    if (!isPlaced && this.#isOver(segments.active)) this.files.onSealed(segments.roll());
     return segments.active;
   }
 
@@ -274,27 +274,27 @@ export class LogWriter {
     this.#written = end;
     this.#host.onWritten(end);
     if (isCacheEnough) {
-      this.files.cached(end);
+      this.files.markStoredInPageCache(end);
       this.#advanceStored(end);
-      this.#context.flushBehind.written(this, bytes);
+      this.#context.backgroundFlusher.onWritten(this, bytes);
     } else this.#requestFlush();
     this.#exclusive.ended();
   }
 
   #advanceStored(upTo: Offset): void {
     this.#context.unstored.add(-this.#unstored.release(upTo));
-    this.#pending.journalledTo(upTo);
+    this.#pending.markJournaled(upTo);
     if (upTo <= this.#stored) return;
     this.#stored = upTo;
     this.#host.onStored();
   }
 
-  async #failWrite(caught: unknown, active: ActiveSegment | undefined): Promise<void> {
+  async #failWrite(error: unknown, active: ActiveSegment | undefined): Promise<void> {
     // What could not be written may be in a journal round under way: then it is acknowledged, and not given up.
     while (this.#flushes > 0) await this.#exclusive.somethingEnds();
     // A flush may have made a part of it durable: that it is cut back has to be flushed as well.
-    if (active !== undefined) this.files.writing(active);
+    if (active !== undefined) this.files.beforeWrite(active);
     const ends = { written: this.#written, stored: this.#stored };
-    await this.#trouble.failed(caught, active, { ...ends, onRetry: () => this.#schedulePump() });
+    await this.#trouble.failed(error, active, { ...ends, onRetry: () => this.#schedulePump() });
   }
 }

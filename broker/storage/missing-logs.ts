@@ -5,12 +5,12 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { offset } from '../../proto/model/offset.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { type LogKey, logName, parseLogName } from './log-key.ts';
 import { LogChanges, type LogStore } from './log-store.ts';
 import { hasBytes } from './recovery-start.ts';
 import { segmentFileName } from './segment.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /** Files that are looked for at a time. */
 const lookupsAtOnce = 32;
@@ -23,7 +23,7 @@ export async function logsWithoutFolder(
   const { fs, path } = directory;
   const folders = new Set(await fs.list(`${path}/logs`));
   const missing = [...store.keys()].filter((key) => {
-    const record = store.record(key);
+    const record = store.metadata(key);
     if (record === undefined || record === 'damaged' || !hasBytes(record)) return false;
     return !folders.has(logName(key));
   });
@@ -49,8 +49,8 @@ export async function markShortLogs(
   const gone = new Set(missing.map(logName));
   const short: LogKey[] = [];
   const changes = new LogChanges();
-  await sideBySide(store.activeKeys(), lookupsAtOnce, async (key) => {
-    const record = store.record(key);
+  await forEachConcurrent(store.activeKeys(), lookupsAtOnce, async (key) => {
+    const record = store.metadata(key);
     if (typeof record !== 'object') return;
     const { recoveryPoint: point, logStartOffset } = record;
     const isGone = gone.has(logName(key));
@@ -59,7 +59,7 @@ export async function markShortLogs(
     if (!isGone && bytes >= point.position) return;
     const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, point.segmentBase);
     const at = offset(Math.min(lostFrom, record.damage?.at ?? lostFrom));
-    changes.record(key, { ...record, damage: { at, logEndBefore: point.offset } });
+    changes.metadata(key, { ...record, damage: { at, logEndBefore: point.offset } });
     short.push(key);
   });
   if (short.length > 0) await store.commit(changes);

@@ -16,22 +16,28 @@ import type { ProducerBatch, SequenceVerdict } from './core/producer-state.ts';
 import { logBatch } from './log-batch.ts';
 import { bytesBetween } from './log-bytes.ts';
 import type { LogConfig } from './log-config.ts';
-import type { ByteBudget, LogContext } from './log-context.ts';
+import type { LogContext, WriteBacklog } from './log-context.ts';
 import { deleteInTurn } from './log-deletion.ts';
 import { readFailure } from './log-failure.ts';
 import type { LogKey } from './log-key.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
-import { type LogRead, noBatches, outOfRange, type ReadRequest, readOf } from './log-reader.ts';
-import type { DamageMark } from './log-record.ts';
+import {
+  emptyRead,
+  type LogRead,
+  outOfRange,
+  type ReadRequest,
+  readFromMemory,
+} from './log-reader.ts';
+import type { LogDamage } from './log-record.ts';
 import { retainLog } from './log-retention.ts';
 import { configureLog } from './log-settings.ts';
-import { findTimestamp, type TimestampPlace } from './log-timestamps.ts';
+import { findTimestamp, type TimestampMatch } from './log-timestamps.ts';
 
 /** Accepted: the batches will be written. Refused: nothing was appended. */
 export type AppendResult =
   | { readonly kind: 'accepted'; readonly logEndOffset: Offset }
   | {
-      readonly kind: 'refused';
+      readonly kind: 'rejected';
       readonly code: 'DISK_FULL' | 'OVERLOADED' | 'STORAGE_ERROR' | 'CLOSED';
     };
 
@@ -96,7 +102,7 @@ export class PartitionLog {
   }
 
   /** Set while the log is known to have lost what had been stored: the replica is suspect. */
-  get damage(): DamageMark | undefined {
+  get damage(): LogDamage | undefined {
     return this.#life.state.damage;
   }
 
@@ -111,7 +117,7 @@ export class PartitionLog {
   }
 
   /** What all logs of the node have accepted and not stored: beyond the bound appends are refused. */
-  get nodeBacklog(): Pick<ByteBudget, 'isHalfUsed' | 'halfFree'> {
+  get nodeBacklog(): Pick<WriteBacklog, 'isHalfUsed' | 'whenHalfFree'> {
     return this.#context.unstored;
   }
 
@@ -123,7 +129,7 @@ export class PartitionLog {
     configureLog(this.#life, config);
   }
 
-  listen(listener: LogListener | undefined): void {
+  setListener(listener: LogListener | undefined): void {
     this.#life.listener = listener;
   }
 
@@ -138,7 +144,7 @@ export class PartitionLog {
   /** Takes whole batches, one per buffer, which continue the log. Synchronous; see `storedEnd`. */
   append(batches: readonly Buffer[]): AppendResult {
     const refusal = this.#refusal(batches);
-    if (refusal !== undefined) return { kind: 'refused', code: refusal };
+    if (refusal !== undefined) return { kind: 'rejected', code: refusal };
     const { state, writer, tail } = this.#life;
     const producers = this.#life.producers();
     invariant(producers !== undefined, 'a refusal came first where the state is not there');
@@ -165,21 +171,21 @@ export class PartitionLog {
     const { state, tail } = this.#life;
     const { from } = request;
     if (from < state.logStartOffset || from > state.logEndOffset) throw outOfRange(from, state);
-    if (from >= request.upTo || from === state.logEndOffset) return noBatches(from);
-    if (!tail.holds(from)) {
-      return this.#life.readFiles(request).catch((caught: unknown) => {
+    if (from >= request.upTo || from === state.logEndOffset) return emptyRead(from);
+    if (!tail.contains(from)) {
+      return this.#life.readFiles(request).catch((error: unknown) => {
         // The file went with the records, which were deleted meanwhile.
         throw from < state.logStartOffset
           ? outOfRange(from, state)
-          : readFailure(this.#life, caught);
+          : readFailure(this.#life, error);
       });
     }
-    return readOf(tail.take(from, request.maxBytes, request.upTo), from);
+    return readFromMemory(tail.read(from, request.maxBytes, request.upTo), from);
   }
 
   /** A read from there is answered at once. */
   isInMemory(from: Offset): boolean {
-    return this.#life.tail.holds(from);
+    return this.#life.tail.contains(from);
   }
 
   /** A leader begins its epoch at the log end; durable before it appends anything (rule B1.9). */
@@ -208,9 +214,9 @@ export class PartitionLog {
   /**
    * Cuts the log to `to`, or to the batch boundary below it, and trims epochs and producer state.
    * Durable when it resolves, and crash-safe at each step (rules B2.6, B2.8). Below the watermark only with
-   * `keepAside`, which copies the cut bytes first.
+   * `keepCopy`, which copies the cut bytes first.
    */
-  truncateTo(to: Offset, options: { readonly keepAside: boolean }): Promise<Offset> {
+  truncateTo(to: Offset, options: { readonly keepCopy: boolean }): Promise<Offset> {
     return this.#life.truncateTo(to, options);
   }
 
@@ -225,13 +231,13 @@ export class PartitionLog {
   }
 
   /** Drops what the topic's retention no longer keeps, below the watermark; resolves to the log start. */
-  retain(): Promise<Offset> {
+  applyRetention(): Promise<Offset> {
     const life = this.#life;
     return life.operation(() => retainLog(life, this.#context.expiryTime()));
   }
 
   /** The first batch with a record at or above the timestamp. */
-  findTimestamp(timestamp: number): Promise<TimestampPlace | undefined> {
+  findTimestamp(timestamp: number): Promise<TimestampMatch | undefined> {
     return findTimestamp(this.#life, timestamp);
   }
 
@@ -258,31 +264,31 @@ export class PartitionLog {
   }
 
   /** Why an append of so many bytes would be refused at this moment; undefined: it would not. */
-  refusalOf(bytes: number): Extract<AppendResult, { kind: 'refused' }>['code'] | undefined {
-    if (this.#context.fatal() !== undefined) return 'STORAGE_ERROR';
+  checkAppend(bytes: number): Extract<AppendResult, { kind: 'rejected' }>['code'] | undefined {
+    if (this.#context.fatalError() !== undefined) return 'STORAGE_ERROR';
     if (this.#life.isClosed) return 'CLOSED';
     if (this.#life.isCutting || this.#life.producers() === undefined) return 'OVERLOADED';
     const { space, rules } = this.#context;
-    if (!this.hasRoomFor(bytes)) return 'OVERLOADED';
-    if (space.hasRoom(bytes) || !rules.keepsReserve) return undefined;
-    space.refused(bytes);
+    if (!this.hasCapacityFor(bytes)) return 'OVERLOADED';
+    if (space.hasSpace(bytes) || !rules.keepsReserve) return undefined;
+    space.onAppendRejected(bytes);
     return 'DISK_FULL';
   }
 
   /** So many bytes more may wait to be stored. Where nothing waits, any batch may. */
-  hasRoomFor(bytes: number): boolean {
+  hasCapacityFor(bytes: number): boolean {
     const { limits, unstored } = this.#context;
     const { unstoredBytes } = this;
-    const isInBound = unstoredBytes + bytes <= limits.unstoredBytesPerLogMax;
-    return (isInBound || unstoredBytes === 0) && unstored.hasRoom(bytes);
+    const isInBound = unstoredBytes + bytes <= limits.maxUnstoredBytesPerLog;
+    return (isInBound || unstoredBytes === 0) && unstored.hasCapacity(bytes);
   }
 
   #refusal(
     batches: readonly Buffer[],
-  ): Extract<AppendResult, { kind: 'refused' }>['code'] | undefined {
+  ): Extract<AppendResult, { kind: 'rejected' }>['code'] | undefined {
     let bytes = 0;
     for (const batch of batches) bytes += batch.length;
-    const refusal = this.refusalOf(bytes);
+    const refusal = this.checkAppend(bytes);
     if (refusal === undefined) this.#context.space.use(bytes);
     return refusal;
   }

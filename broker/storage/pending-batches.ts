@@ -6,7 +6,7 @@
 import { copyTogether } from '../../proto/model/buffer-retention.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { Queue } from '../../proto/model/queue.ts';
-import { type ActiveSegmentFacts, type RollSettings, shouldRoll } from './core/roll-policy.ts';
+import { type ActiveSegmentInfo, type RollSettings, shouldRoll } from './core/roll-policy.ts';
 import type { JournalEntry } from './journal-format.ts';
 import type { LogBatch } from './log-batch.ts';
 import type { LogKey } from './log-key.ts';
@@ -39,23 +39,23 @@ export class PendingBatches {
   }
 
   /** The write in flight is of batches that the journal has: it holds up nobody. */
-  get isWrittenBehind(): boolean {
+  get isWritingBehind(): boolean {
     return this.#bytesBehind > 0;
   }
 
   /** What the active segment will have once all of this is written. */
-  bytesWith(active: { readonly bytes: number }): number {
+  projectedSegmentBytes(active: { readonly bytes: number }): number {
     return active.bytes + this.#bytesBehind + this.#bytes;
   }
 
   /** The next batch has its place in the active segment, where a start after a crash would put it. */
-  get isPlaced(): boolean {
+  get isPositionFixed(): boolean {
     const next = this.#batches.at(0);
     return next !== undefined && next.baseOffset < this.#placedTo;
   }
 
   /** The next batch belongs into a segment behind the active one. */
-  outgrow(active: ActiveSegmentFacts, settings: RollSettings, nowMs: number): boolean {
+  shouldRoll(active: ActiveSegmentInfo, settings: RollSettings, nowMs: number): boolean {
     const next = this.#batches.at(0);
     if (next === undefined) return false;
     const { bytes, maxTimestamp: timestamp } = next;
@@ -63,7 +63,7 @@ export class PendingBatches {
   }
 
   /** Bytes that are not in the journal. */
-  get freshBytes(): number {
+  get unjournaledBytes(): number {
     return this.#bytes - this.#journalledBytes;
   }
 
@@ -78,7 +78,7 @@ export class PendingBatches {
       segmentBase: active.baseOffset,
       position: active.bytes + this.#bytesBehind + this.#journalledBytes,
       buffers: fresh.map((batch) => batch.bytes),
-      bytes: this.freshBytes,
+      bytes: this.unjournaledBytes,
     };
     const upTo = offset(fresh.at(-1)?.endOffset ?? 0);
     this.#placedTo = upTo;
@@ -86,7 +86,7 @@ export class PendingBatches {
   }
 
   /** The journal has everything below an offset. */
-  journalledTo(end: Offset): void {
+  markJournaled(end: Offset): void {
     for (;;) {
       const batch = this.#batches.at(this.#journalled);
       if (batch === undefined || batch.endOffset > end) return;
@@ -116,7 +116,7 @@ export class PendingBatches {
   }
 
   /** What was taken is in its file. */
-  written(): void {
+  completeWrite(): void {
     this.#taken = undefined;
     this.#bytesBehind = 0;
   }
@@ -125,7 +125,7 @@ export class PendingBatches {
   putBack(storedTo: Offset): void {
     const group = this.#taken;
     if (group === undefined) return;
-    this.written();
+    this.completeWrite();
     const behind = this.#batches.slice();
     this.#batches.clear();
     for (const batch of [...group.batches, ...behind]) this.#batches.push(batch);
@@ -133,11 +133,11 @@ export class PendingBatches {
     this.#journalled = 0;
     this.#journalledBytes = 0;
     this.#copied = 0;
-    this.journalledTo(storedTo);
+    this.markJournaled(storedTo);
   }
 
   clear(): void {
-    this.written();
+    this.completeWrite();
     this.#batches.clear();
     this.#bytes = 0;
     this.#journalled = 0;

@@ -7,7 +7,7 @@ import { ProducerState, type ProducerStateSettings } from './core/producer-state
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogKey } from './log-key.ts';
-import { placeOf } from './log-places.ts';
+import { findPosition } from './log-places.ts';
 import { scanFile } from './segment-scan.ts';
 import type { SegmentSet } from './segment-set.ts';
 
@@ -21,7 +21,7 @@ export interface ReplayRequest {
    * Fails where the disk cannot read some of it. Otherwise that is passed over, like bad heads: the search for
    * damage finds it, and a log that could not go on before would end its node at each start.
    */
-  readonly needsAll?: boolean;
+  readonly failIfUnreadable?: boolean;
 }
 
 /** The state that covers exactly what lies below `end`. */
@@ -29,7 +29,7 @@ export async function replayProducers(
   context: LogContext,
   request: ReplayRequest,
 ): Promise<ProducerState> {
-  const { key, segments, end, needsAll = false } = request;
+  const { key, segments, end, failIfUnreadable = false } = request;
   const oldest = segments.all()[0]?.baseOffset ?? 0;
   const latest = context.store.producersAt(key, end);
   // A cut below the watermark may leave only one behind which batches are deleted. By it a retry of the first of
@@ -40,7 +40,7 @@ export async function replayProducers(
   if (from >= end || !context.rules.replaysProducers) return state;
 
   const takenMs = context.clock.wall();
-  const start = await placeOf(context.handles, segments, offset(from), !needsAll);
+  const start = await findPosition(context.handles, segments, offset(from), !failIfUnreadable);
   for (const segment of segments.all()) {
     if (segment.baseOffset < start.segmentBase || segment.bytes === 0) continue;
     if (segment.baseOffset >= end) break;
@@ -51,12 +51,12 @@ export async function replayProducers(
       nextOffset: isFirst ? start.offset : segment.baseOffset,
       epoch: -1,
       checkCrc: false,
-      endsUnreadable: !needsAll,
+      stopAtUnreadable: !failIfUnreadable,
     };
     await scanFile(context.handles, segment.path, range, ({ header }) => {
       if (header.baseOffset >= end) return 'stop';
       if (header.baseOffset >= from) state.apply(header, takenMs);
-      return 'go-on';
+      return 'continue';
     });
   }
   return state;
@@ -66,7 +66,7 @@ export async function replayProducers(
 export function producerSettings(context: LogContext, config: LogConfig): ProducerStateSettings {
   return {
     expiryMs: config.producerExpiryMs,
-    producersMax: context.limits.producersPerLogMax,
+    maxProducers: context.limits.maxProducersPerLog,
     rules: context.rules,
   };
 }

@@ -15,7 +15,7 @@
 
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../proto/records/int64.ts';
-import { isWhole, vouchedInt64 } from './core/packed-producers.ts';
+import { isWellFormed, readTrustedInt64 } from './core/packed-producers.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 
 const version = 1;
@@ -40,10 +40,10 @@ export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   if (end < headBytes || bytes[0] !== version) return undefined;
   if (crc32c(bytes.subarray(0, end)) !== bytes.readUInt32BE(end)) return undefined;
   const producers = { count: bytes.readUInt32BE(17), bytes: bytes.subarray(headBytes, end) };
-  if (!isWhole(producers)) return undefined;
+  if (!isWellFormed(producers)) return undefined;
   return {
-    endOffset: vouchedInt64(bytes, 1),
-    largestTimestamp: vouchedInt64(bytes, 9),
+    endOffset: readTrustedInt64(bytes, 1),
+    largestTimestamp: readTrustedInt64(bytes, 9),
     producers,
   };
 }

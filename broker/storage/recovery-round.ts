@@ -1,10 +1,11 @@
 /** Recovers all logs that need it, behind the redo of the journal. */
+
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { RedoResult } from './journal-redo.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogKey, logName } from './log-key.ts';
 import { type RecoveryReport, recoverLog } from './log-recovery.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /** Logs at a time: they share commits, each reads into a MiB, and nothing else needs the disk yet. */
 const recoveriesAtOnce = 32;
@@ -22,14 +23,14 @@ export async function recoverAll(
   const damaged = bad.filter((key) => !names.has(logName(key)));
   const gone = new Set(missing.map(logName));
   const reports: RecoveryReport[] = [];
-  await sideBySide([...active, ...damaged], recoveriesAtOnce, async (key) => {
-    const record = context.store.record(key);
+  await forEachConcurrent([...active, ...damaged], recoveriesAtOnce, async (key) => {
+    const record = context.store.metadata(key);
     if (record === undefined) return;
     const report = await recoverLog(context, key, {
       record,
       storedTo: redo.storedTo.get(logName(key)),
-      isSuspect: redo.isDamaged,
-      isGone: gone.has(logName(key)),
+      isJournalDamaged: redo.isDamaged,
+      hadMissingFiles: gone.has(logName(key)),
     });
     reports.push(report);
     if (report.verdict === 'whole') return;

@@ -1,18 +1,18 @@
 /** Where recovery begins to check a log: at its recovery point, or where that is lost at its oldest file. */
 import type { EpochHistory } from './core/epoch-history.ts';
-import type { LogRecord } from './log-record.ts';
+import type { LogMetadata } from './log-record.ts';
 import type { SegmentFile } from './segment-files.ts';
 
 /** True if the record speaks of bytes that lie in a file. */
 export function hasBytes({
   recoveryPoint,
   logStartOffset,
-}: Pick<LogRecord, 'recoveryPoint' | 'logStartOffset'>): boolean {
+}: Pick<LogMetadata, 'recoveryPoint' | 'logStartOffset'>): boolean {
   return recoveryPoint.position > 0 || recoveryPoint.offset > logStartOffset;
 }
 
 /** True if the files reach the recovery point, so that a scan may begin there. */
-export function reaches(files: readonly SegmentFile[], record: LogRecord): boolean {
+export function reaches(files: readonly SegmentFile[], record: LogMetadata): boolean {
   if (files.length === 0) return !hasBytes(record);
   const { recoveryPoint: point } = record;
   const file = files.find(({ baseOffset }) => baseOffset === point.segmentBase);
@@ -25,7 +25,7 @@ export function reaches(files: readonly SegmentFile[], record: LogRecord): boole
  * stays where it is: where the oldest files are missing nothing of the rest is used, since a log that
  * quietly began later would have its followers delete as much.
  */
-export function fromOldest(known: LogRecord, files: readonly SegmentFile[]): LogRecord {
+export function fromOldest(known: LogMetadata, files: readonly SegmentFile[]): LogMetadata {
   const oldest = files[0]?.baseOffset ?? known.logStartOffset;
   const base = oldest < known.logStartOffset ? oldest : known.logStartOffset;
   return {
@@ -39,7 +39,7 @@ export function fromOldest(known: LogRecord, files: readonly SegmentFile[]): Log
  * The record of a log whose files are shorter than it says: an epoch is verified no longer whose start they do not
  * reach, or an election that takes what is left would prefer this log to a longer one.
  */
-export function shortened(from: LogRecord, epochs: EpochHistory): LogRecord {
+export function shortened(from: LogMetadata, epochs: EpochHistory): LogMetadata {
   const reached = epochs.at(-1)?.epoch ?? -1;
   return { ...from, verifiedEpoch: Math.min(from.verifiedEpoch, reached) };
 }

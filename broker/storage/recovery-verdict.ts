@@ -3,15 +3,15 @@ import { mayHoldBatch } from './batch-search.ts';
 import type { EpochHistory } from './core/epoch-history.ts';
 import { judgeTail, type TailVerdict } from './core/tail-verdict.ts';
 import type { LogContext } from './log-context.ts';
-import type { LogPlace, LogRecord } from './log-record.ts';
+import type { LogMetadata, LogPosition } from './log-record.ts';
 import type { SegmentFile } from './segment-files.ts';
-import { unreadable, unreadableReason } from './segment-scan.ts';
+import { ignoreUnreadable, unreadableReason } from './segment-scan.ts';
 
 /** The end as the scan found it. */
-export interface FoundEnd {
+export interface TailScan {
   /** Where the search began. */
-  readonly start: LogPlace;
-  readonly end: LogPlace;
+  readonly start: LogPosition;
+  readonly end: LogPosition;
   readonly epochs: EpochHistory;
   readonly bytesScanned: number;
   /** Files that were scanned to their end or to the bad bytes. */
@@ -22,21 +22,21 @@ export interface FoundEnd {
 /** What is known of a log before its files are looked at. */
 export interface RecoveryInput {
   /** `damaged` if the record itself is unreadable. */
-  readonly record: LogRecord | 'damaged';
+  readonly record: LogMetadata | 'damaged';
   /** How far the journal says that the log had been stored; undefined if it says nothing. */
-  readonly storedTo: Omit<LogPlace, 'offset'> | undefined;
+  readonly storedTo: Omit<LogPosition, 'offset'> | undefined;
   /** The journal itself is damaged: something stored may be missing without a trace. */
-  readonly isSuspect: boolean;
+  readonly isJournalDamaged: boolean;
   /** Its folder or the end of its files was gone: what is there now is what the journal had. */
-  readonly isGone: boolean;
+  readonly hadMissingFiles: boolean;
 }
 
 /** Damage is what no interrupted write leaves behind. */
-export async function judgeEnd(
+export async function classifyLogEnd(
   context: LogContext,
   facts: {
     readonly input: RecoveryInput;
-    readonly found: FoundEnd;
+    readonly found: TailScan;
     readonly files: readonly SegmentFile[];
     readonly isKnownGood: boolean;
   },
@@ -54,20 +54,20 @@ export async function judgeEnd(
     else fileBytes += file.bytes;
     const from = isLast ? found.end.position : 0;
     if (goodBatchBehind || !context.rules.tellsDamage) continue;
-    goodBatchBehind = await mayHaveGoodBatch(context, file, { from, above: found.end.offset });
+    goodBatchBehind = await mayContainValidBatch(context, file, { from, above: found.end.offset });
   }
   const isWhole = fileBytes === found.end.position;
   return judgeTail({ isWhole, goodBatchBehind });
 }
 
 /** True if bytes that the journal had made durable are not good. */
-function isShortOf(end: LogPlace, stored: RecoveryInput['storedTo']): boolean {
+function isShortOf(end: LogPosition, stored: RecoveryInput['storedTo']): boolean {
   if (stored === undefined || end.segmentBase > stored.segmentBase) return false;
   return end.segmentBase < stored.segmentBase || end.position < stored.position;
 }
 
 /** True also where a place cannot be read. */
-export async function mayHaveGoodBatch(
+export async function mayContainValidBatch(
   context: Pick<LogContext, 'handles'>,
   file: SegmentFile,
   search: { readonly from: number; readonly above: number },
@@ -77,8 +77,8 @@ export async function mayHaveGoodBatch(
   try {
     const range = { from: search.from, to: file.bytes, offsetAbove: search.above };
     return await mayHoldBatch(lease.handle, range);
-  } catch (caught) {
-    unreadable(caught);
+  } catch (error) {
+    ignoreUnreadable(error);
     return true;
   } finally {
     lease.release();

@@ -2,11 +2,12 @@
  * Writes entries of the journal to their places, those that follow each other in a segment at once. The journal
  * may hold a million of them, each for another file than the one before.
  */
+
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { type FileSystem, FileSystemError, writeAll } from '../../proto/runtime/file-system.ts';
 import type { HandleLease, HandlePool } from './handle-pool.ts';
 import type { JournalEntry } from './journal-format.ts';
 import { segmentFileName } from './segment.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /** Entries keep their blocks in memory: behind so many bytes of these they are written. */
 const heldBytesMax = 16 * 1024 * 1024;
@@ -19,7 +20,7 @@ interface Stretch {
   bytes: number;
 }
 
-export class RedoneWrites {
+export class RedoWriter {
   readonly #fs: FileSystem;
   readonly #handles: HandlePool;
   /** By the folder of their log, in the order of the journal. */
@@ -44,14 +45,14 @@ export class RedoneWrites {
   }
 
   /** The entries of a block of so many bytes have been added. */
-  async blockEnded(bytes: number): Promise<void> {
+  async endBlock(bytes: number): Promise<void> {
     this.#heldBytes += bytes;
     if (this.#heldBytes >= heldBytesMax) await this.write();
   }
 
   /** Everything that was added is in its file when it resolves, and not flushed. */
   async write(): Promise<void> {
-    await sideBySide(this.#waiting, logsAtOnce, async ([folder, stretches]) => {
+    await forEachConcurrent(this.#waiting, logsAtOnce, async ([folder, stretches]) => {
       for (const { segmentBase, buffers, position } of stretches) {
         const lease = await this.#lease(folder, segmentBase);
         await writeAll(lease.handle, buffers, position).finally(() => lease.release());
@@ -66,8 +67,8 @@ export class RedoneWrites {
     const path = `${folder}/${segmentFileName(segmentBase)}`;
     try {
       return await this.#handles.lease(path, 'create');
-    } catch (caught) {
-      if (!(caught instanceof FileSystemError && caught.isMissing)) throw caught;
+    } catch (error) {
+      if (!(error instanceof FileSystemError && error.isMissing)) throw error;
       await this.#fs.makeDirectory(folder);
       return this.#handles.lease(path, 'create');
     }

@@ -32,7 +32,7 @@ export class RewrittenFile implements Pick<FileHandle, 'read'> {
     await writeAll(this.#file, [target.subarray(from - position, count)], from);
     this.#writtenTo = end;
     this.#unflushedBytes += end - from;
-    if (this.#unflushedBytes >= flushedAtOnce) await this.#flushBehind();
+    if (this.#unflushedBytes >= flushedAtOnce) await this.#flushStored();
     return count;
   }
 
@@ -41,7 +41,7 @@ export class RewrittenFile implements Pick<FileHandle, 'read'> {
     return this.#flushing;
   }
 
-  async #flushBehind(): Promise<void> {
+  async #flushStored(): Promise<void> {
     await this.#flushing;
     this.#unflushedBytes = 0;
     this.#flushing = this.#file.sync();

@@ -1,9 +1,9 @@
 /** What a log's folder holds, before anything of it is opened. */
 import type { Offset } from '../../proto/model/offset.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { type FileSystem, FileSystemError } from '../../proto/runtime/file-system.ts';
 import { parseSwapFileName } from './cleaner/swap-names.ts';
 import { parseSegmentFileName } from './segment.ts';
-import { sideBySide } from './side-by-side.ts';
 
 /**
  * Each size waits for a turn of the event loop, so thousands in a row take seconds on a busy node. Short logs ask
@@ -20,10 +20,10 @@ export interface SegmentFile {
 }
 
 /** All names in the folder of a log; none if that is not there yet. */
-export function namesIn(fs: FileSystem, folder: string): Promise<string[]> {
-  return fs.list(folder).catch((caught: unknown) => {
-    if (caught instanceof FileSystemError && caught.isMissing) return [];
-    throw caught;
+export function listFolder(fs: FileSystem, folder: string): Promise<string[]> {
+  return fs.list(folder).catch((error: unknown) => {
+    if (error instanceof FileSystemError && error.isMissing) return [];
+    throw error;
   });
 }
 
@@ -36,7 +36,7 @@ export async function listSegmentFiles(
   folder: string,
   listed?: readonly string[],
 ): Promise<SegmentFile[]> {
-  const names = listed ?? (await namesIn(fs, folder));
+  const names = listed ?? (await listFolder(fs, folder));
   const swaps = names.flatMap((name) => {
     const swap = parseSwapFileName(name);
     return swap?.kind === 'swap' ? [{ ...swap, name }] : [];
@@ -49,7 +49,7 @@ export async function listSegmentFiles(
   });
   const files: SegmentFile[] = [];
   const atOnce = Math.min(statsAtOnceMax, Math.ceil(names.length / statsInARow));
-  await sideBySide([...found, ...swaps], atOnce, async ({ name, baseOffset }) => {
+  await forEachConcurrent([...found, ...swaps], atOnce, async ({ name, baseOffset }) => {
     const path = `${folder}/${name}`;
     files.push({ baseOffset, path, bytes: (await fs.stat(path))?.bytes ?? 0 });
   });

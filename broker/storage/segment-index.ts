@@ -9,10 +9,10 @@ import type { IndexedSegment } from './index-store.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogKey } from './log-key.ts';
 import type { Segment } from './segment.ts';
-import { readFully, scanFile, unreadable } from './segment-scan.ts';
+import { ignoreUnreadable, readFully, scanFile } from './segment-scan.ts';
 
 /** Segments of a directory that are read for their index at one time: each takes a MiB, and a thread. */
-export const indexScansAtOnce = 4;
+export const maxConcurrentIndexScans = 4;
 
 /** Which log, and what it needs of its directory. */
 export type IndexPlace = Pick<LogContext, 'handles' | 'indexes' | 'indexScans'> & {
@@ -23,8 +23,8 @@ export type IndexPlace = Pick<LogContext, 'handles' | 'indexes' | 'indexScans'> 
 export function knownIndex({ indexes, key }: IndexPlace, segment: Segment): SparseIndex {
   if (segment.kind === 'active') return segment.index;
   if (segment.index === undefined) {
-    segment.index = indexes.load(key, segment) ?? SparseIndex.behind(segment.bytes);
-    indexes.hold(segment);
+    segment.index = indexes.load(key, segment) ?? SparseIndex.startingAt(segment.bytes);
+    indexes.markEvictable(segment);
   }
   return segment.index;
 }
@@ -40,10 +40,10 @@ export async function indexToGoOn(
   const head = Buffer.alloc(batchHeaderBytes);
   const lease = await handles.lease(segment.path, 'write');
   const count = await readFully(lease.handle, head, 0)
-    .catch(unreadable)
+    .catch(ignoreUnreadable)
     .finally(() => lease.release());
   const first = count === head.length ? readInt64(head, layout.maxTimestamp) : undefined;
-  return SparseIndex.behind(segment.bytes, first);
+  return SparseIndex.startingAt(segment.bytes, first);
 }
 
 /** Makes the index of a segment reach back to one of its batches; false if it did already. */
@@ -69,14 +69,14 @@ async function readIndex(
   { path, kind }: Segment,
   { from, to }: { readonly from: IndexEntry; readonly to: number },
 ): Promise<SparseIndex> {
-  const index = SparseIndex.behind(from.position);
+  const index = SparseIndex.startingAt(from.position);
   const heads = { nextOffset: from.offset, epoch: -1, checkCrc: false };
   // What the disk cannot read of the active one keeps nobody from cutting it there.
-  const range = { from: from.position, to, endsUnreadable: kind === 'active', ...heads };
+  const range = { from: from.position, to, stopAtUnreadable: kind === 'active', ...heads };
   await scanFile(handles, path, range, ({ header, position }) => {
     const { baseOffset, byteLength: bytes, maxTimestamp } = header;
     index.add({ baseOffset, position, bytes, maxTimestamp });
-    return 'go-on';
+    return 'continue';
   });
   return index;
 }

@@ -9,20 +9,20 @@ import { invariant } from '../../proto/model/invariant.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { type IndexEntry, SparseIndex } from './core/sparse-index.ts';
 import type { LogContext } from './log-context.ts';
-import type { LogPlace } from './log-record.ts';
+import type { LogPosition } from './log-record.ts';
 import { ActiveSegment, type SealedSegment, type Segment, segmentFileName } from './segment.ts';
 import type { SegmentFile } from './segment-files.ts';
 import { extendIndex, type IndexPlace, indexToGoOn, knownIndex } from './segment-index.ts';
 
 /** What a set needs of its directory. */
-export interface SegmentPlace extends IndexPlace, Pick<LogContext, 'space'> {
+export interface SegmentContext extends IndexPlace, Pick<LogContext, 'space'> {
   /** The log's folder. */
   readonly folder: string;
 }
 
 /** Owned by one partition log. */
 export class SegmentSet {
-  readonly #place: SegmentPlace;
+  readonly #place: SegmentContext;
   readonly #sealed: SealedSegment[];
   #active: ActiveSegment;
   #dropped: SealedSegment[] = [];
@@ -34,7 +34,7 @@ export class SegmentSet {
   #indexing = 0;
   #isReleased = false;
 
-  private constructor(place: SegmentPlace, sealed: SealedSegment[], active: ActiveSegment) {
+  private constructor(place: SegmentContext, sealed: SealedSegment[], active: ActiveSegment) {
     this.#place = place;
     this.#sealed = sealed;
     this.#active = active;
@@ -42,9 +42,9 @@ export class SegmentSet {
 
   /** Loads a log whose end is known: after a clean stop, or once recovery has found it. */
   static async load(
-    place: SegmentPlace,
+    place: SegmentContext,
     files: readonly SegmentFile[],
-    end: LogPlace,
+    end: LogPosition,
   ): Promise<SegmentSet> {
     const sealed: SealedSegment[] = [];
     let active: ActiveSegment | undefined;
@@ -118,7 +118,7 @@ export class SegmentSet {
    * Puts one sealed segment in the place of those that hold the same offsets. `change` exchanges the
    * files; who reads meanwhile looks again afterwards. False, with nothing done, if they are not here.
    */
-  async exchange(
+  async swap(
     old: readonly { readonly baseOffset: Offset; readonly bytes: number }[],
     by: SealedSegment,
     change: () => Promise<void>,
@@ -144,21 +144,21 @@ export class SegmentSet {
   }
 
   /** Looks something up in the segments and their files; again, if files were exchanged meanwhile. */
-  async consistently<Found>(look: () => Promise<Found>): Promise<Found> {
+  async retryIfSwapped<Found>(look: () => Promise<Found>): Promise<Found> {
     for (;;) {
       await this.#exchange;
       const { version } = this;
       try {
         const found = await look();
         if (version === this.version) return found;
-      } catch (caught) {
-        if (version === this.version) throw caught;
+      } catch (error) {
+        if (version === this.version) throw error;
       }
     }
   }
 
   /** Replaces everything from a place on: the log now ends there. The files have been cut already. */
-  cutTo(end: LogPlace): void {
+  truncateTo(end: LogPosition): void {
     this.#active.release();
     while ((this.#sealed.at(-1)?.baseOffset ?? -1) >= end.segmentBase) {
       const last = this.#sealed.pop();
@@ -174,7 +174,7 @@ export class SegmentSet {
   }
 
   /** Forgets all segments: the log begins anew and empty. The files have been removed already. */
-  restart(end: LogPlace): void {
+  restart(end: LogPosition): void {
     this.#active.release();
     this.#sealed.length = 0;
     this.#dropped = []; // Their names may be used again.
@@ -182,17 +182,17 @@ export class SegmentSet {
   }
 
   /** The index of all of a segment, which may have to be read for it. */
-  async indexOf(segment: Segment): Promise<SparseIndex> {
+  async fullIndex(segment: Segment): Promise<SparseIndex> {
     await this.#extend(segment, startOf(segment));
     return knownIndex(this.#place, segment);
   }
 
   /** Undefined where the index ends before the segment does: bad bytes have ended it, and may hide any time. */
-  async largestTimestampOf(segment: Segment): Promise<number | undefined> {
+  async findLargestTimestamp(segment: Segment): Promise<number | undefined> {
     const { indexes, key } = this.#place;
-    const kept = segment.index ? undefined : await indexes.largestTimestampInTurn(key, segment);
+    const kept = segment.index ? undefined : await indexes.largestTimestampYielding(key, segment);
     if (kept !== undefined) return kept;
-    const index = await this.indexOf(segment);
+    const index = await this.fullIndex(segment);
     return index.indexedTo >= segment.bytes ? index.largestTimestamp : undefined;
   }
 
@@ -200,11 +200,11 @@ export class SegmentSet {
   async entryFor(segment: Segment, at: number): Promise<IndexEntry> {
     if (at <= segment.baseOffset) return startOf(segment);
     const known = knownIndex(this.#place, segment).floor(at);
-    return known ?? (await this.indexOf(segment)).floor(at) ?? startOf(segment);
+    return known ?? (await this.fullIndex(segment)).floor(at) ?? startOf(segment);
   }
 
   /** Everything from a place on is found without reading what lies before it. */
-  async indexFrom(place: LogPlace): Promise<void> {
+  async indexFrom(place: LogPosition): Promise<void> {
     for (const segment of this.all()) {
       if (segment.baseOffset < place.segmentBase) continue;
       await this.#extend(
@@ -222,7 +222,7 @@ export class SegmentSet {
   }
 
   /** Before the set is let go. */
-  keepIndex(): void {
+  saveActiveIndex(): void {
     const { indexes, key } = this.#place;
     const active = this.#active;
     if (active.bytes === 0) return;
@@ -250,7 +250,7 @@ export class SegmentSet {
   /** Not on a full disk, where a store that cannot grow would end the node. */
   #save(segment: Segment): void {
     const { indexes, key, space } = this.#place;
-    if (!this.#isReleased && space.hasRoom(0)) indexes.save(key, segment);
+    if (!this.#isReleased && space.hasSpace(0)) indexes.save(key, segment);
   }
 }
 
@@ -259,7 +259,7 @@ function startOf({ baseOffset }: Segment): IndexEntry {
 }
 
 /** The active segment with what lies behind the end gone; the caller has cut the file. */
-function reopened(place: SegmentPlace, from: Segment, end: LogPlace): ActiveSegment {
+function reopened(place: SegmentContext, from: Segment, end: LogPosition): ActiveSegment {
   const index = knownIndex(place, from);
   index.truncate(end.position);
   const content = { bytes: end.position, endOffset: end.offset, index };
@@ -271,9 +271,9 @@ function reopened(place: SegmentPlace, from: Segment, end: LogPlace): ActiveSegm
 }
 
 async function loadActive(
-  place: SegmentPlace,
+  place: SegmentContext,
   file: SegmentFile,
-  end: LogPlace,
+  end: LogPosition,
 ): Promise<ActiveSegment> {
   if (file.bytes < end.position) throw shorter(file.path, end, file.bytes);
   const index = await indexToGoOn(place, { ...file, bytes: end.position });
@@ -284,13 +284,13 @@ async function loadActive(
   });
 }
 
-function emptySegment(place: SegmentPlace, baseOffset: Offset): ActiveSegment {
+function emptySegment(place: SegmentContext, baseOffset: Offset): ActiveSegment {
   const path = `${place.folder}/${segmentFileName(baseOffset)}`;
   const content = { bytes: 0, endOffset: baseOffset, index: new SparseIndex() };
   return new ActiveSegment(place.handles, { path, baseOffset }, content);
 }
 
-function shorter(path: string, end: LogPlace, bytes: number): HighwaterError {
+function shorter(path: string, end: LogPosition, bytes: number): HighwaterError {
   return new HighwaterError(
     'DAMAGED_LOG',
     `${path} has ${bytes} bytes where ${end.position} had been stored.`,

@@ -1,96 +1,95 @@
 /**
- * Walks the batches of a sealed segment in the background: in steps of bounded size, at a bounded
- * rate, and until it is told to stop. The file is held open, so a segment that is replaced or removed
- * meanwhile is read to its end all the same.
+ * Scans a segment in the background, in short rate-limited steps. The file stays open throughout,
+ * so the scan completes even if the segment is replaced or deleted in the meantime.
  */
 
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { type CompressionId, compressionNames } from '../../proto/records/compression-id.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import type { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { HandlePool } from './handle-pool.ts';
-import type { IoPace } from './io-pace.ts';
-import type { Pausable } from './pausable.ts';
-import { type ScanEnd, type ScannedBatch, scanSegment } from './segment-scan.ts';
+import { type ScannedBatch, type ScanRange, type ScanResult, scanSegment } from './segment-scan.ts';
 
-/** Bytes between two pauses. */
-const stepBytes = 512 * 1024;
-/** And time: few bytes may inflate to thousands of times as many, and to millions of records. */
-const stepMs = 25;
+/** A step is limited in time too, because a few bytes can decompress to millions of records. */
+const stepLimits = { maxBytes: 512 * 1024, maxMs: 25 };
 
-/** The segment, and what its first batch must continue. */
-export interface WalkedSegment {
+/** Work that yields wherever it may be suspended. The scan decides whether to suspend it. */
+export type Pausable<Result> = Generator<undefined, Result, undefined>;
+
+/** True once every 1,024 records, which take a few milliseconds to process. */
+export function mayPauseAt(recordIndex: number): boolean {
+  return recordIndex % 1_024 === 1_023;
+}
+
+export interface ScannedSegment {
   readonly path: string;
   readonly bytes: number;
   readonly baseOffset: number;
 }
 
-export interface WalkOptions {
+export interface ThrottledScanOptions {
   readonly handles: HandlePool;
-  readonly pace: IoPace;
-  /** Codecs of the batches are loaded before they are visited, as far as they are installed. */
-  readonly wantsRecords: boolean;
-  /** Called between two steps, when nothing points into the bytes of the last one. */
+  readonly clock: Clock;
+  /** Limits the bytes read per second. Closing it stops the scan. */
+  readonly throttle: TokenBucket;
+  /** Whether to load each batch's compression codec, if installed, before visiting the batch. */
+  readonly loadCodecs: boolean;
+  /** Called between steps, when nothing references the previous step's bytes. */
   afterStep?(): Promise<void>;
 }
 
-/** `stopped`: by the visitor or the pace. */
-export type WalkEnd = Pick<ScanEnd, 'kind' | 'position' | 'nextOffset' | 'reason'>;
+type Decision = 'continue' | 'stop';
+type Visit = Decision | Pausable<Decision>;
 
-type Wish = 'go-on' | 'stop';
-
-/** Visits every batch, its checksum verified; `stop` ends the walk. A visit that pauses keeps its bytes. */
-export async function walkSegment(
-  segment: WalkedSegment,
-  options: WalkOptions,
-  visit: (batch: ScannedBatch) => Wish | Pausable<Wish>,
-): Promise<WalkEnd> {
-  const missing = new Set<CompressionId>();
+/** Verifies and visits every batch. A batch's bytes stay valid while its visit is suspended. */
+export async function scanThrottled(
+  segment: ScannedSegment,
+  options: ThrottledScanOptions,
+  visit: (batch: ScannedBatch) => Visit,
+): Promise<ScanResult> {
+  const { throttle, clock } = options;
+  const unavailable = new Set<CompressionId>();
+  const mustLoad = (codec: CompressionId): boolean =>
+    options.loadCodecs && !isCompressionLoaded(codec) && !unavailable.has(codec);
   const lease = await options.handles.lease(segment.path, 'write');
-  let range = {
+  let range: ScanRange = {
     from: 0,
     to: segment.bytes,
-    nextOffset: segment.baseOffset as number | undefined,
+    nextOffset: segment.baseOffset,
     epoch: -1,
     checkCrc: true,
-    endsUnreadable: true,
+    stopAtUnreadable: true,
   };
   try {
     for (;;) {
-      const step = {
-        wanted: undefined as CompressionId | undefined,
-        wish: 'go-on' as Wish | Pausable<Wish>,
-      };
-      let before = range;
-      let untilMs: number | undefined;
+      const step: { visit: Visit; needsCodec?: ScannedBatch } = { visit: 'continue' };
+      let slice: TimeSlice | undefined;
       const end = await scanSegment(lease.handle, range, (batch) => {
-        const { compression } = batch.header;
-        if (
-          options.wantsRecords &&
-          !isCompressionLoaded(compression) &&
-          !missing.has(compression)
-        ) {
-          step.wanted = compression;
-          before = { ...range, from: batch.position, nextOffset: batch.header.baseOffset };
+        if (mustLoad(batch.header.compression)) {
+          step.needsCodec = batch;
           return 'stop';
         }
-        untilMs ??= options.pace.nowMs + stepMs;
-        step.wish = runUntil(visit(batch), options.pace, untilMs);
-        if (step.wish !== 'go-on') return 'stop';
-        const bytes = batch.position + batch.header.byteLength - range.from;
-        return bytes >= stepBytes || options.pace.nowMs >= untilMs ? 'stop' : 'go-on';
+        slice ??= new TimeSlice(clock, stepLimits);
+        step.visit = runSlice(visit(batch), slice);
+        slice.spend(1, batch.header.byteLength);
+        return step.visit !== 'continue' || slice.isExhausted ? 'stop' : 'continue';
       });
-      const wish = await finished(step.wish, options.pace);
+      const decision = await finishVisit(step.visit, options);
       await options.afterStep?.();
-      await options.pace.take(end.position - range.from);
-      if (wish === 'stop' || end.kind === 'bad') return end;
-      if (options.pace.isStopped) return { ...end, kind: 'stopped' };
+      await throttle.take(end.position - range.from);
+      if (decision === 'stop' || end.kind === 'bad') return end;
+      if (throttle.isClosed) return { ...end, kind: 'stopped' };
       if (end.kind === 'whole') return end;
-      const { wanted } = step;
-      if (wanted === undefined) {
+      if (step.needsCodec === undefined) {
         range = { ...range, from: end.position, nextOffset: end.nextOffset, epoch: end.epoch };
       } else {
-        // What is not installed is met again, and then visited as it is.
-        await loadCompression(compressionNames[wanted]).catch(() => missing.add(wanted));
-        range = before;
+        // Resume at the same batch. If the codec is not installed, it is visited regardless.
+        const { compression, baseOffset } = step.needsCodec.header;
+        await loadCompression(compressionNames[compression]).catch(() =>
+          unavailable.add(compression),
+        );
+        range = { ...range, from: step.needsCodec.position, nextOffset: baseOffset };
       }
     }
   } finally {
@@ -98,26 +97,25 @@ export async function walkSegment(
   }
 }
 
-/** What the visit wishes, or the rest of it when the time is over. */
-function runUntil(
-  visit: Wish | Pausable<Wish>,
-  pace: IoPace,
-  untilMs: number,
-): Wish | Pausable<Wish> {
+/** Returns the visit's decision, or the suspended visit if the slice runs out first. */
+function runSlice(visit: Visit, slice: TimeSlice): Visit {
   if (typeof visit === 'string') return visit;
   for (;;) {
     const next = visit.next();
     if (next.done === true) return next.value;
-    if (pace.nowMs >= untilMs) return visit;
+    if (slice.isExhausted) return visit;
   }
 }
 
-/** The rest of a visit, in steps of its own; it is left undone when the pace is stopped. */
-async function finished(visit: Wish | Pausable<Wish>, pace: IoPace): Promise<Wish> {
+/** Resumes a suspended visit slice by slice, and abandons it if the throttle is closed. */
+async function finishVisit(
+  visit: Visit,
+  { clock, throttle }: ThrottledScanOptions,
+): Promise<Decision> {
   let rest = visit;
   while (typeof rest !== 'string') {
-    await pace.pause(0);
-    rest = pace.isStopped ? 'stop' : runUntil(rest, pace, pace.nowMs + stepMs);
+    if (!throttle.isClosed) await new Promise<void>((resolve) => clock.after(0, resolve));
+    rest = throttle.isClosed ? 'stop' : runSlice(rest, new TimeSlice(clock, stepLimits));
   }
   return rest;
 }

@@ -41,7 +41,7 @@ export class ActiveSegment {
   /** True while a write is in flight: some of its bytes may be in the file and not counted yet. */
   isWriting = false;
   /** When this process wrote to it first, by the clock that never jumps. */
-  beganMs: number | undefined;
+  firstWriteMs: number | undefined;
   /** Bytes that have been written, which is also where the next batch goes. */
   #bytes: number;
   /** Exclusive end of what has been written. */
@@ -76,7 +76,7 @@ export class ActiveSegment {
   }
 
   /** Writes a group behind the last one within this call; false if that was not to be: `write` does. */
-  writeAtOnce(group: WriteGroup): boolean {
+  tryWriteSync(group: WriteGroup): boolean {
     if (this.#lease?.handle.writeAtOnce?.(group.buffers, this.#bytes) !== group.bytes) return false;
     this.#addToIndex(group);
     this.#count(group);
@@ -84,12 +84,12 @@ export class ActiveSegment {
   }
 
   /** Writes a group behind the last one. After a failure the file may hold part of it: `cutBack`. */
-  async write(group: WriteGroup, { watch, clock, rules }: LogContext): Promise<void> {
+  async write(group: WriteGroup, { watchdog: watch, clock, rules }: LogContext): Promise<void> {
     this.isWriting = true;
-    const begun = watch.begins();
+    const begun = watch.begin();
     try {
       this.#lease ??= await this.#handles.lease(this.path, 'create');
-      this.beganMs ??= clock.now();
+      this.firstWriteMs ??= clock.now();
       const { handle } = this.#lease;
       const writing = rules.finishesWrites
         ? writeAll(handle, group.buffers, this.#bytes, group.bytes)
@@ -97,12 +97,12 @@ export class ActiveSegment {
       // While the disk is busy: the next write waits for this one, and for whatever comes behind it.
       this.#addToIndex(group);
       await writing;
-    } catch (caught) {
+    } catch (error) {
       this.index.truncate(this.#bytes);
-      throw caught;
+      throw error;
     } finally {
       this.isWriting = false;
-      watch.ended(begun);
+      watch.end(begun);
     }
     this.#count(group);
   }
@@ -122,7 +122,7 @@ export class ActiveSegment {
   }
 
   /** Removes what a failed write left behind the last whole batch (rule B5.3). */
-  async cutBack({ rules }: LogContext): Promise<void> {
+  async discardPartialWrite({ rules }: LogContext): Promise<void> {
     // Without a lease the file was never opened: nothing of the write can be in it.
     if (rules.cutsBack) await this.#lease?.handle.truncate(this.#bytes);
   }

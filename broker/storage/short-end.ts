@@ -7,13 +7,13 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { placeIn } from './load-segments.ts';
 import type { LogLifecycle } from './log-lifecycle.ts';
-import type { LogPlace } from './log-record.ts';
+import type { LogPosition } from './log-record.ts';
 import { listSegmentFiles, type SegmentFile } from './segment-files.ts';
 import { scanFile } from './segment-scan.ts';
 import { SegmentSet } from './segment-set.ts';
 
 /** The files end below a place up to which they were flushed. */
-export function endsShort(files: readonly SegmentFile[], point: LogPlace): boolean {
+export function endsShort(files: readonly SegmentFile[], point: LogPosition): boolean {
   const last = files.at(-1);
   if (last === undefined || last.baseOffset < point.segmentBase) return point.position > 0;
   return last.baseOffset === point.segmentBase && last.bytes < point.position;
@@ -30,7 +30,7 @@ export async function segmentsToCut(life: LogLifecycle, to: Offset | 'all'): Pro
   if (loaded !== undefined && state.damage === undefined) return loaded;
   const files = await listSegmentFiles(context.fs, life.folder);
   // Any file that is gone may still be open: what is written at its place must not go into it.
-  await context.handles.forgetFolders(new Set([life.folder]));
+  await context.handles.invalidateFolders(new Set([life.folder]));
   if (!endsShort(files, state.recoveryPoint) && !hasLostFile(loaded, files)) return life.segments();
   const end = await goodEnd(life, files.at(-1));
   // Only a log that is known to be damaged may come out shorter than was asked for.
@@ -40,8 +40,8 @@ export async function segmentsToCut(life: LogLifecycle, to: Offset | 'all'): Pro
 }
 
 /** For what the loading of segments fails with. */
-export function unlessDamaged(caught: unknown): undefined {
-  if (HighwaterError.from(caught).code !== 'DAMAGED_LOG') throw caught;
+export function unlessDamaged(error: unknown): undefined {
+  if (HighwaterError.from(error).code !== 'DAMAGED_LOG') throw error;
 }
 
 /** It went after the log was opened, which would look for it. */
@@ -52,11 +52,11 @@ function hasLostFile(loaded: SegmentSet | undefined, files: readonly SegmentFile
   );
 }
 
-async function goodEnd(life: LogLifecycle, last: SegmentFile | undefined): Promise<LogPlace> {
+async function goodEnd(life: LogLifecycle, last: SegmentFile | undefined): Promise<LogPosition> {
   const segmentBase = last?.baseOffset ?? life.state.logStartOffset;
   if (last === undefined) return { offset: segmentBase, segmentBase, position: 0 };
   const whole = { from: 0, to: last.bytes, nextOffset: segmentBase, epoch: -1 };
-  const range = { ...whole, checkCrc: true, endsUnreadable: true };
-  const end = await scanFile(life.context.handles, last.path, range, () => 'go-on');
+  const range = { ...whole, checkCrc: true, stopAtUnreadable: true };
+  const end = await scanFile(life.context.handles, last.path, range, () => 'continue');
   return { offset: offset(end.nextOffset ?? segmentBase), segmentBase, position: end.position };
 }

@@ -6,7 +6,7 @@ export async function findStrays(context: LogContext): Promise<string[]> {
   const strays: string[] = [];
   for (const name of await context.fs.list(context.logsPath)) {
     const key = parseLogName(name);
-    if (key !== undefined && context.store.record(key) === undefined) strays.push(name);
+    if (key !== undefined && context.store.metadata(key) === undefined) strays.push(name);
   }
   for (const name of strays) {
     const message = 'A folder looks like a log that is not known here; it is left alone.';

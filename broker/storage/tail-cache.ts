@@ -9,7 +9,7 @@ import type { LogBatch } from './log-batch.ts';
 /** Fewer places that stand for nothing are not worth a look at all of them. */
 const emptyMin = 1024;
 /**
- * A batch for so many bytes of the budget. A small one lies in a piece of Node's pool and keeps all of it (8 or 64 KiB),
+ * A batch for so many bytes of the budget. A small one lies in a chunk of Node's pool and keeps all of it (8 or 64 KiB),
  * alone where writes are rare: by its bytes it would keep a hundred times the budget.
  */
 const bytesPerBatch = Buffer.poolSize / 16;
@@ -35,23 +35,23 @@ export class TailCache {
   }
 
   /** Places that are kept in the order of the batches, those that stand for nothing among them. */
-  get places(): number {
+  get slotCount(): number {
     return this.#order.length;
   }
 
-  added(bytes: number): void {
+  onAdded(bytes: number): void {
     this.#unwrittenBytes += bytes;
-    this.shrink();
+    this.evict();
   }
 
-  written(tail: LogTail, bytes: number): void {
+  onWritten(tail: LogTail, bytes: number): void {
     this.#unwrittenBytes -= bytes;
     this.#writtenBytes += bytes;
     this.#order.push(tail);
   }
 
   /** A batch is gone, out of the order. */
-  removed(bytes: number, isWritten: boolean): void {
+  onRemoved(bytes: number, isWritten: boolean): void {
     if (isWritten) {
       this.#writtenBytes -= bytes;
       this.#empty++;
@@ -59,11 +59,11 @@ export class TailCache {
   }
 
   /** Lets the oldest go while the budget is exceeded. */
-  shrink(): void {
+  evict(): void {
     // What waits behind the journal has a bound of its own, and must not push out all that others write.
     const bytesMax = Math.max(this.#bytesMax - this.#unwrittenBytes, this.#bytesMax / 2);
     const batchesMax = Math.max(batchesMin, this.#bytesMax / bytesPerBatch);
-    while (this.#writtenBytes > bytesMax || this.places - this.#empty > batchesMax) {
+    while (this.#writtenBytes > bytesMax || this.slotCount - this.#empty > batchesMax) {
       const dropped = this.#order.shift()?.dropOldest();
       if (dropped === undefined) this.#empty--;
       else this.#writtenBytes -= dropped.bytes.length;
@@ -71,8 +71,8 @@ export class TailCache {
   }
 
   /** Once most places stand for nothing, keeps the last ones of each tail: its batches go from the first. */
-  tidy(): void {
-    if (this.#empty <= emptyMin || this.#empty * 2 <= this.places) return;
+  purgeStaleSlots(): void {
+    if (this.#empty <= emptyMin || this.#empty * 2 <= this.slotCount) return;
     const left = new Map<LogTail, number>();
     const kept: LogTail[] = [];
     for (let tail = this.#order.pop(); tail !== undefined; tail = this.#order.pop()) {
@@ -102,20 +102,20 @@ export class LogTail {
 
   push(batch: LogBatch): void {
     this.#entries.push(batch);
-    this.#cache.added(batch.bytes.length);
+    this.#cache.onAdded(batch.bytes.length);
   }
 
-  written(to: number): void {
+  markWritten(to: number): void {
     for (;;) {
       const next = this.#entries.at(this.#writtenCount);
-      if (next === undefined || next.endOffset > to) return this.#cache.shrink();
+      if (next === undefined || next.endOffset > to) return this.#cache.evict();
       this.#writtenCount++;
-      this.#cache.written(this, next.bytes.length);
+      this.#cache.onWritten(this, next.bytes.length);
     }
   }
 
   /** True if the batch that holds the offset is here. */
-  holds(offset: number): boolean {
+  contains(offset: number): boolean {
     const first = this.#entries.at(0);
     const last = this.#entries.at(this.#entries.length - 1);
     return first !== undefined && last !== undefined
@@ -124,7 +124,7 @@ export class LogTail {
   }
 
   /** Whole batches from the one that holds `from`, all ending at or below `upTo`; at least one if any. */
-  take(from: number, maxBytes: number, upTo: number): LogBatch[] {
+  read(from: number, maxBytes: number, upTo: number): LogBatch[] {
     const taken: LogBatch[] = [];
     let total = 0;
     for (let at = this.#indexOf(from); at < this.#entries.length; at++) {
@@ -147,15 +147,15 @@ export class LogTail {
   }
 
   /** Forgets everything at or above an offset. */
-  cutTo(end: number): void {
+  truncateTo(end: number): void {
     for (let at = this.#entries.length - 1; at >= 0; at--) {
       const last = this.#entries.at(at);
       if (last === undefined || last.endOffset <= end) break;
       this.#entries.pop();
-      this.#cache.removed(last.bytes.length, at < this.#writtenCount);
+      this.#cache.onRemoved(last.bytes.length, at < this.#writtenCount);
     }
     this.#writtenCount = Math.min(this.#writtenCount, this.#entries.length);
-    this.#cache.tidy();
+    this.#cache.purgeStaleSlots();
   }
 
   /** Forgets what is written below an offset. */
@@ -163,14 +163,14 @@ export class LogTail {
     while ((this.#entries.at(0)?.baseOffset ?? start) < start) {
       const dropped = this.dropOldest();
       if (dropped === undefined) break;
-      this.#cache.removed(dropped.bytes.length, true);
+      this.#cache.onRemoved(dropped.bytes.length, true);
     }
-    this.#cache.tidy();
+    this.#cache.purgeStaleSlots();
   }
 
   /** Forgets everything. */
   clear(): void {
-    this.cutTo(0);
+    this.truncateTo(0);
     this.#entries.clear();
   }
 

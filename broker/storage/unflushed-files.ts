@@ -43,24 +43,24 @@ export class UnflushedFiles {
   }
 
   /** They are to be flushed before more is written, which closes the sealed ones. */
-  get areTooMany(): boolean {
+  get isOverLimit(): boolean {
     return this.count > filesMax;
   }
 
   /** The log's folder has just been made. */
-  madeFolder(): void {
+  onFolderCreated(): void {
     this.#isNewFolder = true;
   }
 
   /** The segment is about to be written to. */
-  writing(segment: ActiveSegment): void {
+  beforeWrite(segment: ActiveSegment): void {
     if (segment.bytes === 0) this.#hasNewFile = true;
     if (segment === this.#newest) return;
     this.#newest = segment;
     this.#segments.add(segment);
   }
 
-  wrote(bytes: number): void {
+  afterWrite(bytes: number): void {
     this.#unflushedBytes += bytes;
   }
 
@@ -70,36 +70,36 @@ export class UnflushedFiles {
   }
 
   /** The segment was sealed: it is closed as soon as it is flushed. */
-  sealed(segment: ActiveSegment): void {
+  onSealed(segment: ActiveSegment): void {
     if (this.#segments.has(segment)) this.#sealed.add(segment);
     else segment.release();
   }
 
   /** What lies below counts as stored without any flush. */
-  cached(upTo: number): void {
+  markStoredInPageCache(upTo: number): void {
     this.#cachedTo = upTo;
   }
 
   /** Something that counts as stored is in the page cache alone: the journal does not have it. */
-  get hasCached(): boolean {
+  get reliesOnPageCache(): boolean {
     return this.#cachedTo > this.#flushedTo;
   }
 
   /** Flushes what has been written, up to `upTo` or more; one flush of a log at a time. */
   flush(upTo: number): Promise<void> {
     const run = this.#chain.then(async () => {
-      if (this.#context.fatal() !== undefined) {
+      if (this.#context.fatalError() !== undefined) {
         throw new HighwaterError(
           'STORAGE_ERROR',
           'Storage has failed: nothing is flushed any more.',
         );
       }
       try {
-        await this.#context.watch.watch(this.#flushOnce());
-      } catch (caught) {
+        await this.#context.watchdog.watch(this.#flushOnce());
+      } catch (error) {
         if (!this.#context.rules.flushesOnce) return this.#flushOnce();
-        this.#context.onFatal(caught);
-        throw caught;
+        this.#context.onFatal(error);
+        throw error;
       }
       this.#flushedTo = Math.max(this.#flushedTo, upTo);
     });

@@ -12,7 +12,7 @@ import type { ActiveSegment } from './segment.ts';
 import type { WriterHost } from './writer-host.ts';
 
 /** After so long a disk that had no room is tried again. */
-export const roomRetryMs = 500;
+export const diskFullRetryMs = 500;
 
 /** Owned by one log's writer. */
 export class WriteTrouble {
@@ -30,7 +30,7 @@ export class WriteTrouble {
 
   /** Resolves when the file ends where `written` says; `onRetry` is called later if it is worth it. */
   async failed(
-    caught: unknown,
+    error: unknown,
     active: ActiveSegment | undefined,
     log: {
       readonly written: Offset;
@@ -38,31 +38,31 @@ export class WriteTrouble {
       readonly onRetry: () => void;
     },
   ): Promise<void> {
-    const isFull = caught instanceof FileSystemError && caught.isFull;
+    const isFull = error instanceof FileSystemError && error.isFull;
     const isAcknowledged = log.stored > log.written;
     const mayWait = isAcknowledged && isFull && !this.#host.isClosing();
     this.hasFailed = !mayWait;
     if (this.#host.isAbandoned()) return;
     // Not behind the cut: nobody waits for this log meanwhile, and the journal would let go of what it alone has.
-    if (isAcknowledged && !mayWait) this.#context.onFatal(caught);
+    if (isAcknowledged && !mayWait) this.#context.onFatal(error);
     try {
-      await active?.cutBack(this.#context);
-      if (mayWait) this.#waitForRoom(caught, log.onRetry);
-      else if (!isAcknowledged) this.#host.onFailure(caught, log.written);
+      await active?.discardPartialWrite(this.#context);
+      if (mayWait) this.#waitForRoom(error, log.onRetry);
+      else if (!isAcknowledged) this.#host.onFailure(error, log.written);
     } catch (second) {
       // Partial bytes that cannot be removed would come back as a torn tail of somebody else's log.
       this.#context.onFatal(second);
     }
   }
 
-  #waitForRoom(caught: FileSystemError, onRetry: () => void): void {
+  #waitForRoom(error: FileSystemError, onRetry: () => void): void {
     const { space, clock, logger } = this.#context;
     const message =
       'The disk is full; what was acknowledged is kept in the journal, and written later.';
-    logger.warn('log-waits-for-room', message, { error: caught.message });
-    space.isFull();
+    logger.warn('log-waits-for-room', message, { error: error.message });
+    space.onNoSpaceError();
     this.waitsForRoom = true;
-    clock.after(roomRetryMs, () => {
+    clock.after(diskFullRetryMs, () => {
       this.waitsForRoom = false;
       onRetry();
     });

@@ -45,7 +45,7 @@ export class WriterHost {
   openForWriting(): Promise<SegmentSet> {
     if (this.#life.bytes > 0) return this.#open();
     // Thousands may wait here for their turn, with a few bytes each: together they take more than the reserve.
-    return this.#life.context.space.keepFor(firstBlocksBytes, async (wrote) => {
+    return this.#life.context.space.withReservation(firstBlocksBytes, async (wrote) => {
       const segments = await this.#open();
       wrote(firstBlocksBytes);
       return segments;
@@ -58,14 +58,14 @@ export class WriterHost {
     // Without a byte in it the folder's own name may not be durable, whoever made it.
     if (segments.bytes === 0) {
       await life.context.folders.make(life.folder);
-      life.writer.files.madeFolder();
+      life.writer.files.onFolderCreated();
     }
     await life.mark();
     return segments;
   }
 
   onWritten(end: Offset): void {
-    this.#life.tail.written(end);
+    this.#life.tail.markWritten(end);
   }
 
   onStored(): void {
@@ -73,7 +73,7 @@ export class WriterHost {
   }
 
   /** The write failed and the file was cut back: the log ends at `end`, unless that is fatal too. */
-  onFailure(caught: unknown, end: Offset): void {
-    failLog(this.#life, caught, end);
+  onFailure(error: unknown, end: Offset): void {
+    failLog(this.#life, error, end);
   }
 }

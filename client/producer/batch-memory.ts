@@ -8,7 +8,7 @@
  * and some spare: without that a producer at its bound, which needs it most, would keep nothing.
  */
 import { limits } from '../../proto/model/limits.ts';
-import type { MemorySource } from '../../proto/records/record-writer.ts';
+import type { BufferAllocator } from '../../proto/records/record-writer.ts';
 
 /** A batch takes records until it has reached its target, so that it ends behind it. */
 const beyondTargetBytes = 64 * 1024;
@@ -22,7 +22,7 @@ interface Slabs {
   lentAt: number;
 }
 
-export class BatchMemory implements MemorySource {
+export class BatchMemory implements BufferAllocator {
   /** What the producer may have beyond what its batches hold. */
   readonly #bytesLeft: () => number;
   /** From small to large. */
@@ -42,11 +42,11 @@ export class BatchMemory implements MemorySource {
 
   /** Memory for a batch that is expected to fill most of it; undefined for a small one. */
   lend(bytesExpected: number): Buffer | undefined {
-    return this.larger(Math.min(bytesExpected, this.#largestBytes));
+    return this.acquire(Math.min(bytesExpected, this.#largestBytes));
   }
 
   /** Memory for at least so many bytes, most of it needed; undefined for few, and for more than a batch has. */
-  larger(wanted: number): Buffer | undefined {
+  acquire(wanted: number): Buffer | undefined {
     const slabs = this.#sizes.find(({ bytes }) => bytes >= wanted);
     if (slabs === undefined || wanted < slabs.bytes / 2) return undefined;
     // Batches that are joined while memory is used up do not round it up by more than one batch.
@@ -62,7 +62,7 @@ export class BatchMemory implements MemorySource {
   }
 
   /** Memory that is not of here is left to the engine. */
-  takeBack(memory: Buffer): void {
+  recycle(memory: Buffer): void {
     const slabs = this.#sizes.find(({ bytes }) => bytes === memory.length);
     if (slabs === undefined) return;
     slabs.free.push(memory);

@@ -20,7 +20,12 @@ export class OpenBatch extends BatchBuilder {
 
   /** Begins a batch behind all others of the partition. */
   constructor(partition: PartitionProducer, plan: WaitedBatch['plan']) {
-    super(plan);
+    super({
+      maxBytes: plan.bytesMax,
+      expectedBytes: plan.bytesExpected,
+      memory: plan.memory,
+      allocator: plan.source,
+    });
     this.acks = plan.acks;
     this.deadlineMs = plan.deadlineMs;
     this.#waiters = plan.waiters;

@@ -8,7 +8,7 @@
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
-import { pieceBytes } from '../../proto/records/record-writer.ts';
+import { batchChunkBytes } from '../../proto/records/record-writer.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { drawBackoff } from '../connection/backoff.ts';
@@ -140,7 +140,7 @@ export class PartitionProducer {
     const before = this.bytesExpected * expectedDecay;
     const bytes = Math.ceil(Math.max(batch.byteLength * expectedGrowth, before, bytesExpectedMin));
     const isCrowded = this.#host.begunSince(batch) > sideBySideMax;
-    this.bytesExpected = isCrowded ? Math.min(bytes, pieceBytes) : bytes;
+    this.bytesExpected = isCrowded ? Math.min(bytes, batchChunkBytes) : bytes;
   }
 
   /** A batch is on its way, its bytes made. */

@@ -70,7 +70,7 @@ export function createWriting(
     graceMs: sweepMsOf(settings),
     storedLevel: (place, wanted, limits) => awaitStoredLevel(parts, place, wanted, limits),
     batchLeft: (partition) => topics.batchLeft(partition),
-    memoryFree: (freed) => memory.takeBack(freed),
+    memoryFree: (freed) => memory.recycle(freed),
     bytesChanged: (difference) => buffer.bytesChanged(difference),
     begunSince: (batch) => hooks.unresolved.addedSince(batch),
     batchOver: (batch) => {

@@ -48,7 +48,7 @@ export function scanBatches(bytes: Buffer): BatchHeader[] {
       case 'torn':
         throw new HighwaterError('CORRUPT_BATCH', 'a message ends inside a batch');
       case 'damaged':
-        throw new HighwaterError('CORRUPT_BATCH', step.fault.reason);
+        throw new HighwaterError('CORRUPT_BATCH', step.error.reason);
     }
   }
 }

@@ -11,7 +11,7 @@ import type { CompressionCodec } from './compression/codec.ts';
 import { crc32c } from './crc32c.ts';
 import { writeInt64 } from './int64.ts';
 import {
-  type MemorySource,
+  type BufferAllocator,
   type RecordBytes,
   type RecordHeaders,
   RecordWriter,
@@ -20,13 +20,13 @@ import {
 /** Sizes of a batch under construction. */
 export interface BatchBuilderOptions {
   /** Largest batch, uncompressed. */
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   /** What to allocate at first: the expected size. More is taken as needed. */
-  readonly bytesExpected?: number;
+  readonly expectedBytes?: number;
   /** To begin with, instead of allocating; larger than the head of a batch. */
   readonly memory?: Buffer | undefined;
   /** Gives more memory to a batch that outgrows what it has, and takes back what it leaves. */
-  readonly source?: MemorySource | undefined;
+  readonly allocator?: BufferAllocator | undefined;
 }
 
 /** What is known only when the batch is sent. */
@@ -60,8 +60,8 @@ export class BatchBuilder extends RecordWriter {
   private isSealed = false;
 
   constructor(options: BatchBuilderOptions) {
-    super(options.memory ?? memoryFor(options), batchHeaderBytes, options.source);
-    this.bytesMax = options.bytesMax;
+    super(options.memory ?? memoryFor(options), batchHeaderBytes, options.allocator);
+    this.bytesMax = options.maxBytes;
   }
 
   /** Records so far. */
@@ -154,8 +154,8 @@ export class BatchBuilder extends RecordWriter {
 }
 
 function memoryFor({
-  bytesExpected = bytesExpectedDefault,
-  bytesMax,
+  expectedBytes: bytesExpected = bytesExpectedDefault,
+  maxBytes: bytesMax,
 }: BatchBuilderOptions): Buffer {
   return Buffer.allocUnsafeSlow(Math.max(batchHeaderBytes, Math.min(bytesExpected, bytesMax)));
 }

@@ -5,13 +5,13 @@
 import type { ErrorCode } from '../model/errors.ts';
 
 /** A batch that is refused, with a code of the error table and a sentence for people. */
-export interface BatchFault {
-  readonly kind: 'fault';
-  readonly code: BatchFaultCode;
+export interface BatchError {
+  readonly kind: 'error';
+  readonly code: BatchErrorCode;
   readonly reason: string;
 }
 
-export type BatchFaultCode = Extract<
+export type BatchErrorCode = Extract<
   ErrorCode,
   | 'CORRUPT_BATCH'
   | 'INVALID_RECORD'
@@ -20,6 +20,6 @@ export type BatchFaultCode = Extract<
   | 'UNSUPPORTED_COMPRESSION'
 >;
 
-export function batchFault(code: BatchFaultCode, reason: string): BatchFault {
-  return { kind: 'fault', code, reason };
+export function batchError(code: BatchErrorCode, reason: string): BatchError {
+  return { kind: 'error', code, reason };
 }

@@ -8,14 +8,14 @@
  */
 import { limits } from '../model/limits.ts';
 import { type Offset, offset } from '../model/offset.ts';
-import { type BatchFault, batchFault } from './batch-fault.ts';
+import { type BatchError, batchError } from './batch-fault.ts';
 import {
   attributeBits,
   batchHeaderBytes,
   batchMagic,
   batchPrefixBytes,
   layout,
-  recordBytesMin,
+  minRecordBytes,
 } from './batch-layout.ts';
 import { type CompressionId, isCompressionId } from './compression-id.ts';
 import { crc32c } from './crc32c.ts';
@@ -58,15 +58,15 @@ export function readBatchHeader(
   bytes: Buffer,
   at: number,
   end: number = bytes.length,
-): BatchHeader | TornBatch | BatchFault {
+): BatchHeader | TornBatch | BatchError {
   if (end - at < layout.leaderEpoch) return { kind: 'torn', at, bytesNeeded: batchHeaderBytes };
   const byteLength = bytes.readInt32BE(at + layout.batchLength) + batchPrefixBytes;
   if (byteLength < batchHeaderBytes || byteLength > limits.batchBytesMax) {
-    return batchFault('CORRUPT_BATCH', `a batch length of ${byteLength} bytes`);
+    return batchError('CORRUPT_BATCH', `a batch length of ${byteLength} bytes`);
   }
   // The magic comes first of all that is not a length: a foreign format has other fields behind it.
   if (end - at > layout.magic && bytes[at + layout.magic] !== batchMagic) {
-    return batchFault('CORRUPT_BATCH', `magic ${bytes[at + layout.magic]} is not 2`);
+    return batchError('CORRUPT_BATCH', `magic ${bytes[at + layout.magic]} is not 2`);
   }
   if (byteLength > end - at) return { kind: 'torn', at, bytesNeeded: byteLength };
   return readWholeHeader(bytes, at, byteLength);
@@ -78,7 +78,7 @@ export function crcMatches(bytes: Buffer, header: BatchHeader): boolean {
   return crc32c(covered) === header.crc;
 }
 
-function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHeader | BatchFault {
+function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHeader | BatchError {
   const baseOffset = readInt64(bytes, at + layout.baseOffset);
   const lastOffsetDelta = bytes.readInt32BE(at + layout.lastOffsetDelta);
   const recordCount = bytes.readInt32BE(at + layout.recordCount);
@@ -91,7 +91,7 @@ function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHe
   if (baseOffset === undefined || baseOffset < 0) return corrupt('a base offset out of range');
   if (producerId === undefined) return corrupt('a producer id out of range');
   if (baseTimestamp === undefined || maxTimestamp === undefined) {
-    return batchFault('INVALID_TIMESTAMP', 'a timestamp beyond 2^53 - 1');
+    return batchError('INVALID_TIMESTAMP', 'a timestamp beyond 2^53 - 1');
   }
   if (lastOffsetDelta < 0) return corrupt(`a last offset delta of ${lastOffsetDelta}`);
   if (!Number.isSafeInteger(baseOffset + lastOffsetDelta + 1)) {
@@ -101,9 +101,9 @@ function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHe
     return corrupt(`${recordCount} records with a last offset delta of ${lastOffsetDelta}`);
   }
   if (!isCompressionId(compression)) {
-    return batchFault('UNSUPPORTED_COMPRESSION', `compression codec ${compression} is not known`);
+    return batchError('UNSUPPORTED_COMPRESSION', `compression codec ${compression} is not known`);
   }
-  if (compression === 0 && recordCount * recordBytesMin > byteLength - batchHeaderBytes) {
+  if (compression === 0 && recordCount * minRecordBytes > byteLength - batchHeaderBytes) {
     return corrupt(`${recordCount} records do not fit ${byteLength} bytes`);
   }
   return {
@@ -126,6 +126,6 @@ function readWholeHeader(bytes: Buffer, at: number, byteLength: number): BatchHe
   };
 }
 
-function corrupt(reason: string): BatchFault {
-  return batchFault('CORRUPT_BATCH', reason);
+function corrupt(reason: string): BatchError {
+  return batchError('CORRUPT_BATCH', reason);
 }

@@ -68,4 +68,4 @@ export const attributeBits = {
 } as const;
 
 /** The least record: attributes, two deltas, null key, null value and no headers, after its length. */
-export const recordBytesMin = 7;
+export const minRecordBytes = 7;

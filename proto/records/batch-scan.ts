@@ -3,7 +3,7 @@
  * A cut tail and damage are different answers: the first is the ordinary end of a crashed write or
  * of a partial read, the second means that bytes changed.
  */
-import { type BatchFault, batchFault } from './batch-fault.ts';
+import { type BatchError, batchError } from './batch-fault.ts';
 import { type BatchHeader, crcMatches, readBatchHeader, type TornBatch } from './batch-header.ts';
 
 /** All of the bytes were taken. */
@@ -15,7 +15,7 @@ export interface ScanEnd {
 export interface DamagedBatch {
   readonly kind: 'damaged';
   readonly at: number;
-  readonly fault: BatchFault;
+  readonly error: BatchError;
 }
 
 export type ScanStep = BatchHeader | TornBatch | DamagedBatch | ScanEnd;
@@ -32,10 +32,10 @@ export function nextBatch(bytes: Buffer, at: number, end: number = bytes.length)
   switch (header.kind) {
     case 'torn':
       return header;
-    case 'fault':
-      return { kind: 'damaged', at, fault: header };
+    case 'error':
+      return { kind: 'damaged', at, error: header };
     case 'batch':
       if (crcMatches(bytes, header)) return header;
-      return { kind: 'damaged', at, fault: batchFault('CORRUPT_BATCH', 'the checksum differs') };
+      return { kind: 'damaged', at, error: batchError('CORRUPT_BATCH', 'the checksum differs') };
   }
 }

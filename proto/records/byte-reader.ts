@@ -12,7 +12,7 @@ export class ByteReader {
   /** Exclusive bound; a caller may narrow it to one record and widen it again. */
   end: number;
   /** What was wrong first. */
-  fault: string | undefined = undefined;
+  error: string | undefined = undefined;
 
   constructor(bytes: Uint8Array, from: number, to: number) {
     this.bytes = bytes;
@@ -59,7 +59,7 @@ export class ByteReader {
   }
 
   fail(reason: string): number {
-    this.fault ??= reason;
+    this.error ??= reason;
     this.end = this.at;
     return 0;
   }

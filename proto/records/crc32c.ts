@@ -16,7 +16,7 @@ export function crc32c(bytes: Uint8Array, previous = 0): number {
 }
 
 /** The package that computes them. */
-export function checksumsFrom(): string {
+export function crc32cProvider(): string {
   return checksum() === usual ? '@node-rs/crc32' : 'aws-crt';
 }
 

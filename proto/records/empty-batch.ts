@@ -29,7 +29,7 @@ export function emptyBatch(span: EmptySpan): Buffer {
 }
 
 /** The part of an empty batch that begins at an offset inside it. */
-export function emptyFrom(batch: Buffer, from: number): Buffer {
+export function sliceEmptyBatch(batch: Buffer, from: number): Buffer {
   const bytes = Buffer.from(batch);
   const base = readInt64(bytes, layout.baseOffset) ?? from;
   const delta = bytes.readInt32BE(layout.lastOffsetDelta);

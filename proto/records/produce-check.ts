@@ -7,14 +7,14 @@
  * what a client wrote there does not matter.
  */
 import { limits } from '../model/limits.ts';
-import { type BatchFault, batchFault } from './batch-fault.ts';
+import { type BatchError, batchError } from './batch-fault.ts';
 import { type BatchHeader, crcMatches, readBatchHeader } from './batch-header.ts';
-import { attributeBits, batchHeaderBytes, recordBytesMin } from './batch-layout.ts';
-import { decompressedBytesAllowed } from './compression/codecs.ts';
+import { attributeBits, batchHeaderBytes, minRecordBytes } from './batch-layout.ts';
+import { decompressionLimit } from './compression/codecs.ts';
 
-export interface ProduceRules {
+export interface ProduceLimits {
   /** `max.message.bytes` of the topic, for the batch as it was sent. */
-  readonly batchBytesMax: number;
+  readonly maxBatchBytes: number;
   /** The wall clock, against timestamps in the future. */
   readonly nowMs: number;
 }
@@ -23,23 +23,23 @@ export interface ProduceRules {
 export function checkProducedBatch(
   bytes: Buffer,
   span: { readonly at: number; readonly end: number },
-  rules: ProduceRules,
-): BatchHeader | BatchFault {
-  if (span.end - span.at > rules.batchBytesMax) {
-    return batchFault(
+  rules: ProduceLimits,
+): BatchHeader | BatchError {
+  if (span.end - span.at > rules.maxBatchBytes) {
+    return batchError(
       'RECORD_TOO_LARGE',
-      `a batch of ${span.end - span.at} bytes; the topic takes ${rules.batchBytesMax}`,
+      `a batch of ${span.end - span.at} bytes; the topic takes ${rules.maxBatchBytes}`,
     );
   }
   const header = readBatchHeader(bytes, span.at, span.end);
-  if (header.kind === 'fault') return header;
+  if (header.kind === 'error') return header;
   if (header.kind === 'torn') {
-    return batchFault('CORRUPT_BATCH', `a batch cut short: it needs ${header.bytesNeeded} bytes`);
+    return batchError('CORRUPT_BATCH', `a batch cut short: it needs ${header.bytesNeeded} bytes`);
   }
   if (header.byteLength !== span.end - span.at) {
-    return batchFault('CORRUPT_BATCH', 'bytes follow the batch');
+    return batchError('CORRUPT_BATCH', 'bytes follow the batch');
   }
-  if (!crcMatches(bytes, header)) return batchFault('CORRUPT_BATCH', 'the checksum differs');
+  if (!crcMatches(bytes, header)) return batchError('CORRUPT_BATCH', 'the checksum differs');
   return (
     countFault(header) ??
     attributeFault(header) ??
@@ -49,46 +49,46 @@ export function checkProducedBatch(
   );
 }
 
-function countFault(header: BatchHeader): BatchFault | undefined {
+function countFault(header: BatchHeader): BatchError | undefined {
   // Nobody here unpacks them, and each takes an offset: a few bytes must not use up billions of those.
-  const bytesMax = decompressedBytesAllowed(header.byteLength - batchHeaderBytes);
-  if (header.recordCount * recordBytesMin > bytesMax) {
-    return batchFault(
+  const bytesMax = decompressionLimit(header.byteLength - batchHeaderBytes);
+  if (header.recordCount * minRecordBytes > bytesMax) {
+    return batchError(
       'CORRUPT_BATCH',
       `${header.recordCount} records do not fit ${bytesMax} bytes`,
     );
   }
   if (header.recordCount > 0 && header.recordCount === header.lastOffsetDelta + 1) return undefined;
-  return batchFault(
+  return batchError(
     'INVALID_RECORD',
     `${header.recordCount} records with a last offset delta of ${header.lastOffsetDelta}`,
   );
 }
 
-function attributeFault(header: BatchHeader): BatchFault | undefined {
+function attributeFault(header: BatchHeader): BatchError | undefined {
   const { attributes } = header;
   if ((attributes & attributeBits.control) !== 0) {
-    return batchFault('INVALID_RECORD', 'a client may not write control batches');
+    return batchError('INVALID_RECORD', 'a client may not write control batches');
   }
   if ((attributes & attributeBits.transactional) !== 0) {
-    return batchFault('INVALID_RECORD', 'a transactional batch without a transaction');
+    return batchError('INVALID_RECORD', 'a transactional batch without a transaction');
   }
   if ((attributes & attributeBits.logAppendTime) !== 0) {
-    return batchFault('INVALID_RECORD', 'a client may not claim log append time');
+    return batchError('INVALID_RECORD', 'a client may not claim log append time');
   }
   if ((attributes & ~attributeBits.codec) !== 0) {
-    return batchFault('INVALID_RECORD', `unknown attributes 0x${attributes.toString(16)}`);
+    return batchError('INVALID_RECORD', `unknown attributes 0x${attributes.toString(16)}`);
   }
   return undefined;
 }
 
 /** Kafka's clients disagree on what epoch and sequence say beside the producer id -1; it is unused. */
-function producerFault(header: BatchHeader): BatchFault | undefined {
+function producerFault(header: BatchHeader): BatchError | undefined {
   if (header.producerId === -1) return undefined;
   if (header.producerId >= 0 && header.producerEpoch >= 0 && header.baseSequence >= 0) {
     return undefined;
   }
-  return batchFault(
+  return batchError(
     'INVALID_RECORD',
     `producer id ${header.producerId}, epoch ${header.producerEpoch}, sequence ${header.baseSequence}`,
   );
@@ -98,19 +98,19 @@ function secondsOf(ms: number): string {
   return `${Math.round(ms / 1000)} s`;
 }
 
-function timeFault(header: BatchHeader, rules: ProduceRules): BatchFault | undefined {
+function timeFault(header: BatchHeader, rules: ProduceLimits): BatchError | undefined {
   const { baseTimestamp: first, maxTimestamp: latest } = header;
-  if (first < -1 || latest < -1) return batchFault('INVALID_TIMESTAMP', 'a negative timestamp');
+  if (first < -1 || latest < -1) return batchError('INVALID_TIMESTAMP', 'a negative timestamp');
   // Kafka's broker puts it right, so some encoders leave it unset. Here retention and reads by time rest on it.
   if (latest < first) {
-    return batchFault(
+    return batchError(
       'INVALID_TIMESTAMP',
       `the largest timestamp of the batch is ${latest}, below its first, ${first}: expected that of its newest record`,
     );
   }
   if (latest <= rules.nowMs + limits.timestampAheadMsMax) return undefined;
   const [ahead, most] = [latest - rules.nowMs, limits.timestampAheadMsMax].map(secondsOf);
-  return batchFault(
+  return batchError(
     'INVALID_TIMESTAMP',
     `timestamp ${latest} is ${ahead} ahead of this broker's clock, ${most} at most: one of the two clocks may be wrong`,
   );

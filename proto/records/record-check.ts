@@ -4,7 +4,7 @@
  * left over. A batch that passes is read without further checks, so that a reader gets all records
  * of a batch or none.
  */
-import { type BatchFault, batchFault } from './batch-fault.ts';
+import { type BatchError, batchError } from './batch-fault.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { ByteReader } from './byte-reader.ts';
 
@@ -16,7 +16,7 @@ export interface RecordSpan {
 }
 
 /** What is wrong with the records, or undefined. Looks at nothing outside the span. */
-export function findRecordFault(header: BatchHeader, span: RecordSpan): BatchFault | undefined {
+export function findRecordFault(header: BatchHeader, span: RecordSpan): BatchError | undefined {
   const reader = new ByteReader(span.bytes, span.from, span.to);
   let lastDelta = -1;
   for (let index = 0; index < header.recordCount; index++) {
@@ -26,7 +26,7 @@ export function findRecordFault(header: BatchHeader, span: RecordSpan): BatchFau
     else reader.end = end;
 
     const delta = walkRecord(reader, header);
-    if (reader.fault !== undefined) return broken(index, reader.fault);
+    if (reader.error !== undefined) return broken(index, reader.error);
     if (reader.at !== end) return broken(index, 'bytes follow the headers');
     if (delta <= lastDelta || delta > header.lastOffsetDelta) {
       return broken(index, `an offset delta of ${delta} after ${lastDelta}`);
@@ -56,7 +56,7 @@ function walkHeaders(reader: ByteReader): void {
     reader.fail(`a header count of ${count}`);
     return;
   }
-  for (let left = count; left > 0 && reader.fault === undefined; left--) {
+  for (let left = count; left > 0 && reader.error === undefined; left--) {
     reader.skip(reader.varint());
     skipNullable(reader);
   }
@@ -68,6 +68,6 @@ function skipNullable(reader: ByteReader): void {
   if (length !== -1) reader.skip(length);
 }
 
-function broken(index: number, what: string): BatchFault {
-  return batchFault('INVALID_RECORD', `record ${index} of the batch: ${what}`);
+function broken(index: number, what: string): BatchError {
+  return batchError('INVALID_RECORD', `record ${index} of the batch: ${what}`);
 }

@@ -21,10 +21,10 @@ type GivenHeader = HeaderPair | { readonly key: string; readonly value: RecordBy
 export type RecordHeaders = Readonly<Record<string, RecordBytes>> | readonly GivenHeader[];
 
 /** Where memory for a batch comes from, and where its pieces go once they are joined. */
-export interface MemorySource {
+export interface BufferAllocator {
   /** For at least so many bytes; undefined if it has none that fits. */
-  larger(bytes: number): Buffer | undefined;
-  takeBack(memory: Buffer): void;
+  acquire(bytes: number): Buffer | undefined;
+  recycle(memory: Buffer): void;
 }
 
 /** Memory that takes no more records, and the piece before it. */
@@ -35,7 +35,7 @@ interface FullPiece {
 }
 
 /** A piece is larger only for a record that needs it. */
-export const pieceBytes = 16 * 1024;
+export const batchChunkBytes = 16 * 1024;
 
 const varintBytesMax = 5;
 /** The head of a record: length, attributes, timestamp delta, offset delta. */
@@ -53,10 +53,10 @@ export abstract class RecordWriter {
   /** What the full pieces have together. */
   private fullBytes = 0;
   private full: FullPiece | undefined;
-  private readonly source: MemorySource | undefined;
+  private readonly source: BufferAllocator | undefined;
 
   /** Writes into `memory` from `at` on; further pieces are the source's, if it has some. */
-  constructor(memory: Buffer, at: number, source?: MemorySource) {
+  constructor(memory: Buffer, at: number, source?: BufferAllocator) {
     this.bytes = memory;
     this.bytesHeld = memory.length;
     this.at = at;
@@ -83,7 +83,7 @@ export abstract class RecordWriter {
     for (let piece: FullPiece | undefined = last; piece !== undefined; piece = piece.before) {
       end -= piece.length;
       piece.memory.copy(this.bytes, end, 0, piece.length);
-      source?.takeBack(piece.memory);
+      source?.recycle(piece.memory);
     }
     this.bytesHeld = this.bytes.length;
     this.at = length;
@@ -196,7 +196,7 @@ export abstract class RecordWriter {
     const { bytes: memory, recordAt, at } = this;
     const begun = at - recordAt;
     this.bytes = this.memoryFor(
-      Math.max(2 * begun + count, Math.min(2 * memory.length, pieceBytes)),
+      Math.max(2 * begun + count, Math.min(2 * memory.length, batchChunkBytes)),
     );
     this.bytesHeld += this.bytes.length;
     if (begun > 0) memory.copy(this.bytes, 0, recordAt, at);
@@ -208,11 +208,11 @@ export abstract class RecordWriter {
       return;
     }
     this.bytesHeld -= memory.length;
-    this.source?.takeBack(memory);
+    this.source?.recycle(memory);
   }
 
   private memoryFor(bytes: number): Buffer {
-    return this.source?.larger(bytes) ?? Buffer.allocUnsafeSlow(bytes);
+    return this.source?.acquire(bytes) ?? Buffer.allocUnsafeSlow(bytes);
   }
 }
 

@@ -33,10 +33,10 @@ async function openLogs(): Promise<PartitionLog[]> {
   const real = nodeFileSystem();
   const fs = mode === 'lossy' ? new LossyFileSystem(real) : real;
   const directory = await DataDirectory.open(fs, path);
-  await directory.begin();
+  await directory.clearCleanShutdown();
   const stores = lmdbKeyValueOpener({ clock: nodeClock });
   const opener = mode === 'lossy' ? lossyKeyValueOpener(stores) : stores;
-  if (directory.cleanStop === undefined) await opener.wipe(`${path}/index`);
+  if (directory.cleanShutdown === undefined) await opener.wipe(`${path}/index`);
   const logs = await LogDirectory.open({
     directory,
     clock: nodeClock,
@@ -44,7 +44,7 @@ async function openLogs(): Promise<PartitionLog[]> {
     logger: silentLogger,
     meta: await opener.open(`${path}/meta`, { durability: 'synced', tables: logTables }),
     index: await opener.open(`${path}/index`, { durability: 'unsynced', tables: indexTables }),
-    limits: { journalFileBytes: 256 * 1024, journalFilesMax: 2, checkpointMs: 30 },
+    limits: { journalFileBytes: 256 * 1024, maxJournalFiles: 2, checkpointMs: 30 },
     configOf: () => ({ ...defaultLogConfig, segmentBytes: 64 * 1024 }),
     onFatal: (caught) => {
       tell(['fatal', String(caught)]);
@@ -97,7 +97,7 @@ const logs = await openLogs();
 for (const log of logs) await check(log);
 for (const log of logs) tell(['end', log.key.partition, log.logStartOffset, log.logEndOffset]);
 for (const log of logs) {
-  log.listen({
+  log.setListener({
     onStored: (storedEnd) => tell(['stored', log.key.partition, storedEnd]),
     onFailure: ({ code }) => tell(['fatal', code]),
   });
@@ -111,7 +111,7 @@ for (;;) {
   if (random.below(12) === 0) {
     const to = Math.max(log.highWatermark, log.logEndOffset - random.below(30));
     tell(['cutting', log.key.partition, to]);
-    tell(['cut', log.key.partition, await log.truncateTo(offset(to), { keepAside: false })]);
+    tell(['cut', log.key.partition, await log.truncateTo(offset(to), { keepCopy: false })]);
   }
   if (random.below(12) === 0) await log.deleteRecords(offset(Math.max(0, log.highWatermark - 50)));
   await new Promise((resolve) => setTimeout(resolve, random.below(4)));

@@ -68,7 +68,7 @@ async function open(data: DataDirectory): Promise<LogDirectory> {
 /** Resolves when everything accepted is stored, or the log said that it failed. */
 function settled(log: PartitionLog): Promise<LogFailure | undefined> {
   return new Promise((resolve) => {
-    log.listen({
+    log.setListener({
       onStored: (storedEnd) => {
         if (storedEnd === log.logEndOffset) resolve(undefined);
       },
@@ -91,7 +91,7 @@ describe.skipIf(!canMount)(title, () => {
     while (failure === undefined) {
       const done = settled(log);
       const added = batch({ baseOffset: log.logEndOffset, payload: 50_000, fill: 1 });
-      if (log.append([added]).kind === 'refused') break;
+      if (log.append([added]).kind === 'rejected') break;
       failure = await done;
       if (failure === undefined) stored = log.storedEnd;
     }

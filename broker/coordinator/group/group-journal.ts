@@ -39,7 +39,7 @@ const recordOverhead = 64;
  * Bytes that wait for their commitment; beyond it decisions are OVERLOADED. With the decision that crosses it they
  * stay within what a log keeps unstored: an append that is refused would end the shard.
  */
-const pendingBytesMax = defaultLogLimits.unstoredBytesPerLogMax - limits.batchBytesMax;
+const pendingBytesMax = defaultLogLimits.maxUnstoredBytesPerLog - limits.batchBytesMax;
 /** About the members of a group of 3,000 partitions. */
 const busyBytesDefault = 256 * 1024;
 /** Members that come back while a batch waits for replicas, which may take days; more are OVERLOADED. */
@@ -158,13 +158,13 @@ export class GroupJournal {
   #flush(): void {
     const entries = this.#collected;
     this.#collected = [];
-    let builder = new BatchBuilder({ bytesMax: limits.batchBytesMax });
+    let builder = new BatchBuilder({ maxBytes: limits.batchBytesMax });
     let dones: Committed[] = [];
     for (const [at, { records, bytes, done }] of entries.entries()) {
       this.#pendingBytes -= bytes;
       if (builder.recordCount > 0 && builder.byteLength + bytes > limits.batchBytesMax) {
         this.#send(builder, dones);
-        builder = new BatchBuilder({ bytesMax: limits.batchBytesMax });
+        builder = new BatchBuilder({ maxBytes: limits.batchBytesMax });
         dones = [];
       }
       dones.push(done);

@@ -13,7 +13,7 @@ import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { type MeasurementDeadline, measureLargestLags } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
-import { horizonOf } from '../../storage/cleaner/batch-rewrite.ts';
+import { readDeleteHorizon } from '../../storage/cleaner/batch-rewrite.ts';
 import {
   type GroupState,
   type OffsetRecord,
@@ -137,7 +137,7 @@ async function timestampAt(
     const header = buffer === undefined ? undefined : readBatchHeader(buffer, 0);
     if (header?.kind !== 'batch') return undefined;
     // Compaction makes the base the time at which marks of deleted keys may go; a batch that it empties keeps that.
-    const isRewritten = horizonOf(header) !== undefined || header.recordCount === 0;
+    const isRewritten = readDeleteHorizon(header) !== undefined || header.recordCount === 0;
     const timestamp = isRewritten ? header.maxTimestamp : header.baseTimestamp;
     return timestamp < 0 ? undefined : timestamp;
   } catch {

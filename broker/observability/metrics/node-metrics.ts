@@ -70,12 +70,12 @@ function addQuorumGauges(registry: MetricsRegistry, source: NodeMetricsSource): 
 function addDiskGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
   registry.gauge('highwater_disk_free_bytes', 'Free bytes of the disk that holds the logs.', () => {
     const space = source.space();
-    return space === undefined ? [] : [[{}, space.free]];
+    return space === undefined ? [] : [[{}, space.freeBytes]];
   });
   registry.gauge(
     'highwater_disk_full',
     'Whether writes are or would be refused because less than disk-reserve-bytes would be left, or by the disk itself: 1 or 0.',
-    () => Number(source.space()?.lacksRoom ?? false),
+    () => Number(source.space()?.isOutOfSpace ?? false),
   );
 }
 

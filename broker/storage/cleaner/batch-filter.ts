@@ -11,12 +11,12 @@
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import { type EmptySpan, emptyBatch } from '../../../proto/records/empty-batch.ts';
-import { checkedRecords } from '../../../proto/records/open-batch.ts';
+import { validateRecords } from '../../../proto/records/open-batch.ts';
 import type { RecordSpan } from '../../../proto/records/record-check.ts';
-import { mayPauseAt, type Pausable } from '../pausable.ts';
-import { emptied, horizonOf, rewritten } from './batch-rewrite.ts';
+import { mayPauseAt, type Pausable } from '../segment-walk.ts';
+import { readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
 import type { OffsetMap } from './core/offset-map.ts';
-import { staysInLog } from './core/record-verdict.ts';
+import { shouldRetainRecord } from './core/record-verdict.ts';
 import { hashKey } from './key-hash.ts';
 import { RawRecords } from './raw-records.ts';
 
@@ -27,7 +27,7 @@ export interface CompactionPass {
   readonly mapEnd: number;
   readonly nowMs: number;
   /** Marks of deleted keys may go below this offset: what they deleted went in an earlier pass. */
-  readonly marksGoBelow: number;
+  readonly dropTombstonesBelow: number;
   readonly deleteRetentionMs: number;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
@@ -45,7 +45,7 @@ export interface EmittedBatch {
 /** What the filter is given. */
 export interface TakenBatch {
   readonly header: BatchHeader;
-  readonly piece: Buffer;
+  readonly chunk: Buffer;
 }
 
 /** Offsets that one batch can span. */
@@ -78,13 +78,13 @@ export class BatchFilter {
   }
 
   *take(batch: TakenBatch): Pausable<void> {
-    const { header, piece } = batch;
+    const { header, chunk } = batch;
     if (header.recordCount === 0) {
       this.#takeEmpty(batch, bytesOf(batch));
       return;
     }
     const isControl = (header.attributes & attributeBits.control) !== 0;
-    const span = isControl ? undefined : checkedRecords(piece, header);
+    const span = isControl ? undefined : validateRecords(chunk, header);
     if (span === undefined || 'kind' in span) {
       if (!isControl) this.#pass.stuckAt = header.lastOffset;
       this.#send(bytesOf(batch), header);
@@ -99,7 +99,7 @@ export class BatchFilter {
   }
 
   *#takeRecords(batch: TakenBatch, span: RecordSpan): Pausable<void> {
-    const { header, piece } = batch;
+    const { header, chunk } = batch;
     const { pass, horizonMs } = this.#factsOf(header);
     const verdict = yield* judge(new RawRecords(span, header.recordCount), header, {
       map: this.#pass.map,
@@ -112,14 +112,14 @@ export class BatchFilter {
       return;
     }
     const mayBegin = header.lastOffset < this.#pass.mapEnd && this.#pass.stuckAt < 0;
-    const begins = verdict.hasMarks && horizonMs === undefined && mayBegin;
+    const begins = verdict.hasTombstones && horizonMs === undefined && mayBegin;
     const rewrite = (horizon: number | undefined): Pausable<Buffer | undefined> => {
       const records = new RawRecords(span, header.recordCount);
-      return rewritten(piece, header, { records, stays: verdict.stays, horizonMs: horizon });
+      return rewriteBatch(chunk, header, { records, retained: verdict.stays, horizonMs: horizon });
     };
     const begun = begins ? yield* rewrite(this.#newHorizon()) : undefined;
     const horizon = begun === undefined ? horizonMs : this.#newHorizon();
-    if (verdict.hasMarks && horizon !== undefined) this.#noteHorizon(horizon);
+    if (verdict.hasTombstones && horizon !== undefined) this.#noteHorizon(horizon);
     // A horizon makes records longer. Without room for it those that were replaced go all the same.
     const isThinned = verdict.count < header.recordCount;
     const bytes = begun ?? (isThinned ? yield* rewrite(undefined) : undefined);
@@ -129,13 +129,14 @@ export class BatchFilter {
   }
 
   #factsOf(header: BatchHeader): {
-    readonly pass: Parameters<typeof staysInLog>[1];
+    readonly pass: Parameters<typeof shouldRetainRecord>[1];
     readonly horizonMs: number | undefined;
   } {
     const { mapEnd, nowMs } = this.#pass;
-    const horizonMs = horizonOf(header);
-    const mayDropMarks = header.lastOffset < this.#pass.marksGoBelow && this.#pass.stuckAt < 0;
-    return { pass: { mapEnd, nowMs, mayDropMarks, horizonMs }, horizonMs };
+    const horizonMs = readDeleteHorizon(header);
+    const mayDropTombstones =
+      header.lastOffset < this.#pass.dropTombstonesBelow && this.#pass.stuckAt < 0;
+    return { pass: { mapEnd, nowMs, mayDropTombstones, horizonMs }, horizonMs };
   }
 
   #newHorizon(): number {
@@ -149,9 +150,9 @@ export class BatchFilter {
 
   /** `asItWas` for a batch that was empty before. */
   #takeEmpty(batch: TakenBatch, asItWas: Buffer | undefined): void {
-    const { header, piece } = batch;
+    const { header, chunk } = batch;
     if (header.producerId >= 0 && this.#pass.remembered.has(header.baseOffset)) {
-      this.#send(asItWas ?? emptied(piece, header), header);
+      this.#send(asItWas ?? stripRecords(chunk, header), header);
       return;
     }
     const run = this.#run;
@@ -194,7 +195,7 @@ interface BatchVerdict {
   readonly stays: readonly boolean[];
   readonly count: number;
   /** Marks of deleted keys are among those that stay. */
-  readonly hasMarks: boolean;
+  readonly hasTombstones: boolean;
 }
 
 function* judge(
@@ -202,26 +203,29 @@ function* judge(
   header: BatchHeader,
   rests: {
     readonly map: OffsetMap;
-    readonly facts: Parameters<typeof staysInLog>[1];
+    readonly facts: Parameters<typeof shouldRetainRecord>[1];
   },
 ): Pausable<BatchVerdict> {
   const stays: boolean[] = [];
   let count = 0;
-  let hasMarks = false;
+  let hasTombstones = false;
   while (records.next()) {
     if (mayPauseAt(stays.length)) yield;
     const key = records.key();
     const newest = key === undefined ? undefined : rests.map.get(hashKey(key));
     const offset = header.baseOffset + records.offsetDelta;
-    const isKept = staysInLog({ offset, newest, isMark: records.isMark }, rests.facts);
+    const isKept = shouldRetainRecord(
+      { offset, newest, isTombstone: records.isTombstone },
+      rests.facts,
+    );
     stays.push(isKept);
     if (!isKept) continue;
     count++;
-    hasMarks ||= records.isMark;
+    hasTombstones ||= records.isTombstone;
   }
-  return { stays, count, hasMarks };
+  return { stays, count, hasTombstones };
 }
 
-function bytesOf({ header, piece }: TakenBatch): Buffer {
-  return piece.subarray(header.at, header.at + header.byteLength);
+function bytesOf({ header, chunk }: TakenBatch): Buffer {
+  return chunk.subarray(header.at, header.at + header.byteLength);
 }

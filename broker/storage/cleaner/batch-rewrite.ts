@@ -14,22 +14,22 @@ import {
   batchPrefixBytes,
   layout,
 } from '../../../proto/records/batch-layout.ts';
-import { decompressedBytesAllowed, findCodec } from '../../../proto/records/compression/codecs.ts';
+import { decompressionLimit, findCodec } from '../../../proto/records/compression/codecs.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/records/varint.ts';
-import { mayPauseAt, type Pausable } from '../pausable.ts';
+import { mayPauseAt, type Pausable } from '../segment-walk.ts';
 import type { RawRecords } from './raw-records.ts';
 
 /** When the marks in the batch may go; undefined until that was set. */
-export function horizonOf(header: BatchHeader): number | undefined {
+export function readDeleteHorizon(header: BatchHeader): number | undefined {
   const isSet = (header.attributes & attributeBits.deleteHorizon) !== 0;
   return isSet ? header.baseTimestamp : undefined;
 }
 
 /** The head of a batch alone: its span, its producer and its sequences without a record. */
-export function emptied(piece: Buffer, header: BatchHeader): Buffer {
-  const bytes = Buffer.from(piece.subarray(header.at, header.at + batchHeaderBytes));
+export function stripRecords(chunk: Buffer, header: BatchHeader): Buffer {
+  const bytes = Buffer.from(chunk.subarray(header.at, header.at + batchHeaderBytes));
   bytes.writeInt32BE(batchHeaderBytes - batchPrefixBytes, layout.batchLength);
   bytes.writeInt16BE(0, layout.attributes);
   bytes.writeInt32BE(0, layout.recordCount);
@@ -41,14 +41,14 @@ export interface RecordsToKeep {
   /** At the first record. */
   readonly records: RawRecords;
   /** For each record whether it stays. */
-  readonly stays: readonly boolean[];
+  readonly retained: readonly boolean[];
   /** Set for a batch that gets its horizon. */
   readonly horizonMs: number | undefined;
 }
 
 /** The batch with the records that stay; undefined if no batch can hold them like that. */
-export function* rewritten(
-  piece: Buffer,
+export function* rewriteBatch(
+  chunk: Buffer,
   header: BatchHeader,
   keep: RecordsToKeep,
 ): Pausable<Buffer | undefined> {
@@ -60,12 +60,12 @@ export function* rewritten(
   const isPacked =
     packed !== undefined &&
     packed.length < kept.bytes.length &&
-    kept.bytes.length <= decompressedBytesAllowed(packed.length);
+    kept.bytes.length <= decompressionLimit(packed.length);
   const records = isPacked ? packed : kept.bytes;
   if (batchHeaderBytes + records.length > limits.batchBytesMax) return undefined;
 
   const bytes = Buffer.allocUnsafe(batchHeaderBytes + records.length);
-  piece.copy(bytes, 0, header.at, header.at + batchHeaderBytes);
+  chunk.copy(bytes, 0, header.at, header.at + batchHeaderBytes);
   bytes.set(records, batchHeaderBytes);
   bytes.writeInt32BE(bytes.length - batchPrefixBytes, layout.batchLength);
   let attributes = isPacked ? header.attributes : header.attributes & ~attributeBits.codec;
@@ -85,7 +85,7 @@ function* keptRecords(
   header: BatchHeader,
   keep: RecordsToKeep,
 ): Pausable<{ readonly bytes: Buffer; readonly count: number } | undefined> {
-  const { records, stays, horizonMs } = keep;
+  const { records, retained: stays, horizonMs } = keep;
   const joined: Buffer[] = [];
   const pieces: Buffer[] = [];
   let count = 0;

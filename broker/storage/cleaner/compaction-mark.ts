@@ -13,21 +13,21 @@
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
 
-export interface CompactionMark {
+export interface CleanerCheckpoint {
   readonly cleanedTo: number;
   readonly cleanBytes: number;
   readonly nextHorizonMs: number;
 }
 
 /** The same in memory, where passes may have come beyond the mark. */
-export interface CompactionProgress extends CompactionMark {
+export interface CompactionProgress extends CleanerCheckpoint {
   /** The last offset of the last batch that had to stay as it was; -1: none. */
   readonly stuckAt: number;
 }
 
 const markBytes = 29;
 
-export function encodeCompactionMark(mark: CompactionMark): Buffer {
+export function encodeCompactionMark(mark: CleanerCheckpoint): Buffer {
   const bytes = Buffer.alloc(markBytes);
   bytes[0] = 1;
   writeInt64(bytes, mark.cleanedTo, 1);
@@ -38,7 +38,7 @@ export function encodeCompactionMark(mark: CompactionMark): Buffer {
 }
 
 /** Undefined for bytes that cannot be trusted. */
-export function decodeCompactionMark(bytes: Buffer): CompactionMark | undefined {
+export function decodeCompactionMark(bytes: Buffer): CleanerCheckpoint | undefined {
   if (bytes.length !== markBytes || bytes[0] !== 1) return undefined;
   if (crc32c(bytes.subarray(0, 25)) !== bytes.readUInt32BE(25)) return undefined;
   const cleanedTo = readInt64(bytes, 1);

@@ -4,15 +4,14 @@
  */
 import type { Offset } from '../../../proto/model/offset.ts';
 import { type FileHandle, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
+import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { SparseIndex } from '../core/sparse-index.ts';
-import type { IoPace } from '../io-pace.ts';
 import type { LogContext } from '../log-context.ts';
-import type { Pausable } from '../pausable.ts';
 import {
-  type WalkEnd,
-  type WalkedSegment,
-  type WalkOptions,
-  walkSegment,
+  type Pausable,
+  type ScannedSegment,
+  scanThrottled,
+  type ThrottledScanOptions,
 } from '../segment-walk.ts';
 import { BatchFilter, type CompactionPass, type EmittedBatch } from './batch-filter.ts';
 import { type SwapFile, swapFileName } from './swap-names.ts';
@@ -20,12 +19,12 @@ import { type SwapFile, swapFileName } from './swap-names.ts';
 /** Segments that become one. */
 export interface SegmentGroup {
   readonly folder: string;
-  readonly segments: readonly (WalkedSegment & {
+  readonly segments: readonly (ScannedSegment & {
     readonly baseOffset: Offset;
     readonly endOffset: Offset;
   })[];
   readonly pass: CompactionPass;
-  readonly pace: IoPace;
+  readonly throttle: TokenBucket;
 }
 
 /** What became of a group. */
@@ -39,12 +38,17 @@ export type GroupResult =
       readonly nextHorizonMs: number;
       readonly dropped: number;
     }
-  | { readonly kind: 'stopped' | 'no-room' }
+  | { readonly kind: 'stopped' | 'no-space' }
   | { readonly kind: 'damaged'; readonly path: string; readonly reason: string };
 
 /** Reads the group, and writes it anew if that changes anything. */
 export async function rewriteGroup(context: LogContext, group: SegmentGroup): Promise<GroupResult> {
-  const options = { handles: context.handles, pace: group.pace, wantsRecords: true };
+  const options = {
+    handles: context.handles,
+    clock: context.clock,
+    throttle: group.throttle,
+    loadCodecs: true,
+  };
   if (group.segments.length === 1) {
     const judge = new BatchFilter(group.pass, () => undefined);
     const end = await filterAll(group, options, judge, () => judge.hasChanged);
@@ -52,22 +56,22 @@ export async function rewriteGroup(context: LogContext, group: SegmentGroup): Pr
     if (!judge.hasChanged) return { kind: 'same', nextHorizonMs: judge.nextHorizonMs };
   }
   const bytes = group.segments.reduce((sum, segment) => sum + segment.bytes, 0);
-  if (!context.space.hasRoom(bytes)) return { kind: 'no-room' };
+  if (!context.space.hasSpace(bytes)) return { kind: 'no-space' };
   const [first, last] = [group.segments[0], group.segments.at(-1)];
   if (first === undefined || last === undefined) return { kind: 'same', nextHorizonMs: -1 };
   const { baseOffset } = first;
   const file: SwapFile = { kind: 'cleaned', baseOffset, endOffset: last.endOffset };
   const path = `${group.folder}/${swapFileName(file)}`;
   try {
-    // At its pace it takes seconds, in which appends would fill the disk up to the reserve.
-    return await context.space.keepFor(bytes, (wrote) =>
+    // At its throttle it takes seconds, in which appends would fill the disk up to the reserve.
+    return await context.space.withReservation(bytes, (wrote) =>
       write(context, group, { options, file, path, wrote }),
     );
-  } catch (caught) {
+  } catch (error) {
     // Nobody else would remove it before the next start.
     await context.fs.remove(path).catch(() => undefined);
-    if (caught instanceof FileSystemError && caught.isFull) return { kind: 'no-room' };
-    throw caught;
+    if (error instanceof FileSystemError && error.isFull) return { kind: 'no-space' };
+    throw error;
   }
 }
 
@@ -75,7 +79,7 @@ async function write(
   context: LogContext,
   group: SegmentGroup,
   target: {
-    readonly options: WalkOptions;
+    readonly options: ThrottledScanOptions;
     readonly file: SwapFile;
     readonly path: string;
     readonly wrote: (bytes: number) => void;
@@ -94,7 +98,7 @@ async function write(
     }
     filter.finish();
     await output.flush();
-    await context.watch.watch(handle.sync());
+    await context.watchdog.watch(handle.sync());
     const { nextHorizonMs, dropped } = filter;
     const { bytes, index } = output;
     return { kind: 'written', file: target.file, bytes, index, nextHorizonMs, dropped };
@@ -106,16 +110,16 @@ async function write(
 /** Undefined when all was filtered, or enough. */
 async function filterAll(
   group: SegmentGroup,
-  options: WalkOptions,
+  options: ThrottledScanOptions,
   filter: BatchFilter,
   isEnough: () => boolean = () => false,
 ): Promise<Exclude<GroupResult, { kind: 'same' | 'written' }> | undefined> {
   for (const segment of group.segments) {
-    const end: WalkEnd = await walkSegment(segment, options, function* (batch): Pausable<
-      'go-on' | 'stop'
+    const end = await scanThrottled(segment, options, function* (batch): Pausable<
+      'continue' | 'stop'
     > {
       yield* filter.take(batch);
-      return isEnough() ? 'stop' : 'go-on';
+      return isEnough() ? 'stop' : 'continue';
     });
     if (isEnough()) return undefined;
     if (end.kind === 'stopped') return { kind: 'stopped' };

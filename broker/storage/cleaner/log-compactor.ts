@@ -10,7 +10,7 @@
  * a cut or a deletion never waits for a pass, and a pass that finds its segments gone gives up.
  */
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
-import type { IoPace } from '../io-pace.ts';
+import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
 import { type SealedSegment, segmentFileName } from '../segment.ts';
 import { unreadableReason } from '../segment-scan.ts';
@@ -20,19 +20,19 @@ import { type CompactedLog, progressOf, recordProgress } from './compaction-prog
 import { groupSegments } from './core/compaction-plan.ts';
 import { OffsetMap } from './core/offset-map.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
-import { buildMap } from './map-builder.ts';
+import { buildOffsetMap } from './map-builder.ts';
 import { type PassPlan, planPass, sealedOf } from './pass-plan.ts';
 import { rememberedBatches } from './remembered-batches.ts';
-import { isRefusedBeforeSwap, swapIn } from './segment-swap.ts';
+import { failedBeforeSwap, swapIn } from './segment-swap.ts';
 import { swapFileName } from './swap-names.ts';
 
 /** What a pass may use and do. */
 export interface CompactionRequest {
-  readonly pace: IoPace;
+  readonly throttle: TokenBucket;
   /** Memory for the keys of one pass. */
-  readonly mapBytesMax: number;
+  readonly maxMapBytes: number;
   /** Marks of deleted keys may go: every replica has them. */
-  readonly mayDropMarks: boolean;
+  readonly mayDropTombstones: boolean;
 }
 
 /** A request, and the watermark at which it was made: what it says of marks holds for no later one. */
@@ -43,7 +43,7 @@ interface BoundedRequest extends CompactionRequest {
 /** How it ended. */
 export interface CompactionReport {
   /** `changed`: the segments were cut or deleted meanwhile, or the topic is compacted no longer. */
-  readonly kind: 'nothing-due' | 'done' | 'stopped' | 'no-room' | 'changed' | 'damaged';
+  readonly kind: 'nothing-due' | 'done' | 'stopped' | 'no-space' | 'changed' | 'damaged';
   readonly passes: number;
   readonly bytesBefore: number;
   readonly bytesAfter: number;
@@ -65,7 +65,7 @@ type Ending = CompactionReport['kind'];
 /** False if nothing can be due: so an idle log is not opened for it. */
 export function mayCompact(
   life: CompactedLog & Pick<LogLifecycle, 'config' | 'bytes' | 'loadedSegments'>,
-  mayDropMarks: boolean,
+  mayDropTombstones: boolean,
 ): boolean {
   const { config, state, context } = life;
   if (config.compaction === undefined) return false;
@@ -73,10 +73,10 @@ export function mayCompact(
   const cleanedTo = Math.max(mark.cleanedTo, state.logStartOffset);
   const activeBase = life.loadedSegments?.active.baseOffset ?? state.recoveryPoint.segmentBase;
   const dirtyBytes = life.bytes - mark.cleanBytes;
-  const marksAreDue =
-    mayDropMarks && mark.nextHorizonMs >= 0 && mark.nextHorizonMs <= context.expiryTime();
-  const mayBeDirty = dirtyBytes >= config.compaction.dirtyRatioMin * life.bytes;
-  return marksAreDue || (activeBase > cleanedTo && mayBeDirty);
+  const tombstonesAreDue =
+    mayDropTombstones && mark.nextHorizonMs >= 0 && mark.nextHorizonMs <= context.expiryTime();
+  const mayBeDirty = dirtyBytes >= config.compaction.minDirtyRatio * life.bytes;
+  return tombstonesAreDue || (activeBase > cleanedTo && mayBeDirty);
 }
 
 /** Compacts the log if it is due. */
@@ -95,8 +95,8 @@ export async function compactLog(
   let kind: Ending = 'nothing-due';
   for (;;) {
     const { cuts } = life;
-    const ending = await onePass(life, bounded, sheet).catch((caught: unknown) =>
-      endingOf(life, sheet, caught),
+    const ending = await onePass(life, bounded, sheet).catch((error: unknown) =>
+      endingOf(life, sheet, error),
     );
     if (ending === 'nothing-due') break;
     kind = ending;
@@ -107,7 +107,7 @@ export async function compactLog(
     }
     if (ending !== 'done') break;
     // A replica that was added since the request may have copied what this pass removed, and needs the marks.
-    bounded = { ...bounded, mayDropMarks: false };
+    bounded = { ...bounded, mayDropTombstones: false };
   }
   // A log that was opened for this becomes idle again like any other.
   if (!life.isClosed) life.changed();
@@ -118,34 +118,39 @@ export async function compactLog(
  * A segment that is gone was deleted or cut meanwhile; what cannot be read is for the search for damage.
  * What was refused and has changed nothing fails this pass alone. Any other failure of the disk is fatal.
  */
-function endingOf(life: LogLifecycle, sheet: Sheet, caught: unknown): Ending {
-  if (!(caught instanceof FileSystemError)) throw caught;
-  if (caught.isMissing) return 'changed';
-  if (caught.isUnreadable) {
-    sheet.damage = { path: caught.path, reason: unreadableReason };
+function endingOf(life: LogLifecycle, sheet: Sheet, error: unknown): Ending {
+  if (!(error instanceof FileSystemError)) throw error;
+  if (error.isMissing) return 'changed';
+  if (error.isUnreadable) {
+    sheet.damage = { path: error.path, reason: unreadableReason };
     return 'damaged';
   }
-  if (!isRefusedBeforeSwap(caught)) life.context.onFatal(caught);
-  else if (caught.isFull) return 'no-room';
-  throw caught;
+  if (!failedBeforeSwap(error)) life.context.onFatal(error);
+  else if (error.isFull) return 'no-space';
+  throw error;
 }
 
 /** One pass; `done` if it was recorded, and there may be more to do. */
 async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet): Promise<Ending> {
   const { context, cuts } = life;
   const segments = await life.segments();
-  const planned = request.pace.isStopped ? undefined : await planPass(life, segments, request);
+  const planned = request.throttle.isClosed ? undefined : await planPass(life, segments, request);
   if (planned === undefined) return 'nothing-due';
   // The watermark is durable before a record goes: only by it is a cut known to take away what replaced one.
   await life.saveRecord();
   // By offset: segments may have gone from the beginning while the plan was made.
   const sealed = sealedOf(segments).filter(({ endOffset }) => endOffset <= planned.end);
-  const mark = context.store.compaction(life.key);
+  const mark = context.store.cleanerCheckpoint(life.key);
   const before = progressOf(life);
   const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
-  const map = new OffsetMap(request.mapBytesMax);
-  const options = { handles: context.handles, pace: request.pace, wantsRecords: true };
-  const built = await buildMap(map, { segments: sealed, from }, options);
+  const map = new OffsetMap(request.maxMapBytes);
+  const options = {
+    handles: context.handles,
+    clock: context.clock,
+    throttle: request.throttle,
+    loadCodecs: true,
+  };
+  const built = await buildOffsetMap(map, { segments: sealed, from }, options);
   if (built.kind === 'stopped') return 'stopped';
   if (built.kind === 'damaged') {
     sheet.damage = { path: built.path, reason: built.reason };
@@ -157,7 +162,7 @@ async function onePass(life: LogLifecycle, request: BoundedRequest, sheet: Sheet
     map,
     mapEnd: Math.max(built.mapEnd, from),
     nowMs: context.expiryTime(),
-    marksGoBelow: request.mayDropMarks ? (mark?.cleanedTo ?? 0) : 0,
+    dropTombstonesBelow: request.mayDropTombstones ? (mark?.cleanedTo ?? 0) : 0,
     deleteRetentionMs: compaction.deleteRetentionMs,
     remembered: await rememberedBatches(life, segments, planned.end),
     stuckAt: -1,
@@ -193,7 +198,7 @@ async function rewriteAll(
       folder,
       segments: group,
       pass,
-      pace: request.pace,
+      throttle: request.throttle,
     });
     const ending = await finishGroup(life, { group, cuts }, result);
     if (ending !== 'done') {
@@ -246,7 +251,7 @@ async function finishGroup(
     // Whoever turns compaction off wants to keep what is left.
     if (life.config.compaction === undefined) return false;
     const segments = await life.segments();
-    const done = await segments.exchange(group, by, () =>
+    const done = await segments.swap(group, by, () =>
       swapIn({ fs, handles, folder: life.folder }, file, group.length),
     );
     if (!done) return false;

@@ -1,10 +1,10 @@
 /** Gathers what the core needs to plan one pass over a log. */
 import type { LogLifecycle } from '../log-lifecycle.ts';
-import { youngestOf } from '../log-timestamps.ts';
+import { newestRecordTime } from '../log-timestamps.ts';
 import type { SealedSegment } from '../segment.ts';
 import type { SegmentSet } from '../segment-set.ts';
 import { progressOf } from './compaction-progress.ts';
-import { type CompactionPlan, periodOf, planCompaction } from './core/compaction-plan.ts';
+import { type CompactionPlan, planCompaction, retentionPeriod } from './core/compaction-plan.ts';
 
 export interface PassPlan extends CompactionPlan {
   /** Of each sealed segment, by its base offset. */
@@ -15,7 +15,7 @@ export interface PassPlan extends CompactionPlan {
 export async function planPass(
   life: LogLifecycle,
   segments: SegmentSet,
-  request: { readonly highWatermark: number; readonly mayDropMarks: boolean },
+  request: { readonly highWatermark: number; readonly mayDropTombstones: boolean },
 ): Promise<PassPlan | undefined> {
   const { config, state, context } = life;
   const { compaction } = config;
@@ -29,8 +29,8 @@ export async function planPass(
   const nowMs = context.expiryTime();
   const described = [];
   for (const segment of sealed) {
-    const look = () => youngestOf(context.fs, segments, { segment, nowMs });
-    described.push({ ...segment, largestTimestamp: await segments.consistently(look) });
+    const look = () => newestRecordTime(context.fs, segments, { segment, nowMs });
+    described.push({ ...segment, largestTimestamp: await segments.retryIfSwapped(look) });
   }
   const plan = planCompaction(
     { ...compaction, segmentBytes: config.segmentBytes },
@@ -42,12 +42,12 @@ export async function planPass(
       flushedTo: state.recoveryPoint.segmentBase,
       cleanedTo,
       nextHorizonMs,
-      mayDropMarks: request.mayDropMarks,
+      mayDropTombstones: request.mayDropTombstones,
       nowMs,
     },
   );
   const periods = new Map(
-    described.map((one) => [one.baseOffset, periodOf(one, config.retentionMs)]),
+    described.map((one) => [one.baseOffset, retentionPeriod(one, config.retentionMs)]),
   );
   return plan && { ...plan, periods };
 }

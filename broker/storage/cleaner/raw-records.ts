@@ -17,7 +17,7 @@ export class RawRecords {
   end: number;
   timestampDelta = 0;
   offsetDelta = 0;
-  isMark = false;
+  isTombstone = false;
   readonly #reader: ByteReader;
   #keyAt = 0;
   #keyLength = -1;
@@ -46,7 +46,7 @@ export class RawRecords {
     this.#keyLength = reader.varint();
     this.#keyAt = reader.at;
     if (this.#keyLength > 0) reader.at += this.#keyLength;
-    this.isMark = reader.varint() === -1 && this.#keyLength >= 0;
+    this.isTombstone = reader.varint() === -1 && this.#keyLength >= 0;
     return true;
   }
 

@@ -22,7 +22,13 @@ export async function rememberedBatches(
     snapshot !== undefined && snapshot.endOffset >= end
       ? new ProducerState(producerSettings(context, config), snapshot)
       : await life.operation(() =>
-          replayProducers(context, { key, segments, config, end: offset(end), needsAll: true }),
+          replayProducers(context, {
+            key,
+            segments,
+            config,
+            end: offset(end),
+            failIfUnreadable: true,
+          }),
         );
   const entries = [...unpackProducers(producers.snapshot(end).producers)];
   return new Set(entries.flatMap((entry) => entry.batches.map((batch) => batch.baseOffset)));

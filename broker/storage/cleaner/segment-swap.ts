@@ -11,7 +11,7 @@
 import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { HandlePool } from '../handle-pool.ts';
 import { parseSegmentFileName, segmentFileName } from '../segment.ts';
-import { listSegmentFiles, namesIn, type SegmentFile } from '../segment-files.ts';
+import { listFolder, listSegmentFiles, type SegmentFile } from '../segment-files.ts';
 import { parseSwapFileName, type SwapFile, swapFileName } from './swap-names.ts';
 
 /** Where the files lie. */
@@ -29,16 +29,16 @@ export async function swapIn(place: SwapPlace, file: SwapFile, replaced: number)
   try {
     if (replaced === 1) return await moveIn(place, cleaned, file);
     await fs.rename(cleaned, `${folder}/${swapFileName(swap)}`);
-  } catch (caught) {
-    if (caught instanceof FileSystemError && isRefusedBeforeSwap(caught))
+  } catch (error) {
+    if (error instanceof FileSystemError && failedBeforeSwap(error))
       await fs.remove(cleaned).catch(() => undefined);
-    throw caught;
+    throw error;
   }
   await finishSwap(place, swap);
 }
 
 /** A sound disk would not open a file, or let a `.cleaned` one count: the segments are as they were (rule B5.2). */
-export function isRefusedBeforeSwap({ errno, operation, path }: FileSystemError): boolean {
+export function failedBeforeSwap({ errno, operation, path }: FileSystemError): boolean {
   if (errno === 'EIO' || errno === 'EROFS') return false;
   return operation === 'open' || (operation === 'rename' && path.endsWith('.cleaned'));
 }
@@ -46,7 +46,7 @@ export function isRefusedBeforeSwap({ errno, operation, path }: FileSystemError)
 /** Finishes or removes what a crash left of a pass, and resolves to the segments. Nothing of the log is open yet. */
 export async function finishSwaps(place: SwapPlace): Promise<SegmentFile[]> {
   const { fs, folder } = place;
-  const names = await namesIn(fs, folder);
+  const names = await listFolder(fs, folder);
   let isAsListed = true;
   for (const name of names) {
     const file = parseSwapFileName(name);
@@ -74,9 +74,9 @@ async function moveIn(place: SwapPlace, from: string, file: SwapFile): Promise<v
   const { fs, handles, folder } = place;
   const path = `${folder}/${segmentFileName(file.baseOffset)}`;
   // Whoever has the old file open reads it to its end; the next one opens what is there then.
-  await handles.forget(path);
+  await handles.invalidate(path);
   await fs.rename(from, path);
-  await handles.forget(path);
-  await handles.forget(from);
+  await handles.invalidate(path);
+  await handles.invalidate(from);
   await fs.syncDirectory(folder);
 }

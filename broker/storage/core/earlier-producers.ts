@@ -22,7 +22,7 @@ interface SortedIds {
 }
 
 /** Owned by one producer state. */
-export class EarlierProducers {
+export class PackedProducerTable {
   readonly #bytes: Buffer;
   #count: number;
   /** All before this position are gone, and so are those at the positions in the set. */
@@ -32,7 +32,7 @@ export class EarlierProducers {
   #sorted: SortedIds | undefined;
 
   constructor({ count, bytes }: PackedProducers) {
-    // A few producers lie in Node's pool, and each of thousands of logs would keep a whole piece of it.
+    // A few producers lie in Node's pool, and each of thousands of logs would keep a whole chunk of it.
     this.#bytes = retainedOverhead([bytes]) > bytes.length ? copyUnpooled(bytes) : bytes;
     this.#count = count;
   }
@@ -46,7 +46,7 @@ export class EarlierProducers {
     return at === undefined ? undefined : entryAt(this.#bytes, at);
   }
 
-  forget(producerId: number): void {
+  remove(producerId: number): void {
     const at = this.#positionOf(producerId);
     if (at === undefined) return;
     this.#gone.add(at);
@@ -54,7 +54,7 @@ export class EarlierProducers {
   }
 
   /** Only while there is one. */
-  forgetOldest(): void {
+  removeOldest(): void {
     while (this.#gone.delete(this.#first)) this.#first = entryEnd(this.#bytes, this.#first);
     this.#first = entryEnd(this.#bytes, this.#first);
     this.#count--;

@@ -25,24 +25,24 @@ export interface FlushShare {
  * one, so between two large rounds lie small ones: to leave the journal at each would write every log by
  * itself the next time.
  */
-export const journalRoundsAfterCrowd = 16;
+export const stickyJournalRounds = 16;
 
 /** How a round flushes, and for how many more rounds the journal stays in use. */
 export interface FlushPlan {
-  readonly way: 'in-place' | 'journal';
-  readonly crowdedFor: number;
+  readonly method: 'in-place' | 'journal';
+  readonly journalRoundsLeft: number;
 }
 
-/** Decides for one round; `crowdedFor` is what the round before came to, 0 at first. */
-export function planFlush(shares: readonly FlushShare[], crowdedFor: number): FlushPlan {
+/** Decides for one round; `journalRoundsLeft` is what the round before came to, 0 at first. */
+export function planFlush(shares: readonly FlushShare[], journalRoundsLeft: number): FlushPlan {
   let files = 0;
   let bytes = 0;
   for (const share of shares) {
     files += share.files;
     bytes += share.bytes;
   }
-  if (bytes > files * journalBytesPerFileMax) return { way: 'in-place', crowdedFor: 0 };
-  if (files > inPlaceFilesMax) return { way: 'journal', crowdedFor: journalRoundsAfterCrowd };
-  if (crowdedFor > 0) return { way: 'journal', crowdedFor: crowdedFor - 1 };
-  return { way: 'in-place', crowdedFor: 0 };
+  if (bytes > files * journalBytesPerFileMax) return { method: 'in-place', journalRoundsLeft: 0 };
+  if (files > inPlaceFilesMax) return { method: 'journal', journalRoundsLeft: stickyJournalRounds };
+  if (journalRoundsLeft > 0) return { method: 'journal', journalRoundsLeft: journalRoundsLeft - 1 };
+  return { method: 'in-place', journalRoundsLeft: 0 };
 }

@@ -60,7 +60,7 @@ export function* unpackProducers({ bytes }: PackedProducers): Generator<Producer
 }
 
 /** True if the bytes end where their counts say. */
-export function isWhole({ count, bytes }: PackedProducers): boolean {
+export function isWellFormed({ count, bytes }: PackedProducers): boolean {
   let at = 0;
   for (let left = count; left > 0; left--) {
     if (at + entryBytes > bytes.length) return false;
@@ -75,8 +75,8 @@ export function entryAt(bytes: Buffer, at: number): ProducerEntry {
     batches.push({
       firstSequence: bytes.readInt32BE(batch),
       lastSequence: bytes.readInt32BE(batch + 4),
-      baseOffset: vouchedInt64(bytes, batch + 8),
-      lastOffset: vouchedInt64(bytes, batch + 16),
+      baseOffset: readTrustedInt64(bytes, batch + 8),
+      lastOffset: readTrustedInt64(bytes, batch + 16),
     });
   }
   return {
@@ -92,14 +92,14 @@ export function entryEnd(bytes: Buffer, at: number): number {
 }
 
 export function producerIdAt(bytes: Buffer, at: number): number {
-  return vouchedInt64(bytes, at);
+  return readTrustedInt64(bytes, at);
 }
 
 export function lastTimestampAt(bytes: Buffer, at: number): number {
-  return vouchedInt64(bytes, at + 10);
+  return readTrustedInt64(bytes, at + 10);
 }
 
 /** A checksum has vouched for the bytes, and only safe integers were written. */
-export function vouchedInt64(bytes: Buffer, at: number): number {
+export function readTrustedInt64(bytes: Buffer, at: number): number {
   return readInt64(bytes, at) ?? -1;
 }

@@ -12,7 +12,7 @@
  *
  * Invariant: per producer the remembered batches are those last appended, oldest first, of one run of sequences.
  */
-import { EarlierProducers } from './earlier-producers.ts';
+import { PackedProducerTable } from './earlier-producers.ts';
 import { KnownProducer, type RememberedBatch } from './known-producer.ts';
 import {
   noProducers,
@@ -53,7 +53,7 @@ export type SequenceVerdict =
   | { readonly kind: 'append' }
   | { readonly kind: 'duplicate'; readonly batch: RememberedBatch }
   | {
-      readonly kind: 'refuse';
+      readonly kind: 'reject';
       readonly code:
         | 'OUT_OF_ORDER_SEQUENCE'
         | 'DUPLICATE_SEQUENCE'
@@ -64,7 +64,7 @@ export type SequenceVerdict =
 /** Bounds of the state: by log time and by number. */
 export interface ProducerStateSettings {
   readonly expiryMs: number;
-  readonly producersMax: number;
+  readonly maxProducers: number;
   readonly rules?: LogRules;
 }
 
@@ -75,7 +75,7 @@ export class ProducerState {
   readonly #settings: ProducerStateSettings;
   readonly #rules: LogRules;
   /** Each producer is in one of the two, and the last batches of the earlier ones came first. */
-  #earlier: EarlierProducers;
+  #earlier: PackedProducerTable;
   readonly #recent = new Map<number, KnownProducer>();
   /** Whose batch was the last, unless it is forgotten: mostly the next one is its too. */
   #latest: KnownProducer | undefined;
@@ -85,7 +85,7 @@ export class ProducerState {
     this.#settings = settings;
     this.#rules = settings.rules ?? everyRule;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
-    this.#earlier = new EarlierProducers(snapshot?.producers ?? noProducers);
+    this.#earlier = new PackedProducerTable(snapshot?.producers ?? noProducers);
   }
 
   /** Decides about a batch before it is appended. Its own base offset does not matter yet. */
@@ -102,7 +102,7 @@ export class ProducerState {
       return batch.baseSequence === 0 ? append : refuse('OUT_OF_ORDER_SEQUENCE');
     }
     const verdict = checkSequence(entry.batches(), batch);
-    return verdict.kind === 'refuse' && !this.#rules.refusesGaps ? append : verdict;
+    return verdict.kind === 'reject' && !this.#rules.refusesGaps ? append : verdict;
   }
 
   /**
@@ -125,9 +125,9 @@ export class ProducerState {
     if (producer === this.#latest) return;
     this.#latest = producer;
     // Removed first, so that the map's order is the order of last batches.
-    if (!this.#recent.delete(batch.producerId)) this.#earlier.forget(batch.producerId);
+    if (!this.#recent.delete(batch.producerId)) this.#earlier.remove(batch.producerId);
     this.#recent.set(batch.producerId, producer);
-    if (this.#count > this.#settings.producersMax) this.#forgetOldest();
+    if (this.#count > this.#settings.maxProducers) this.#forgetOldest();
     if (this.#recent.size > recentMax) this.#packRecent();
   }
 
@@ -138,7 +138,7 @@ export class ProducerState {
     const producers = this.#packed(sinceMs);
     // Those that have expired leave the memory too.
     if (producers.count < this.#count)
-      this.#earlier = new EarlierProducers(this.#earlier.packWith(noProducers, sinceMs));
+      this.#earlier = new PackedProducerTable(this.#earlier.packWith(noProducers, sinceMs));
     return { endOffset, largestTimestamp: this.#largestTimestamp, producers };
   }
 
@@ -151,7 +151,7 @@ export class ProducerState {
   }
 
   #packRecent(): void {
-    this.#earlier = new EarlierProducers(this.#packed(Number.NEGATIVE_INFINITY));
+    this.#earlier = new PackedProducerTable(this.#packed(Number.NEGATIVE_INFINITY));
     this.#recent.clear();
     this.#latest = undefined;
   }
@@ -171,7 +171,7 @@ export class ProducerState {
 
   #forgetOldest(): void {
     if (this.#earlier.count > 0) {
-      this.#earlier.forgetOldest();
+      this.#earlier.removeOldest();
       return;
     }
     const [oldest] = this.#recent.keys();
@@ -230,6 +230,6 @@ function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % sequenceModulus;
 }
 
-function refuse(code: Extract<SequenceVerdict, { kind: 'refuse' }>['code']): SequenceVerdict {
-  return { kind: 'refuse', code };
+function refuse(code: Extract<SequenceVerdict, { kind: 'reject' }>['code']): SequenceVerdict {
+  return { kind: 'reject', code };
 }

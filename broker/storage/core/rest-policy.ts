@@ -9,16 +9,20 @@
 const restsPerRound = 250;
 
 /** What a round of checkpoints knows. */
-export interface RestFacts {
+export interface UnloadInput {
   /** Rounds in a row that found the log unchanged, this one included. */
   readonly quietRounds: number;
   /** Logs that are awake, this one included. */
-  readonly awake: number;
+  readonly loadedLogs: number;
   /** Each holds a file open. */
-  readonly awakeMax: number;
+  readonly maxLoadedLogs: number;
 }
 
-export function mayRest({ quietRounds, awake, awakeMax }: RestFacts): boolean {
+export function shouldUnload({
+  quietRounds,
+  loadedLogs: awake,
+  maxLoadedLogs: awakeMax,
+}: UnloadInput): boolean {
   if (quietRounds === 0) return false;
   return awake > awakeMax || quietRounds * restsPerRound >= awake;
 }

@@ -19,7 +19,7 @@ export interface RetainedSegment {
 }
 
 /** What the decision rests on. */
-export interface RetentionFacts {
+export interface RetentionInput {
   readonly segments: readonly RetainedSegment[];
   readonly highWatermark: number;
   readonly logStartOffset: number;
@@ -30,7 +30,7 @@ export interface RetentionFacts {
  * The log start offset after retention: the end of the last segment that may go, or the present one.
  * The active segment goes by time only, and only once all of it is below the watermark.
  */
-export function retentionStart(settings: RetentionSettings, facts: RetentionFacts): number {
+export function retentionStart(settings: RetentionSettings, facts: RetentionInput): number {
   let total = 0;
   for (const segment of facts.segments) total += segment.bytes;
 

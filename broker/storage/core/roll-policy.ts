@@ -7,10 +7,10 @@ export interface RollSettings {
 }
 
 /** The active segment as far as rolling is concerned. */
-export interface ActiveSegmentFacts {
+export interface ActiveSegmentInfo {
   readonly bytes: number;
   /** When this process wrote to it first, by the clock that never jumps; undefined before that. */
-  readonly beganMs: number | undefined;
+  readonly firstWriteMs: number | undefined;
   /** Of its first batch; -1 if it has none, or none is known. */
   readonly firstTimestamp: number;
 }
@@ -31,11 +31,12 @@ export interface NextBatch {
  */
 export function shouldRoll(
   settings: RollSettings,
-  active: ActiveSegmentFacts,
+  active: ActiveSegmentInfo,
   next: NextBatch,
 ): boolean {
   if (active.bytes === 0) return false;
   if (active.bytes + next.bytes > settings.segmentBytes) return true;
-  if (active.beganMs !== undefined) return next.nowMs - active.beganMs >= settings.segmentMs;
+  if (active.firstWriteMs !== undefined)
+    return next.nowMs - active.firstWriteMs >= settings.segmentMs;
   return active.firstTimestamp >= 0 && next.timestamp - active.firstTimestamp >= settings.segmentMs;
 }

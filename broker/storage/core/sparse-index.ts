@@ -44,7 +44,7 @@ export class SparseIndex {
   }
 
   /** Knows nothing of the batches below a byte position. */
-  static behind(position: number, firstTimestamp = -1): SparseIndex {
+  static startingAt(position: number, firstTimestamp = -1): SparseIndex {
     return new SparseIndex({
       entries: [],
       firstTimestamp,

@@ -5,8 +5,8 @@ import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { type LogKey, logName } from '../log-key.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
-import { type ScanEnd, type ScannedBatch, scanFile } from '../segment-scan.ts';
-import type { StoppedDirectory } from './stopped-directory.ts';
+import { type ScannedBatch, type ScanResult, scanFile } from '../segment-scan.ts';
+import type { OfflineDirectory } from './stopped-directory.ts';
 
 /** Which part of which log. Offsets are half-open. */
 export interface DumpRequest {
@@ -15,7 +15,7 @@ export interface DumpRequest {
   readonly to: number;
   readonly what: 'batches' | 'records';
   /** Awaited after each portion: without that the lines would pile up before a slow reader. */
-  readonly whenRead?: () => Promise<void>;
+  readonly drain?: () => Promise<void>;
 }
 
 const portionBytes = 1024 * 1024;
@@ -25,7 +25,7 @@ export type DumpLine = Readonly<Record<string, string | number | boolean | null>
 
 /** Calls back for each batch or record; bad bytes are a line of their own and end their segment. */
 export async function dumpLog(
-  directory: StoppedDirectory,
+  directory: OfflineDirectory,
   request: DumpRequest,
   onLine: (line: DumpLine) => void,
 ): Promise<void> {
@@ -45,7 +45,7 @@ async function loadCodecs(): Promise<void> {
 }
 
 async function dumpSegment(
-  directory: StoppedDirectory,
+  directory: OfflineDirectory,
   dump: {
     readonly request: DumpRequest;
     readonly file: SegmentFile;
@@ -53,19 +53,26 @@ async function dumpSegment(
   },
 ): Promise<void> {
   const { request, file, onLine } = dump;
-  let end: ScanEnd | undefined;
+  let end: ScanResult | undefined;
   do {
     const { position: from = 0, nextOffset, epoch = -1 } = end ?? {};
-    const range = { from, to: file.bytes, nextOffset, epoch, checkCrc: true, endsUnreadable: true };
+    const range = {
+      from,
+      to: file.bytes,
+      nextOffset,
+      epoch,
+      checkCrc: true,
+      stopAtUnreadable: true,
+    };
     end = await scanFile(directory.handles, file.path, range, (batch) => {
       const { header, position } = batch;
       if (header.baseOffset >= request.to) return 'stop';
-      if (header.lastOffset < request.from) return 'go-on';
+      if (header.lastOffset < request.from) return 'continue';
       if (request.what === 'batches') onLine(batchLine(file, batch));
       else for (const line of recordLines(batch, request)) onLine(line);
-      return position + header.byteLength - from < portionBytes ? 'go-on' : 'stop';
+      return position + header.byteLength - from < portionBytes ? 'continue' : 'stop';
     });
-    await request.whenRead?.();
+    await request.drain?.();
   } while (end.kind === 'stopped' && (end.nextOffset ?? 0) < request.to);
   if (end.kind !== 'bad') return;
   onLine({ file: file.path, position: end.position, bad: end.reason ?? 'bad bytes' });
@@ -89,10 +96,10 @@ function batchLine(file: SegmentFile, { header, position }: ScannedBatch): DumpL
 }
 
 function* recordLines(
-  { header, piece }: ScannedBatch,
+  { header, chunk }: ScannedBatch,
   { from, to }: DumpRequest,
 ): Iterable<DumpLine> {
-  const cursor = openBatch(piece, header);
+  const cursor = openBatch(chunk, header);
   if ('kind' in cursor) {
     yield { offset: header.baseOffset, bad: cursor.reason };
     return;

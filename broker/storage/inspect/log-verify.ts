@@ -6,14 +6,14 @@
 import { offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../core/epoch-history.ts';
 import { type LogKey, logName } from '../log-key.ts';
-import type { LogRecord } from '../log-record.ts';
-import { mayHaveGoodBatch } from '../recovery-verdict.ts';
+import type { LogMetadata } from '../log-record.ts';
+import { mayContainValidBatch } from '../recovery-verdict.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
-import { type ScanEnd, scanFile } from '../segment-scan.ts';
-import { type StoppedDirectory, strayLogs } from './stopped-directory.ts';
+import { type ScanResult, scanFile } from '../segment-scan.ts';
+import { type OfflineDirectory, strayLogs } from './stopped-directory.ts';
 
 /** What is wrong with a log, where. A torn tail is no fault: the next start cuts it. */
-export interface LogFault {
+export interface LogProblem {
   readonly log: string;
   readonly file: string | undefined;
   readonly position: number | undefined;
@@ -27,22 +27,22 @@ export interface VerifyReport {
   readonly bytes: number;
   /** Logs whose last bytes the next start will cut. */
   readonly torn: readonly string[];
-  readonly faults: readonly LogFault[];
+  readonly faults: readonly LogProblem[];
 }
 
-export interface VerifyChoice {
+export interface VerifyOptions {
   /** All logs if absent. */
   readonly keys?: Iterable<LogKey>;
   /** Called after each segment with what it has come to. */
-  readonly tell?: (sofar: VerifyReport) => void;
+  readonly onProgress?: (sofar: VerifyReport) => void;
   /** Ends it after the segment that is being read; what was found until then is the report. */
   readonly signal?: AbortSignal;
 }
 
 /** Checks the logs one after the other. */
 export async function verifyLogs(
-  directory: StoppedDirectory,
-  { keys, tell = () => undefined, signal }: VerifyChoice = {},
+  directory: OfflineDirectory,
+  { keys, onProgress: tell = () => undefined, signal }: VerifyOptions = {},
 ): Promise<VerifyReport> {
   const sheet: Sheet = { logs: 0, batches: 0, bytes: 0, torn: [], faults: [], tell, signal };
   const active = new Set(directory.store.activeKeys().map(logName));
@@ -59,13 +59,13 @@ interface Sheet {
   batches: number;
   bytes: number;
   readonly torn: string[];
-  readonly faults: LogFault[];
+  readonly faults: LogProblem[];
   tell(sofar: VerifyReport): void;
   readonly signal: AbortSignal | undefined;
 }
 
 async function verifyLog(
-  directory: StoppedDirectory,
+  directory: OfflineDirectory,
   sheet: Sheet,
   log: { readonly key: LogKey; readonly isActive: boolean },
 ): Promise<void> {
@@ -73,7 +73,7 @@ async function verifyLog(
   const fault = (reason: string, file?: string, position?: number): void => {
     sheet.faults.push({ log: name, file, position, reason });
   };
-  const record = directory.store.record(log.key);
+  const record = directory.store.metadata(log.key);
   if (record === undefined) return fault('no record knows it: the next start leaves it aside');
   if (record === 'damaged') return fault('its record is unreadable');
   if (record.damage !== undefined) fault(`damaged at offset ${record.damage.at}, not yet refilled`);
@@ -100,7 +100,7 @@ async function verifyLog(
     const isAbove = file.baseOffset === stored.segmentBase && end.position >= stored.position;
     const isTail = at === files.length - 1 && (isAbove || file.baseOffset > stored.segmentBase);
     const behind = { from: end.position, above: next };
-    if (isTail && !(log.isActive && (await mayHaveGoodBatch(directory, file, behind))))
+    if (isTail && !(log.isActive && (await mayContainValidBatch(directory, file, behind))))
       sheet.torn.push(name);
     else fault(end.reason ?? 'bad bytes', file.path, end.position);
   }
@@ -112,13 +112,16 @@ async function verifyLog(
 interface SegmentCheck {
   readonly key: LogKey;
   readonly file: SegmentFile;
-  readonly record: LogRecord;
+  readonly record: LogMetadata;
   readonly epoch: number;
   readonly sheet: Sheet;
   fault(reason: string, file?: string, position?: number): void;
 }
 
-async function verifySegment(directory: StoppedDirectory, check: SegmentCheck): Promise<ScanEnd> {
+async function verifySegment(
+  directory: OfflineDirectory,
+  check: SegmentCheck,
+): Promise<ScanResult> {
   const { key, file, record, sheet } = check;
   const indexed = new Map<number, number>();
   const segment = { baseOffset: file.baseOffset, bytes: file.bytes };
@@ -134,7 +137,7 @@ async function verifySegment(directory: StoppedDirectory, check: SegmentCheck): 
     nextOffset: file.baseOffset,
     epoch: check.epoch,
     checkCrc: true,
-    endsUnreadable: true,
+    stopAtUnreadable: true,
   };
   const end = await scanFile(directory.handles, file.path, range, ({ header, position }) => {
     sheet.batches++;
@@ -147,7 +150,7 @@ async function verifySegment(directory: StoppedDirectory, check: SegmentCheck): 
       check.fault(`epoch ${header.leaderEpoch}, but ${said}`, file.path, position);
     }
     if (indexed.get(position) === header.baseOffset) indexed.delete(position);
-    return 'go-on';
+    return 'continue';
   });
   for (const position of indexed.keys()) {
     if (end.kind === 'bad' && position >= end.position) continue;

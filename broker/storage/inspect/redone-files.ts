@@ -16,7 +16,7 @@ interface Piece {
   readonly bytes: Uint8Array;
 }
 
-export class RedoneFiles implements FileSystem {
+export class OverlayFileSystem implements FileSystem {
   readonly rename = refuse;
   readonly remove = refuse;
   readonly removeTree = refuse;
@@ -81,11 +81,11 @@ class RedoneFile implements FileHandle {
     if (count <= 0) return 0;
     const found = Buffer.from(target.buffer, target.byteOffset, count);
     found.fill(0, this.#disk === undefined ? 0 : await readFully(this.#disk, found, position));
-    for (const piece of this.#written) {
-      const from = Math.max(position, piece.position);
-      const to = Math.min(position + count, piece.position + piece.bytes.length);
+    for (const chunk of this.#written) {
+      const from = Math.max(position, chunk.position);
+      const to = Math.min(position + count, chunk.position + chunk.bytes.length);
       if (from >= to) continue;
-      found.set(piece.bytes.subarray(from - piece.position, to - piece.position), from - position);
+      found.set(chunk.bytes.subarray(from - chunk.position, to - chunk.position), from - position);
     }
     return count;
   }

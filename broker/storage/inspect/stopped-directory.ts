@@ -11,13 +11,13 @@ import { readCheckedFile } from '../checked-file.ts';
 import { everyRule } from '../core/rules.ts';
 import { type DirectoryIdentity, readIdentity } from '../data-directory.ts';
 import { HandlePool } from '../handle-pool.ts';
-import { IndexStore, openIndex } from '../index-store.ts';
-import { IoWatch } from '../io-watch.ts';
+import { IndexStore, openIndexStore } from '../index-store.ts';
+import { IoWatchdog } from '../io-watch.ts';
 import type { RedoResult } from '../journal-redo.ts';
 import { type LogKey, logName, parseLogName } from '../log-key.ts';
 import { redoByStore } from '../log-start.ts';
 import { LogStore, logTables } from '../log-store.ts';
-import { RedoneFiles } from './redone-files.ts';
+import { OverlayFileSystem } from './redone-files.ts';
 
 /** What the tools need of the machine. */
 export interface ToolPorts {
@@ -27,7 +27,7 @@ export interface ToolPorts {
 }
 
 /** Everything a tool reads. */
-export interface StoppedDirectory {
+export interface OfflineDirectory {
   readonly fs: FileSystem;
   readonly path: string;
   readonly identity: DirectoryIdentity | undefined;
@@ -41,10 +41,10 @@ export interface StoppedDirectory {
 const filesOpenMax = 16;
 
 /** Opens the directory for the time of some work. A running node's is refused. */
-export async function withStoppedDirectory<Result>(
+export async function withOfflineDirectory<Result>(
   ports: ToolPorts,
   path: string,
-  work: (directory: StoppedDirectory) => Promise<Result>,
+  work: (directory: OfflineDirectory) => Promise<Result>,
 ): Promise<Result> {
   const { fs } = ports;
   if ((await fs.stat(`${path}/logs`)) === undefined) {
@@ -57,10 +57,10 @@ export async function withStoppedDirectory<Result>(
   const identity = await readIdentity(fs, path);
   const mark = await readCheckedFile(fs, `${path}/clean-stop`);
   const options = { clock: ports.clock, stalledMs: 60_000, onStalled() {}, onDead() {} };
-  const watch = new IoWatch(options);
+  const watch = new IoWatchdog(options);
   const meta = await ports.stores.open(`${path}/meta`, { durability: 'synced', tables: logTables });
-  const index = await openIndex(ports.stores, `${path}/index`);
-  const files = new RedoneFiles(fs);
+  const index = await openIndexStore(ports.stores, `${path}/index`);
+  const files = new OverlayFileSystem(fs);
   const handles = new HandlePool(files, filesOpenMax);
   const store = new LogStore(meta, watch);
   const indexes = new IndexStore(index, options.clock, () => undefined);
@@ -80,12 +80,12 @@ export async function withStoppedDirectory<Result>(
 }
 
 /** Folders that look like logs and that no record knows. Those of deleted logs are not meant: they go. */
-export async function strayLogs({ fs, path, store }: StoppedDirectory): Promise<LogKey[]> {
-  const toGo = new Set(store.keysOfFilesToGo().map(logName));
+export async function strayLogs({ fs, path, store }: OfflineDirectory): Promise<LogKey[]> {
+  const toGo = new Set(store.pendingRemovals().map(logName));
   const names = await fs.list(`${path}/logs`);
   return names.flatMap((name) => {
     const key = parseLogName(name);
-    const isStray = key !== undefined && store.record(key) === undefined && !toGo.has(name);
+    const isStray = key !== undefined && store.metadata(key) === undefined && !toGo.has(name);
     return isStray ? [key] : [];
   });
 }

@@ -7,15 +7,15 @@
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { checkEpoch } from '../batch-check.ts';
-import { IoPace } from '../io-pace.ts';
-import { copyAside } from '../log-files.ts';
-import { makeDurably } from '../log-folders.ts';
+import { copySegmentFrom } from '../log-files.ts';
+import { createDirectoryDurably } from '../log-folders.ts';
 import { logName } from '../log-key.ts';
 import type { LogLifecycle } from '../log-lifecycle.ts';
 import { hasBytes } from '../recovery-start.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment-files.ts';
-import { walkSegment } from '../segment-walk.ts';
+import { scanThrottled } from '../segment-walk.ts';
 import { endsShort } from '../short-end.ts';
 
 /** Bad bytes in a segment. */
@@ -49,11 +49,11 @@ export function mayScrub({ state }: Pick<LogLifecycle, 'state'>): boolean {
 
 /**
  * Reads what is sealed, flushed or not, and what is flushed of the segment that is written to; or only the file
- * at a path. Ends at the first damage, or when the pace is stopped.
+ * at a path. Ends at the first damage, or when the throttle is stopped.
  */
 export async function scrubLog(
   life: LogLifecycle,
-  pace: IoPace,
+  throttle: TokenBucket,
   path?: string,
 ): Promise<ScrubReport> {
   let bytes = 0;
@@ -68,8 +68,8 @@ export async function scrubLog(
   const named = path === undefined ? undefined : showing(life, files, path);
   for (const file of settledFiles(life, files)) {
     if (named !== undefined && file.path !== named) continue;
-    if (pace.isStopped || life.isClosed) break;
-    const bad = await checkFile(life, file, pace).catch(gone);
+    if (throttle.isClosed || life.isClosed) break;
+    const bad = await checkFile(life, file, throttle).catch(gone);
     bytes += file.bytes;
     if (bad === undefined) continue;
     const damage = await life.operation(() => confirm(life, file));
@@ -120,16 +120,16 @@ function settledFiles(life: LogLifecycle, files: readonly SegmentFile[]): Sealed
 async function checkFile(
   life: LogLifecycle,
   file: SealedFile,
-  pace: IoPace,
+  throttle: TokenBucket,
 ): Promise<BadBytes | undefined> {
   const { handles } = life.context;
   const { path, endOffset } = file;
   let wrong: BadBytes | undefined;
-  const options = { handles, pace, wantsRecords: false };
-  const end = await walkSegment(file, options, ({ header, position }) => {
+  const options = { handles, clock: life.context.clock, throttle, loadCodecs: false };
+  const end = await scanThrottled(file, options, ({ header, position }) => {
     const isKept = header.lastOffset >= life.state.logStartOffset;
     const reason = isKept ? checkEpoch(header, life.state.epochs) : undefined;
-    if (reason === undefined) return 'go-on';
+    if (reason === undefined) return 'continue';
     wrong = { at: header.baseOffset, position, path, reason };
     return 'stop';
   });
@@ -152,8 +152,8 @@ async function confirm(life: LogLifecycle, found: SealedFile): Promise<FoundDama
   // It was exchanged or cut. What is written to may have grown.
   if (file === undefined || file.bytes < found.bytes) return undefined;
   // A handle that was open over a hole in the disk may remember it.
-  await life.context.handles.forget(file.path);
-  const unpaced = new IoPace(life.context.clock, Number.POSITIVE_INFINITY);
+  await life.context.handles.invalidate(file.path);
+  const unpaced = new TokenBucket(life.context.clock, Number.POSITIVE_INFINITY);
   const bad = await checkFile(life, file, unpaced).catch(gone);
   if (bad === undefined) return undefined;
   const isMissing = bad.position === file.bytes;
@@ -183,15 +183,15 @@ async function keepBad(
     keptBad?.cuts === cuts && keptBad.path.endsWith(`-${source.baseOffset}-${from}.bytes`);
   if (isKept && (await fs.stat(keptBad.path)) !== undefined) return keptBad.path;
   // Told all the same: nobody cuts the bytes before others have the records, and that makes room.
-  if (!space.hasRoom(bytes)) return undefined;
+  if (!space.hasSpace(bytes)) return undefined;
   try {
-    await space.keepFor(bytes, async (wrote) => {
-      await makeDurably(fs, keptPath);
-      await copyAside(fs, handles, { source, from, path });
+    await space.withReservation(bytes, async (wrote) => {
+      await createDirectoryDurably(fs, keptPath);
+      await copySegmentFrom(fs, handles, { source, from, path });
       wrote(bytes);
     });
-  } catch (caught) {
-    if (!(caught instanceof FileSystemError && caught.isFull)) throw caught;
+  } catch (error) {
+    if (!(error instanceof FileSystemError && error.isFull)) throw error;
     await fs.remove(path).catch(() => undefined);
     return undefined;
   }
@@ -210,7 +210,7 @@ async function flushCopy(fs: FileSystem, path: string): Promise<void> {
 }
 
 /** A file that is not there any more was exchanged or deleted. */
-function gone(caught: unknown): undefined {
-  if (caught instanceof FileSystemError && caught.isMissing) return undefined;
-  throw caught;
+function gone(error: unknown): undefined {
+  if (error instanceof FileSystemError && error.isMissing) return undefined;
+  throw error;
 }

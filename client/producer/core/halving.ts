@@ -53,7 +53,7 @@ function builderOf(
   count: number,
 ): BatchBuilder {
   // Small records far apart in time take more bytes behind another first one, though never twice as many.
-  const builder = new BatchBuilder({ bytesMax: 2 * bytesMax, bytesExpected });
+  const builder = new BatchBuilder({ maxBytes: 2 * bytesMax, expectedBytes: bytesExpected });
   while (builder.recordCount < count && cursor.next()) {
     const headers = cursor.headers().map(({ key, value }) => [key, value] as const);
     const isTaken = builder.append(cursor.timestamp, cursor.key(), cursor.value(), headers);

@@ -16,7 +16,7 @@ import { layout } from '../../../proto/records/batch-layout.ts';
 import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
-import type { MemorySource } from '../../../proto/records/record-writer.ts';
+import type { BufferAllocator } from '../../../proto/records/record-writer.ts';
 
 /** What makes a batch of one producer recognisable: a retry carries the same. */
 export interface BatchSequence {
@@ -35,7 +35,7 @@ export interface BatchPlan<Waiters> {
   /** Lent as long as the batch, or an attempt under way, is in it; undefined if there was none to lend. */
   memory: Buffer | undefined;
   /** Gives more memory to a batch that outgrows it. */
-  readonly source?: MemorySource;
+  readonly source?: BufferAllocator;
   readonly deadlineMs: number;
   /** Takes the records that it is begun with and no others: an atomic or a conditional batch. */
   readonly isExclusive: boolean;

@@ -1,4 +1,4 @@
-import type { BatchFault } from '../batch-fault.ts';
+import type { BatchError } from '../batch-fault.ts';
 import type { CompressionId } from '../compression-id.ts';
 
 /** One way to compress the records of a batch. Synchronous: batches are small and bounded. */
@@ -9,5 +9,5 @@ export interface CompressionCodec {
    * At most `bytesMax` bytes, or a fault; the bound holds before the memory is spent. Malformed input
    * may throw whatever the library throws: the caller turns it into CORRUPT_BATCH.
    */
-  decompress(bytes: Buffer, bytesMax: number): Buffer | BatchFault;
+  decompress(bytes: Buffer, bytesMax: number): Buffer | BatchError;
 }

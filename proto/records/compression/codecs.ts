@@ -5,7 +5,7 @@
  */
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import { type BatchFault, batchFault } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-fault.ts';
 import {
   type CompressionId,
   type CompressionName,
@@ -45,19 +45,19 @@ export function findCodec(id: CompressionId): CompressionCodec | undefined {
 }
 
 /** Decompresses the records of one batch within the bounds of bytes and ratio. Never throws. */
-export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchFault {
+export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchError {
   const codec = loaded.get(id);
   if (codec === undefined) {
-    return batchFault(
+    return batchError(
       'UNSUPPORTED_COMPRESSION',
       `compression ${compressionNames[id]} is not loaded`,
     );
   }
   try {
-    return codec.decompress(bytes, decompressedBytesAllowed(bytes.length));
+    return codec.decompress(bytes, decompressionLimit(bytes.length));
   } catch (caught) {
     const text = caught instanceof Error ? caught.message : String(caught);
-    return batchFault('CORRUPT_BATCH', `${compressionNames[id]}: ${text}`);
+    return batchError('CORRUPT_BATCH', `${compressionNames[id]}: ${text}`);
   }
 }
 
@@ -65,7 +65,7 @@ export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchFaul
  * A batch that would be legal uncompressed is never a bomb, however well it compresses; beyond that
  * the ratio counts, and in the end the bytes.
  */
-export function decompressedBytesAllowed(compressedBytes: number): number {
+export function decompressionLimit(compressedBytes: number): number {
   const byRatio = Math.max(limits.batchBytesMax, compressedBytes * limits.decompressionRatioMax);
   return Math.min(byRatio, limits.decompressedBytesMax);
 }

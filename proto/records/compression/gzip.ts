@@ -1,5 +1,5 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
-import type { BatchFault } from '../batch-fault.ts';
+import type { BatchError } from '../batch-fault.ts';
 import type { CompressionCodec } from './codec.ts';
 import { tooLarge } from './too-large.ts';
 
@@ -12,7 +12,7 @@ export const gzipCodec: CompressionCodec = {
 };
 
 /** Node's zlib stops at `maxOutputLength` with this code, before it allocates more. */
-export function boundedBy(bytesMax: number, run: () => Buffer): Buffer | BatchFault {
+export function boundedBy(bytesMax: number, run: () => Buffer): Buffer | BatchError {
   try {
     return run();
   } catch (caught) {

@@ -12,7 +12,7 @@
  * |      4 | block length, highest bit: stored as it is; then the block, then its checksum |
  * |      4 | 0: end of the blocks, then the content checksum, if FLG says so              |
  */
-import { type BatchFault, batchFault } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-fault.ts';
 
 const magic = 0x184d2204;
 const flag = {
@@ -24,7 +24,7 @@ const flag = {
 const storedBit = 0x8000_0000;
 
 /** Bytes after decompression: exact, or an upper bound where even that is within `bytesMax`. */
-export function lz4DecompressedBytes(frame: Buffer, bytesMax: number): number | BatchFault {
+export function lz4DecompressedBytes(frame: Buffer, bytesMax: number): number | BatchError {
   if (frame.length < 7 || frame.readUInt32LE(0) !== magic) return broken('not a frame');
   const flags = frame.readUInt8(4);
   if ((flags & flag.dictionary) !== 0) return broken('a dictionary');
@@ -45,7 +45,7 @@ function sumBlocks(
   frame: Buffer,
   blocks: { readonly from: number; readonly checksumBytes: number },
   measure: (from: number, to: number) => number,
-): number | BatchFault {
+): number | BatchError {
   let total = 0;
   let at = blocks.from;
   while (at + 4 <= frame.length) {
@@ -92,6 +92,6 @@ function blockBytes(frame: Buffer, from: number, to: number): number {
   return total;
 }
 
-function broken(what: string): BatchFault {
-  return batchFault('CORRUPT_BATCH', `lz4: ${what}`);
+function broken(what: string): BatchError {
+  return batchError('CORRUPT_BATCH', `lz4: ${what}`);
 }

@@ -11,7 +11,7 @@
  *
  * Both are read. Raw is written: every client reads it, some read nothing else.
  */
-import { type BatchFault, batchFault } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-fault.ts';
 import type { CompressionCodec } from './codec.ts';
 import { tooLarge } from './too-large.ts';
 
@@ -39,9 +39,9 @@ function decompressRaw(
   bytes: Buffer,
   bytesMax: number,
   uncompress: Uncompress,
-): Buffer | BatchFault {
+): Buffer | BatchError {
   const length = blockLength(bytes);
-  if (length === undefined) return batchFault('CORRUPT_BATCH', 'snappy: no length');
+  if (length === undefined) return batchError('CORRUPT_BATCH', 'snappy: no length');
   return length > bytesMax ? tooLarge(bytesMax) : uncompress(bytes);
 }
 
@@ -49,19 +49,19 @@ function decompressFramed(
   bytes: Buffer,
   bytesMax: number,
   uncompress: Uncompress,
-): Buffer | BatchFault {
+): Buffer | BatchError {
   const blocks: Buffer[] = [];
   let total = 0;
   let at = xerialHeaderBytes;
   while (at < bytes.length) {
     if (blocks.length === xerialBlocksMax)
-      return batchFault('CORRUPT_BATCH', `snappy: more than ${xerialBlocksMax} blocks`);
-    if (bytes.length - at < 4) return batchFault('CORRUPT_BATCH', 'snappy: a cut frame');
+      return batchError('CORRUPT_BATCH', `snappy: more than ${xerialBlocksMax} blocks`);
+    if (bytes.length - at < 4) return batchError('CORRUPT_BATCH', 'snappy: a cut frame');
     const end = at + 4 + bytes.readUInt32BE(at);
-    if (end > bytes.length) return batchFault('CORRUPT_BATCH', 'snappy: a cut block');
+    if (end > bytes.length) return batchError('CORRUPT_BATCH', 'snappy: a cut block');
     const block = bytes.subarray(at + 4, end);
     const length = blockLength(block);
-    if (length === undefined) return batchFault('CORRUPT_BATCH', 'snappy: no length');
+    if (length === undefined) return batchError('CORRUPT_BATCH', 'snappy: no length');
     total += length;
     if (total > bytesMax) return tooLarge(bytesMax);
     blocks.push(uncompress(block));

@@ -1,6 +1,6 @@
-import { type BatchFault, batchFault } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-fault.ts';
 
 /** The answer to a decompression bomb. */
-export function tooLarge(bytesMax: number): BatchFault {
-  return batchFault('RECORD_TOO_LARGE', `records decompress to more than ${bytesMax} bytes`);
+export function tooLarge(bytesMax: number): BatchError {
+  return batchError('RECORD_TOO_LARGE', `records decompress to more than ${bytesMax} bytes`);
 }

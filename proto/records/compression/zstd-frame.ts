@@ -12,7 +12,7 @@
  * |          3 | block header, little-endian: 0 last, 1–2 type, 3–23 size; then the block |
  * |     0 or 4 | checksum of the content                                                  |
  */
-import { type BatchFault, batchFault } from '../batch-fault.ts';
+import { type BatchError, batchError } from '../batch-fault.ts';
 
 const magic = 0xfd2fb528;
 const blockBytesMax = 128 * 1024;
@@ -27,7 +27,7 @@ export interface ZstdFrame {
 }
 
 /** Reads the one frame that fills `bytes`. */
-export function readZstdFrame(bytes: Buffer): ZstdFrame | BatchFault {
+export function readZstdFrame(bytes: Buffer): ZstdFrame | BatchError {
   if (bytes.length < 6 || bytes.readUInt32LE(0) !== magic) return broken('not a frame');
   const descriptor = bytes.readUInt8(4);
   const isSingleSegment = (descriptor & 0x20) !== 0;
@@ -81,6 +81,6 @@ function sumBlocks(bytes: Buffer, from: number, end: number): number | undefined
   return undefined;
 }
 
-function broken(what: string): BatchFault {
-  return batchFault('CORRUPT_BATCH', `zstd: ${what}`);
+function broken(what: string): BatchError {
+  return batchError('CORRUPT_BATCH', `zstd: ${what}`);
 }

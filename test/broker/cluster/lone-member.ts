@@ -38,7 +38,7 @@ export function loneMember(own: Node, controller: Node, given: Given) {
     nodeId: own.address.nodeId,
     registration,
     appliedRevision: () => revision(0),
-    disk: { isStalled: false, space: { lacksRoom: false } },
+    disk: { isStalled: false, space: { isOutOfSpace: false } },
     storageStamp: () => 0,
     listener: {
       onGranted: () => Promise.resolve(),

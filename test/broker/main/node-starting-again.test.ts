@@ -39,7 +39,7 @@ it('a start that fails leaves a stop in order as it was: the next one lacks noth
   for (const mistake of mistakes) {
     await expect(startLoneNode(data, mistake)).rejects.toThrow();
     const directory = await DataDirectory.open(nodeFileSystem(), data);
-    expect(directory.cleanStop, JSON.stringify(mistake)).toBeDefined();
+    expect(directory.cleanShutdown, JSON.stringify(mistake)).toBeDefined();
     await directory.release();
   }
   await new Promise((done) => other.close(done));
@@ -54,7 +54,7 @@ it('a start that cannot open its store leaves a stop in order as it was', async 
   await rm(store);
   await rename(aside, store);
   const directory = await DataDirectory.open(nodeFileSystem(), data);
-  expect(directory.cleanStop).toBeDefined();
+  expect(directory.cleanShutdown).toBeDefined();
   await directory.release();
 });
 
@@ -68,7 +68,7 @@ it('a start that cannot reach its logs leaves a stop in order as it was', async 
   await rm(logs);
   await rename(aside, logs);
   const directory = await DataDirectory.open(nodeFileSystem(), data);
-  expect(directory.cleanStop).toBeDefined();
+  expect(directory.cleanShutdown).toBeDefined();
   await directory.release();
 });
 

@@ -7,7 +7,7 @@ const told = (files: number): string => `Max open files            ${files}    $
 
 it.each([256, 1_024, 4_096, 16_384, 1_048_576])('leave an eighth of %i files free', (files) => {
   const { logs, rpc, link, http } = shareOpenFiles(told(files));
-  const ofLogs = Number(logs.awakeLogsMax) + Number(logs.idleHandlesMax);
+  const ofLogs = Number(logs.maxLoadedLogs) + Number(logs.maxIdleHandles);
   const ofConnections = Number(rpc.connectionsMax) + link.connectionsMax + http.connectionsMax;
   expect(ofLogs + ofConnections).toBeLessThanOrEqual((files * 7) / 8);
   expect(rpc.connectionsPerAddressMax).toBeLessThan(Number(rpc.connectionsMax));

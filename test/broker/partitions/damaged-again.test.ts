@@ -34,7 +34,7 @@ it('their mark stays though the in-sync set takes the replica in while it is sav
   expect(log.damage).toMatchObject({ at: 1 });
   table.apply(after(behind, record('partitionChanged', { topicId: theTopic, state: inSync })));
   await world.run(table.settled());
-  expect(world.directory.damaged()).toEqual([key]);
+  expect(world.directory.damagedLogs()).toEqual([key]);
   expect([...table.replicas()]).toEqual([]);
   table.stop();
 });

@@ -107,14 +107,14 @@ it('a full disk is told once, retention looks at all logs, and room is told', as
   expect(lines.filter(({ event }) => event.startsWith('disk'))).toMatchObject([
     { event: 'disk-full', fields: { reserveBytes } },
   ]);
-  expect(maintenance.space.lacksRoom).toBe(true);
+  expect(maintenance.space.isOutOfSpace).toBe(true);
   for (const at of [0, 1]) expect(world.log(at).logStartOffset).toBeGreaterThan(5);
 
   world.disk.capacityBytes = 2 ** 40;
   await world.settle(5_000);
   maintenance.stop();
   expect(lines.filter(({ event }) => event.startsWith('disk')).at(-1)?.event).toBe('disk-has-room');
-  expect(maintenance.space.lacksRoom).toBe(false);
+  expect(maintenance.space.isOutOfSpace).toBe(false);
 });
 
 it('a full disk is told though nobody writes, and once while its room wavers at the brink', async () => {
@@ -183,13 +183,13 @@ it('a disk without inodes is told as full while files are wanted, and other logs
   for (let tries = 0; tries < 5; tries++) {
     fresh.append([batch({ baseOffset: 0 })]);
     await world.settle();
-    refusals.push(world.log(0).refusalOf(1));
+    refusals.push(world.log(0).checkAppend(1));
     await world.settle(5_000);
   }
   expect(refusals.slice(1)).not.toContain('DISK_FULL');
   const told = () => lines.filter(({ event }) => event.startsWith('disk'));
   expect(told()).toMatchObject([{ event: 'disk-full' }]);
-  expect(maintenance.space.isDenying).toBe(true);
+  expect(maintenance.space.isFullDespiteFreeBytes).toBe(true);
   await world.settle(15_000);
   maintenance.stop();
   expect(told().at(-1)?.event).toBe('disk-has-room');
@@ -239,7 +239,7 @@ it('so is a segment that a reader misses in a log that is open', async () => {
 it('so are bad bytes that hold up a compaction, which is not told as done', async () => {
   const world = new LogWorld();
   world.limits = { compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1_000 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1_000 };
   world.config = { ...world.config, segmentBytes: 500, retentionMs: -1, compaction };
   const { maintenance, lines, damages } = await maintained(world, (at) =>
     keyedBatch({ baseOffset: at }, [{ key: 'k', value: 'v'.repeat(300) }]),
@@ -257,7 +257,7 @@ it('so are bad bytes that hold up a compaction, which is not told as done', asyn
 it('the mark of a deleted key stays as long as a replica is away that may have the key', async () => {
   const world = new LogWorld();
   world.limits = { compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1_000 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1_000 };
   world.config = { ...world.config, segmentBytes: 500, retentionMs: -1, compaction };
   const recordAt = (at: number): Buffer =>
     keyedBatch({ baseOffset: at }, [{ key: `k${at}`, value: at === 0 ? null : 'v'.repeat(200) }]);

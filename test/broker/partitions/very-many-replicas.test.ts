@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { loadsAtOnce } from '../../../broker/storage/load-segments.ts';
+import { maxConcurrentLoads } from '../../../broker/storage/load-segments.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import {
@@ -34,7 +34,7 @@ it('while very many replicas are opened everything else has its turn', async () 
 
 it('the start is over only when no log waits to be opened for what it has missed', async () => {
   const { world, table } = await tableOfNode2();
-  const keys = Array.from({ length: 2 * loadsAtOnce }, (_, at) => ({
+  const keys = Array.from({ length: 2 * maxConcurrentLoads }, (_, at) => ({
     topicId: theTopic,
     partition: partitionNumber(at),
   }));

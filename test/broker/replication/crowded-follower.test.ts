@@ -22,7 +22,7 @@ function sendAll({ slot, stream, logEnd, leaderEpoch: epoch }: Opening, send: Se
 }
 
 it('what does not fit beside what waits to be stored is asked for again once there is room', async () => {
-  const limits = { reserveBytes: 0, unstoredBytesPerLogMax: 3_000 };
+  const limits = { reserveBytes: 0, maxUnstoredBytesPerLog: 3_000 };
   const { world, log, driver, failures } = await loneReplica(2, scriptedLeader(sendAll), limits);
   const stuck = world.disk.faults.add(onOperation('sync'), hang);
   driver.step({ kind: 'metadata', metadata: metadata({ leaderEpoch: leaderEpoch(1) }) });

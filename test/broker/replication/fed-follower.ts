@@ -37,7 +37,7 @@ export function fed(
       lend: (from: number) => {
         const bytes = batch({ baseOffset: from, payload: batchBytes });
         const endOffset = offset(from + 1);
-        const read = { buffers: [bytes], bytes: bytes.length, endOffset, giveBack() {} };
+        const read = { buffers: [bytes], bytes: bytes.length, endOffset, release() {} };
         if (!isOnDisk(partition)) return read;
         disk.reads++;
         return new Promise((resolve) => clock.after(readMs, () => resolve(read)));

@@ -7,7 +7,7 @@ import { keyOf, LogWorld } from '../storage/log-world.ts';
 
 test('the leaders of all partitions wait before one of their batches would be refused', async () => {
   const world = new LogWorld();
-  world.limits = { reserveBytes: 0, unstoredBytesMax: 10_000 };
+  world.limits = { reserveBytes: 0, maxUnstoredBytes: 10_000 };
   await world.start();
   const logs = [];
   for (let partition = 0; partition < 6; partition++) {
@@ -71,7 +71,7 @@ test.each([
 
 test('who waits for the other logs of the node goes on once storage has failed', async () => {
   const world = new LogWorld();
-  world.limits = { reserveBytes: 0, unstoredBytesMax: 10_000 };
+  world.limits = { reserveBytes: 0, maxUnstoredBytes: 10_000 };
   await world.start();
   const busy = new ReplicaLog(await world.create(0));
   const idle = new ReplicaLog(await world.create(1));

@@ -31,10 +31,10 @@ export async function leaderOfOne(
     const bytes = message.subarray(0, made.copy(message));
     const span = { at: 0, end: bytes.length };
     const header = checkProducedBatch(bytes, span, {
-      batchBytesMax: 2 ** 22,
+      maxBatchBytes: 2 ** 22,
       nowMs: clock.wall(),
     });
-    if (header.kind === 'fault') throw new Error(header.reason);
+    if (header.kind === 'error') throw new Error(header.reason);
     const options = { acks: 'leader', deadlineMs: 60_000, expectedOffset: undefined } as const;
     driver.produce(bytes, header, options, () => {});
     await world.settle();

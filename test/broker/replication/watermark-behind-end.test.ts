@@ -30,7 +30,7 @@ it.each([
   expect(failures).toMatchObject([{ code: 'DISK_FULL', logEndOffset: 0 }]);
 
   // As the replica that is opened next does, where its history ends with an epoch without records.
-  expect(await world.run(log.truncateTo(offset(0), { keepAside: false }))).toBe(0);
+  expect(await world.run(log.truncateTo(offset(0), { keepCopy: false }))).toBe(0);
   expect(log.highWatermark).toBe(0);
 });
 

@@ -29,7 +29,7 @@ test('a write that fails for want of room just before a cut does not undo the cu
   expect(log.storedEnd).toBe(4);
   const full = world.disk.faults.add(allOf(onOperation('write'), segmentFiles), failWith('ENOSPC'));
   log.append([batch({ baseOffset: 4, payload: 100 })]);
-  await world.run(log.truncateTo(offset(2), { keepAside: false }));
+  await world.run(log.truncateTo(offset(2), { keepCopy: false }));
   full.remove();
   await world.settle(5_000);
   expect(world.fatal).toBeUndefined();
@@ -60,7 +60,7 @@ test('what found no room stays away after a power loss, though a flush made a pa
 
 for (const [name, work] of [
   ['deleting records', (world: LogWorld) => world.log().deleteRecords(offset(2))],
-  ['a cut', (world: LogWorld) => world.log().truncateTo(offset(3), { keepAside: false })],
+  ['a cut', (world: LogWorld) => world.log().truncateTo(offset(3), { keepCopy: false })],
   ['a flush', (world: LogWorld) => world.log().flush()],
 ] as const) {
   test(`a flush that fails in ${name} is fatal and is never tried again`, async () => {
@@ -100,7 +100,7 @@ test('what a damaged log could not write does not keep the tails of others in me
   await world.run(file.close());
   await world.start();
   const failures: string[] = [];
-  world.log(0).listen({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
+  world.log(0).setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
   expect(world.log(0).append([batch({ baseOffset: 1, payload: 100 })]).kind).toBe('accepted');
   await world.settle(1_000);
   expect(failures).toEqual(['DAMAGED_LOG']);
@@ -126,7 +126,7 @@ test('a log at rest whose record went bad is found again in its files, and is su
   await world.start();
   expect(world.log().logEndOffset).toBe(3);
   expect(world.log().damage).toMatchObject({ at: 3 });
-  expect(world.directory.damaged()).toHaveLength(1);
+  expect(world.directory.damagedLogs()).toHaveLength(1);
 });
 
 test('a log that is let go while it is being opened for a reader is not opened twice', async () => {
@@ -212,7 +212,7 @@ test('a log that lost its first and its last file does not begin where the rest 
 
 test.each<[string, (log: PartitionLog) => unknown]>([
   ['read', (log) => log.read({ from: offset(2), maxBytes: 1, upTo: offset(3) })],
-  ['cut behind what is left', (log) => log.truncateTo(offset(3), { keepAside: false })],
+  ['cut behind what is left', (log) => log.truncateTo(offset(3), { keepCopy: false })],
 ])(
   'a log at rest that lost its last file, and is to be %s, is found damaged by the next start',
   async (_, use) => {
@@ -237,7 +237,7 @@ test('what a cut has kept aside is there after a power loss', async () => {
   const world = new LogWorld();
   await world.start();
   await world.appendSingly(await world.create(), 2, 100);
-  await world.run(world.log().truncateTo(offset(1), { keepAside: true }));
+  await world.run(world.log().truncateTo(offset(1), { keepCopy: true }));
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
   expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);
@@ -251,9 +251,9 @@ test('so it is where another log has made the folder for it, and not flushed its
     allOf(onOperation('sync-directory'), onPath(/^\/data$/), nth(1)),
     slowBy(500),
   );
-  void world.log(0).truncateTo(offset(1), { keepAside: true });
+  void world.log(0).truncateTo(offset(1), { keepCopy: true });
   await world.settle();
-  await world.run(world.log(1).truncateTo(offset(1), { keepAside: true }));
+  await world.run(world.log(1).truncateTo(offset(1), { keepCopy: true }));
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
   expect(await world.run(world.disk.mount(world.clock).list('/data/kept'))).toHaveLength(1);

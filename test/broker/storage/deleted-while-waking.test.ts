@@ -1,11 +1,11 @@
 /** A log that is deleted while it waits for its turn to be opened. */
 import { expect, test } from 'vitest';
-import { loadsAtOnce } from '../../../broker/storage/load-segments.ts';
+import { maxConcurrentLoads } from '../../../broker/storage/load-segments.ts';
 import { LogChanges, logTables } from '../../../broker/storage/log-store.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
-const others = Array.from({ length: loadsAtOnce }, (_, at) => keyOf(at + 1));
+const others = Array.from({ length: maxConcurrentLoads }, (_, at) => keyOf(at + 1));
 
 test.each([
   ['the replay of its producers', true],
@@ -21,7 +21,7 @@ test.each([
   if (hasLostSnapshot) {
     const options = { durability: 'synced', tables: logTables } as const;
     const meta = await world.stores.mount().open('/data/meta', options);
-    await meta.commit(new LogChanges().cutProducers(keyOf(0), 0).list);
+    await meta.commit(new LogChanges().truncateProducers(keyOf(0), 0).list);
   }
   await world.start();
 

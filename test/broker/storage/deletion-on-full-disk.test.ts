@@ -12,7 +12,7 @@ const logCount = 24;
 /** So many logs are busy that the journal stores what they take. */
 async function crowded(rounds: { count: number; payload: number }): Promise<LogWorld> {
   const world = new LogWorld();
-  world.limits = { reserveBytes: 0, journalFileBytes: 3 * 4096, journalFilesMax: 3 };
+  world.limits = { reserveBytes: 0, journalFileBytes: 3 * 4096, maxJournalFiles: 3 };
   world.config = { ...world.config, segmentBytes: 1000 };
   await world.start();
   for (let partition = 0; partition < logCount; partition++) await world.create(partition);
@@ -82,7 +82,7 @@ test('a log whose records are deleted just as room comes is not taken for damage
   world.disk.faults.clear();
   expect(await world.run(deleting)).toBe(9);
   await world.crash();
-  expect(world.directory.damaged()).toEqual([]);
+  expect(world.directory.damagedLogs()).toEqual([]);
 });
 
 test('a log is cut, or begins anew, without waiting for room for what it drops', async () => {
@@ -90,7 +90,7 @@ test('a log is cut, or begins anew, without waiting for room for what it drops',
   world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
   appendToAll(world, 8, 10);
   await world.settle(2);
-  expect(await world.run(world.log(0).truncateTo(offset(7), { keepAside: false }))).toBe(7);
+  expect(await world.run(world.log(0).truncateTo(offset(7), { keepCopy: false }))).toBe(7);
   await world.run(world.log(1).resetTo(offset(20)));
   expect(world.fatal).toBeUndefined();
   world.powerLoss(new SeededRandom(1), 'drop');
@@ -110,7 +110,7 @@ test('a topic is deleted while its bytes wait for room', async () => {
 
 test.each([
   ['deleted', (world: LogWorld) => world.directory.delete([keyOf(18), keyOf(19)])],
-  ['cut', (world: LogWorld) => world.log(18).truncateTo(offset(2), { keepAside: false })],
+  ['cut', (world: LogWorld) => world.log(18).truncateTo(offset(2), { keepCopy: false })],
 ] as const)(
   'a node stops whose full journal waited for the bytes of a log that was %s',
   async (_, drop) => {

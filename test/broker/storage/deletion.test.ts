@@ -79,11 +79,11 @@ test('a log at rest is as large as what retention left of it, and is not opened 
   const full = log.bytes;
   log.configure({ ...world.config, retentionMs: -1, retentionBytes: 600 });
   expect(world.directory.mayExpire(log.key)).toBe(true);
-  expect(await world.run(log.retain())).toBe(2);
+  expect(await world.run(log.applyRetention())).toBe(2);
   await world.settle(5_000);
   expect(log.bytes).toBe((full * 3) / 5);
   log.configure({ ...world.config, retentionMs: 0 });
-  expect(await world.run(log.retain())).toBe(5);
+  expect(await world.run(log.applyRetention())).toBe(5);
   await world.settle(5_000);
   expect(log.bytes).toBe(0);
   expect(world.directory.mayExpire(log.key)).toBe(false);
@@ -98,7 +98,7 @@ test('records expire although nothing was written since the crash that left them
   log.setHighWatermark(offset(3));
   await world.settle(5_000);
   expect(world.directory.mayExpire(log.key)).toBe(true);
-  expect(await world.run(log.retain())).toBe(3);
+  expect(await world.run(log.applyRetention())).toBe(3);
 });
 
 test('records without a timestamp are as old as the last write to their segment', async () => {
@@ -112,11 +112,11 @@ test('records without a timestamp are as old as the last write to their segment'
     await world.settle(20_000);
   }
   log.setHighWatermark(offset(3));
-  expect(await world.run(log.retain())).toBe(0);
+  expect(await world.run(log.applyRetention())).toBe(0);
   await world.settle(10_000);
-  expect(await world.run(log.retain())).toBe(1);
+  expect(await world.run(log.applyRetention())).toBe(1);
   await world.settle(20_000);
-  expect(await world.run(log.retain())).toBe(2);
+  expect(await world.run(log.applyRetention())).toBe(2);
 });
 
 test('a log that somebody only looked into is let go again', async () => {
@@ -127,7 +127,7 @@ test('a log that somebody only looked into is let go again', async () => {
   const looks = [
     () => log.findTimestamp(0),
     () => log.bytesBetween(offset(0), offset(3)),
-    () => log.retain(),
+    () => log.applyRetention(),
   ];
   for (const look of looks) {
     const before = world.disk.countOf('list');

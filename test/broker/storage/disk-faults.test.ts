@@ -21,7 +21,7 @@ async function started(): Promise<Started> {
   await world.start();
   const log = await world.create();
   const failures: LogFailure[] = [];
-  log.listen({ onStored() {}, onFailure: (failure) => failures.push(failure) });
+  log.setListener({ onStored() {}, onFailure: (failure) => failures.push(failure) });
   log.append([batch({ baseOffset: 0, count: 5, payload: 500 })]);
   await world.settle();
   expect(log.storedEnd).toBe(5);
@@ -72,7 +72,7 @@ describe('a disk that fails', () => {
     expect(log.storedEnd).toBe(5);
     expect(await contentOf(world)).toEqual(before);
     expect(log.append([batch({ baseOffset: 5, payload: 900 })])).toMatchObject({
-      kind: 'refused',
+      kind: 'rejected',
       code: 'DISK_FULL',
     });
 

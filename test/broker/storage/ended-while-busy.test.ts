@@ -55,7 +55,7 @@ test('very many logs are deleted over several turns, so that the node keeps its 
   await world.start();
   const keys = Array.from({ length: 300 }, (_, partition) => keyOf(partition));
   const logs = await world.run(world.directory.create(keys));
-  const closed = (): number => logs.filter((log) => log.refusalOf(1) === 'CLOSED').length;
+  const closed = (): number => logs.filter((log) => log.checkAppend(1) === 'CLOSED').length;
   const inNextTurn = new Promise<number>((resolve) => world.clock.soon(() => resolve(closed())));
   await world.run(world.directory.delete(keys));
   expect(await world.run(inNextTurn)).toBeLessThan(keys.length / 2);

@@ -1,8 +1,8 @@
 /** No checksum covers the epoch of a batch: what is read from the files is compared with the history. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -40,8 +40,8 @@ test('the batch in which a log begins is judged like the others, by readers and 
   const { world, log, read, flipEpoch } = await threeEpochs();
   log.setHighWatermark(offset(30));
   await world.run(log.deleteRecords(offset(15)));
-  const pace = new IoPace(world.clock, Number.POSITIVE_INFINITY);
-  const search = async () => (await world.run(world.directory.scrub(log.key, pace)))?.damage;
+  const throttle = new TokenBucket(world.clock, Number.POSITIVE_INFINITY);
+  const search = async () => (await world.run(world.directory.scrub(log.key, throttle)))?.damage;
   expect(await world.run(read(15))).toMatchObject({ endOffset: 20 });
   expect(await search()).toBeUndefined();
   flipEpoch(1, 0);
@@ -52,7 +52,7 @@ test('the batch in which a log begins is judged like the others, by readers and 
 test('batches that are being cut are no damage, though the history has lost their epoch', async () => {
   const { world, log, read } = await threeEpochs();
   world.stores.flushMs = 100;
-  const cut = log.truncateTo(offset(20), { keepAside: false });
+  const cut = log.truncateTo(offset(20), { keepCopy: false });
   await world.settle(50);
   expect(log.epochs).toHaveLength(2);
   expect(await world.run(read(20))).toMatchObject({ endOffset: 30 });

@@ -46,7 +46,7 @@ test('a read that could not open the log fails alone: the next append is stored'
 
 test('a cut that could not open the log is done when it is asked for again', async () => {
   const world = await failingOnce();
-  const cut = () => world.run(world.log().truncateTo(offset(2), { keepAside: true }));
+  const cut = () => world.run(world.log().truncateTo(offset(2), { keepCopy: true }));
   await expect(cut()).rejects.toMatchObject({ errno: 'EMFILE' });
   expect(await cut()).toBe(2);
 });

@@ -41,5 +41,5 @@ test('what was stored at flush=os is still known to be in the page cache alone',
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
   expect(world.log().logEndOffset).toBe(0);
-  expect(world.directory.damaged(true)).toEqual([keyOf(0)]);
+  expect(world.directory.damagedLogs(true)).toEqual([keyOf(0)]);
 });

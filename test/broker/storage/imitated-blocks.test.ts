@@ -44,6 +44,6 @@ test.each([2, 3, 4, 5, 1_000, 2 ** 50, Number.MAX_SAFE_INTEGER])(
   async (sequence) => {
     const world = await crashedBefore(imitation(sequence));
     expect(world.log(victim.partition).logEndOffset).toBe(2);
-    expect(world.directory.damaged()).toEqual([]);
+    expect(world.directory.damagedLogs()).toEqual([]);
   },
 );

@@ -40,7 +40,7 @@ test('a log whose record went bad does not get back from the journal what was cu
   const keys = Array.from({ length: 6 }, (_, partition) => keyOf(partition));
   await world.run(world.directory.create(keys));
   for (const baseOffset of [0, 1, 2]) await world.appendToEach(keys, baseOffset);
-  await world.run(world.log().truncateTo(offset(1), { keepAside: false }));
+  await world.run(world.log().truncateTo(offset(1), { keepCopy: false }));
   world.log().append([batch({ baseOffset: 1, fill: 0x7a })]);
   await world.run(world.log().flush());
   world.kill();
@@ -54,5 +54,5 @@ test('a log whose record went bad does not get back from the journal what was cu
 
   await world.start();
   expect(world.log().logEndOffset).toBe(2);
-  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+  expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
 });

@@ -54,7 +54,7 @@ test('what the journal stored waits for room in its segment, and nothing more is
   // It can be read, and is found by its time.
   expect(await world.run(world.log(0).findTimestamp(9))).toMatchObject({ baseOffset: 2 });
   expect(world.log(0).append([batch({ baseOffset: 3, payload: 100 })])).toEqual({
-    kind: 'refused',
+    kind: 'rejected',
     code: 'DISK_FULL',
   });
 
@@ -79,7 +79,7 @@ test('what the journal is storing when its segment has no room for it is kept', 
   const log = world.log(0);
   await world.run(log.flush());
   const told: unknown[] = [];
-  log.listen({ onStored: (end) => told.push(end), onFailure: ({ code }) => told.push(code) });
+  log.setListener({ onStored: (end) => told.push(end), onFailure: ({ code }) => told.push(code) });
   const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.journal$/)), hang);
   const full = world.disk.faults.add(onSegmentWrite, failWith('ENOSPC'));
   appendToAll(world, 2, 100);
@@ -100,7 +100,7 @@ test('what the journal is storing when its segment has no room for it is kept', 
 });
 
 test('the journal keeps what its segment has failed to take, however long the cut back takes', async () => {
-  const world = await crowded({ journalFileBytes: 16_384, journalFilesMax: 2 });
+  const world = await crowded({ journalFileBytes: 16_384, maxJournalFiles: 2 });
   const itsFile = onPath(/-0\/.*\.log$/);
   world.disk.faults.add(allOf(onOperation('write'), itsFile), failWith('EIO'));
   const cutBack = world.disk.faults.add(allOf(onOperation('truncate'), itsFile), hang);

@@ -69,6 +69,6 @@ test('so it does where the block finds no room, and is whole nevertheless', asyn
   expect(full.hitCount).toBe(1);
   expect(world.log().storedEnd).toBe(3);
   await world.crash();
-  expect(world.directory.damaged()).toEqual([]);
+  expect(world.directory.damagedLogs()).toEqual([]);
   expect(world.log().logEndOffset).toBe(3);
 });

@@ -5,7 +5,7 @@ import { HandlePool } from '../../../broker/storage/handle-pool.ts';
 import { encodeBlock } from '../../../broker/storage/journal-format.ts';
 import { redoJournal } from '../../../broker/storage/journal-redo.ts';
 import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
-import { RedoneWrites } from '../../../broker/storage/redone-writes.ts';
+import { RedoWriter } from '../../../broker/storage/redone-writes.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { findNode } from '../../support/runtime/directory-tree.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
@@ -153,12 +153,12 @@ test('bytes of a segment that went bad while the node was down come back from th
 test('a large journal is written to its places as it is read, not held in memory to its end', async () => {
   const disk = new MemoryDisk();
   const fs = disk.mount();
-  const writes = new RedoneWrites(fs, new HandlePool(fs, 4));
+  const writes = new RedoWriter(fs, new HandlePool(fs, 4));
   const written = () => Buffer.from(disk.file(`/log/${'0'.repeat(20)}.log`).content()).toString();
   for (const [position, text] of ['a', 'b', 'c'].entries()) {
     const place = { key: keyOf(0), segmentBase: offset(0), position };
     writes.add('/log', { ...place, bytes: 1, buffers: [Buffer.from(text)] });
-    await writes.blockEnded(10_000_000);
+    await writes.endBlock(10_000_000);
   }
   expect(written()).toBe('ab');
   await writes.write();
@@ -180,16 +180,16 @@ test.each(['journal', 'journal/0000.journal'])(
     const above = findNode(world.disk.tree.root, folder === '' ? '/data' : `/data/${folder}`);
     if (above?.kind === 'directory') above.entries.delete(name);
     await world.start();
-    expect(world.directory.damaged()).toEqual(keys);
+    expect(world.directory.damagedLogs()).toEqual(keys);
     for (const { key } of logs) await world.run(world.log(key.partition).clearDamage());
     await world.crash();
-    expect(world.directory.damaged()).toEqual([]);
+    expect(world.directory.damagedLogs()).toEqual([]);
   },
 );
 
 test('a journal that was removed after a clean stop is not missed by a later start', async () => {
   const world = new LogWorld();
-  world.limits = { journalFileBytes: 16 * 4096, journalFilesMax: 3 };
+  world.limits = { journalFileBytes: 16 * 4096, maxJournalFiles: 3 };
   await world.start();
   const keys = Array.from({ length: 24 }, (_, partition) => keyOf(partition));
   await world.run(world.directory.create(keys));
@@ -204,7 +204,7 @@ test('a journal that was removed after a clean stop is not missed by a later sta
   await world.appendToEach(keys, 60);
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
-  expect(world.directory.damaged()).toEqual([]);
+  expect(world.directory.damagedLogs()).toEqual([]);
 });
 
 test('a node starts though it cannot read its journal, and misses once what that may have held', async () => {

@@ -53,7 +53,7 @@ test('a power loss right behind a clean stop does not bring back the index of wh
   const world = await rested();
   await world.stop();
   await world.start();
-  await world.run(world.log().truncateTo(offset(0), { keepAside: false }));
+  await world.run(world.log().truncateTo(offset(0), { keepCopy: false }));
   await append(world, after);
   await world.run(world.directory.close({ brokerEpoch: undefined }));
   world.powerLoss(new SeededRandom(1), 'drop');

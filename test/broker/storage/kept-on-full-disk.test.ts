@@ -1,8 +1,8 @@
 /** Bytes that are kept aside before they are cut, on a disk that has no room for a copy of them. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -49,10 +49,10 @@ test('a cut below the watermark does not begin a copy that does not fit', async 
   const world = await almostFull();
   // The disk is asked now and then, and the answer is not waited for.
   await world.settle(1_000);
-  expect(world.log().refusalOf(1)).toBeUndefined();
+  expect(world.log().checkAppend(1)).toBeUndefined();
   await world.settle();
   const writes = world.disk.countOf('write');
-  const cut = world.run(world.log().truncateTo(offset(2), { keepAside: true }));
+  const cut = world.run(world.log().truncateTo(offset(2), { keepCopy: true }));
   await expect(cut).rejects.toMatchObject({ isFull: true });
   expect(world.disk.countOf('write')).toBe(writes);
   expect(world.log().logEndOffset).toBe(10);
@@ -62,7 +62,7 @@ test('damage that the search finds is told, with no part of a copy left', async 
   const world = await almostFull();
   damage(world);
   world.disk.capacityBytes = world.disk.usedBytes + 100;
-  const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  const found = await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
   expect(found?.damage).toMatchObject({ at: 3, keptPath: undefined });
   expect(await kept(world)).toEqual([]);
 });
@@ -75,7 +75,7 @@ test('the search copies nothing into the room that is kept in reserve', async ()
   await world.start();
   damage(world);
   const writes = world.disk.countOf('write');
-  const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  const found = await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
   expect(found?.damage).toMatchObject({ at: 3, keptPath: undefined });
   expect(world.disk.countOf('write')).toBe(writes);
 });
@@ -87,7 +87,7 @@ test('a segment whose copy could not even be made is closed once it is deleted, 
     allOf(onOperation('open'), onPath(/\/kept\//)),
     failWith('ENOSPC'),
   );
-  await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
   expect(refused.hitCount).toBe(1);
   await world.run(world.directory.delete([keyOf(0)]));
   expect(world.disk.countOf('close')).toBe(world.disk.countOf('open') - refused.hitCount);

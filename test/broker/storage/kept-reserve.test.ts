@@ -1,8 +1,8 @@
 /** The reserve is for the commits of the node: what its own logs take never eats into it (rule B5.3). */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import type { LogConfig } from '../../../broker/storage/log-config.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { allOf, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyedBatch } from './cleaner/keyed-batches.ts';
@@ -52,7 +52,7 @@ test('a journal that grows takes room as well, and stops at the reserve', async 
 });
 
 test('appends leave a compaction the room that it began with', async () => {
-  const compaction = { dirtyRatioMin: 0, deleteRetentionMs: 0, lagMsMin: 0 };
+  const compaction = { minDirtyRatio: 0, deleteRetentionMs: 0, minLagMs: 0 };
   const { world } = await withLogs(2, { segmentBytes: 60_000, compaction });
   const [compacted, other] = [world.log(0), world.log(1)];
   for (const [at, key] of ['a', 'a', 'b', 'c', 'd', 'e'].entries()) {
@@ -62,7 +62,11 @@ test('appends leave a compaction the room that it began with', async () => {
   compacted.setHighWatermark(offset(6));
   await world.run(compacted.flush());
   const slow = world.disk.faults.add(allOf(onOperation('write'), onPath(/cleaned/)), hang);
-  const request = { pace: new IoPace(world.clock, 1e9), mapBytesMax: 100_000, mayDropMarks: true };
+  const request = {
+    throttle: new TokenBucket(world.clock, 1e9),
+    maxMapBytes: 100_000,
+    mayDropTombstones: true,
+  };
   const compacting = world.directory.compact(keyOf(0), request);
   for (let round = 0; round < 20; round++) {
     await world.settle(1_000);
@@ -82,7 +86,7 @@ test('copies of what several logs cut at one time leave half of the reserve', as
   await world.settle();
   world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.bytes$/)), hang);
   const cuts = Promise.allSettled(
-    [0, 1, 2].map((at) => world.log(at).truncateTo(offset(0), { keepAside: true })),
+    [0, 1, 2].map((at) => world.log(at).truncateTo(offset(0), { keepCopy: true })),
   );
   await world.settle();
   expect(world.disk.freeBytes).toBeGreaterThanOrEqual(reserveBytes / 2);

@@ -1,8 +1,8 @@
 /** What a killed process did to a file or a folder is seen by the next one, and is not durable for that. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import {
   allOf,
@@ -123,7 +123,7 @@ test.each([
   await world.stop();
   flipBit(world.disk, `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`, 8 * 100);
   await world.start();
-  const scrub = () => world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9));
+  const scrub = () => world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9));
   await killAt(world, atFlush, scrub);
   const path = (await world.run(scrub()))?.damage?.keptPath ?? '';
   const copy = await world.disk.mount().stat(path);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { textOf } from '../../../broker/storage/checked-file.ts';
+import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
 import type { LogConfig } from '../../../broker/storage/log-config.ts';
 import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
@@ -26,11 +26,11 @@ describe('a data directory', () => {
 
     const again = await DataDirectory.open(disk.mount(), '/data');
     expect(again.identity).toEqual(identity);
-    expect(() => again.expect(identity.clusterId, nodeId(4))).toThrow(
+    expect(() => again.assertIdentity(identity.clusterId, nodeId(4))).toThrow(
       /belongs to node 3, not 4: .*data and node-id.*empty directory/,
     );
     const other = clusterId('00000000-0000-4000-8000-00000000000c');
-    expect(() => again.expect(other, identity.nodeId)).toThrow(/belongs to cluster/);
+    expect(() => again.assertIdentity(other, identity.nodeId)).toThrow(/belongs to cluster/);
   });
 
   test('is there after a power loss, also where the directories above it were made with it', async () => {
@@ -42,12 +42,12 @@ describe('a data directory', () => {
     expect(again.identity).toEqual(identity);
   });
 
-  const whole = textOf({ format: 1, ...identity });
+  const whole = formatCheckedFile({ format: 1, ...identity });
   test.each([
-    ['of a later format', textOf({ format: 2, owner: 3 }), 'UNSUPPORTED_VERSION'],
+    ['of a later format', formatCheckedFile({ format: 2, owner: 3 }), 'UNSUPPORTED_VERSION'],
     ['with a changed digit', whole.replace('"nodeId": 3', '"nodeId": 2'), 'DAMAGED_LOG'],
     ['that is empty', '', 'DAMAGED_LOG'],
-    ['that names no node', textOf({ format: 1, ...identity, nodeId: 0 }), 'DAMAGED_LOG'],
+    ['that names no node', formatCheckedFile({ format: 1, ...identity, nodeId: 0 }), 'DAMAGED_LOG'],
   ])('is refused with an identity %s, and not kept locked', async (_, text, code) => {
     const disk = new MemoryDisk();
     const first = await DataDirectory.open(disk.mount(), '/data');
@@ -70,23 +70,23 @@ describe('a data directory', () => {
   test('says who stopped it cleanly until somebody begins to use it, and nothing after a crash', async () => {
     const disk = new MemoryDisk();
     const first = await DataDirectory.open(disk.mount(), '/data');
-    await first.markCleanStop({ brokerEpoch: brokerEpoch(7) });
+    await first.markCleanShutdown({ brokerEpoch: brokerEpoch(7) });
     await first.release();
     const second = await DataDirectory.open(disk.mount(), '/data');
-    expect(second.cleanStop).toEqual({ brokerEpoch: 7 });
+    expect(second.cleanShutdown).toEqual({ brokerEpoch: 7 });
     await second.release();
     const third = await DataDirectory.open(disk.mount(), '/data');
-    expect(third.cleanStop).toEqual({ brokerEpoch: 7 });
-    await third.begin();
+    expect(third.cleanShutdown).toEqual({ brokerEpoch: 7 });
+    await third.clearCleanShutdown();
     disk.killProcess();
-    expect((await DataDirectory.open(disk.mount(), '/data')).cleanStop).toBeUndefined();
+    expect((await DataDirectory.open(disk.mount(), '/data')).cleanShutdown).toBeUndefined();
   });
 });
 
 describe('a log directory', () => {
   test('holds no file and no timer for logs at rest, and starts without looking at them', async () => {
     const world = new LogWorld();
-    world.limits = { idleHandlesMax: 0, checkpointMs: 50 };
+    world.limits = { maxIdleHandles: 0, checkpointMs: 50 };
     await world.start();
     const keys = Array.from({ length: 300 }, (_, at) => keyOf(at));
     const logs = await world.run(world.directory.create(keys));
@@ -182,7 +182,7 @@ describe('a log directory', () => {
   test('knows which logs may have gone with the page cache, until they are used again', async () => {
     const world = new LogWorld();
     const atOs: LogConfig = { ...world.config, flush: 'os' };
-    const suspects = (): LogKey[] => world.directory.damaged(true);
+    const suspects = (): LogKey[] => world.directory.damagedLogs(true);
     await world.start();
     const logs = [await world.create(0), await world.create(1), await world.create(2)];
     for (const log of logs.slice(1)) log.configure(atOs);
@@ -195,7 +195,7 @@ describe('a log directory', () => {
     for (const _ of ['a start', 'another one before anybody was told']) {
       await world.start();
       expect(suspects()).toEqual([keyOf(1), keyOf(2)]);
-      expect(world.directory.damaged()).toEqual([]);
+      expect(world.directory.damagedLogs()).toEqual([]);
       world.kill();
     }
     await world.start();
@@ -216,7 +216,7 @@ describe('a log directory', () => {
     expect(log.storedEnd).toBe(2);
     world.powerLoss(new SeededRandom(1), 'drop');
     await world.start();
-    expect(world.directory.damaged(true)).toEqual([keyOf(0)]);
+    expect(world.directory.damagedLogs(true)).toEqual([keyOf(0)]);
     expect(world.log().logEndOffset).toBe(1);
   });
 
@@ -231,13 +231,13 @@ describe('a log directory', () => {
     }
     await world.settle();
     expect(await world.run(log.findTimestamp(now - 14_500))).toMatchObject({ baseOffset: 6 });
-    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().retain());
+    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().applyRetention());
     expect(log.logStartOffset).toBe(0);
     log.setHighWatermark(offset(20));
-    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().retain());
+    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().applyRetention());
     expect(log.logStartOffset).toBe(10);
     await world.settle(60_000);
-    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().retain());
+    if (world.directory.mayExpire(keyOf(0))) await world.run(world.log().applyRetention());
     expect(log.logStartOffset).toBe(20);
     log.append([batch({ baseOffset: 20 })]);
     await world.stop();

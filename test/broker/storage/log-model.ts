@@ -132,8 +132,8 @@ export class LogModel {
     for (const { offset, key, value } of originals.values()) {
       if (offset < Math.max(from, this.logStart) || offset >= end || found.has(offset)) continue;
       const isReplaced = key !== null && (newest.get(key) ?? -1) > offset;
-      const isMark = value === null && offset < this.compactedBelow;
-      hold(isReplaced || isMark, () => `the record at ${offset} is missing`);
+      const isTombstone = value === null && offset < this.compactedBelow;
+      hold(isReplaced || isTombstone, () => `the record at ${offset} is missing`);
     }
   }
 

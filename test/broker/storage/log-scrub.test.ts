@@ -1,7 +1,7 @@
 /** Segments that vanish below a running log are found by the search, wherever they were. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
 /** A log of six segments at rest, without one of them. */
@@ -24,8 +24,8 @@ async function without(remove: number | undefined): Promise<LogWorld> {
 
 async function searched(remove: number | undefined) {
   const world = await without(remove);
-  const pace = new IoPace(world.clock, 1e9);
-  return (await world.run(world.directory.scrub(keyOf(0), pace)))?.damage;
+  const throttle = new TokenBucket(world.clock, 1e9);
+  return (await world.run(world.directory.scrub(keyOf(0), throttle)))?.damage;
 }
 
 test('a log without damage is found to be whole', async () => {

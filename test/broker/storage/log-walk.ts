@@ -183,7 +183,7 @@ export class LogWalk {
     const least = Math.max(model.highWatermark, model.logStart, Math.min(reachedOnce, model.end));
     const to = least + this.random.below(model.end - least + 2);
     model.cuttingTo = Math.min(model.boundary(to), model.end);
-    const cutting = log.truncateTo(offset(to), { keepAside: false });
+    const cutting = log.truncateTo(offset(to), { keepCopy: false });
     if (this.random.below(3) === 0) {
       cutting.catch(() => undefined);
       await runEvents(this.world, this.random.below(80));

@@ -102,9 +102,9 @@ export class LogWorld {
     const fs = this.disk.mount(clock);
     const opener = this.stores.mount(clock);
     const directory = await DataDirectory.open(fs, '/data', this.rules);
-    await directory.begin();
+    await directory.clearCleanShutdown();
     if (directory.identity === undefined) await directory.format(identity);
-    if (directory.cleanStop === undefined) await opener.wipe('/data/index');
+    if (directory.cleanShutdown === undefined) await opener.wipe('/data/index');
     const meta = await opener.open('/data/meta', { durability: 'synced', tables: logTables });
     const index = await opener.open('/data/index', { durability: 'unsynced', tables: indexTables });
     return LogDirectory.open({

@@ -13,7 +13,7 @@ test.each([
   async ({ flush, logs }) => {
     const world = new LogWorld();
     world.config = { ...world.config, flush, segmentMs: 1_000 };
-    world.limits = { idleHandlesMax: 0 };
+    world.limits = { maxIdleHandles: 0 };
     await world.start();
     const keys = Array.from({ length: logs }, (_, at) => keyOf(at));
     await world.run(world.directory.create(keys));
@@ -54,12 +54,12 @@ test.each([2 ** 31, 2 ** 32, 2 ** 52])(
     const { buffers } = await world.run(Promise.resolve(log.read(request)));
     expect(Buffer.concat(buffers)).toEqual(sent(0));
     expect(await world.run(log.findTimestamp(103))).toMatchObject({ baseOffset: edge + 3 });
-    await world.run(log.truncateTo(offset(edge + 5), { keepAside: false }));
+    await world.run(log.truncateTo(offset(edge + 5), { keepCopy: false }));
     log.setHighWatermark(log.logEndOffset);
     await world.run(log.deleteRecords(offset(edge + 2)));
     await world.crash();
     const { logStartOffset, logEndOffset, latestEpoch } = world.log();
     expect([logStartOffset, logEndOffset, latestEpoch]).toEqual([edge + 2, edge + 5, epoch]);
-    expect(world.directory.damaged()).toEqual([]);
+    expect(world.directory.damagedLogs()).toEqual([]);
   },
 );

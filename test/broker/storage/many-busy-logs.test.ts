@@ -11,12 +11,12 @@ const seeds = [5, 9, 10];
 const logCount = 24;
 const budgetBytes = 64 * 1024;
 
-/** Appends to logs at random, a few each turn, mostly at a pace that keeps much of the memory in use. */
+/** Appends to logs at random, a few each turn, mostly at a throttle that keeps much of the memory in use. */
 async function busy(seed: number): Promise<LogWorld> {
   const random = new SeededRandom(seed);
   const world = new LogWorld();
   world.disk.latency = () => random.below(3);
-  world.limits = { unstoredBytesMax: budgetBytes };
+  world.limits = { maxUnstoredBytes: budgetBytes };
   await world.start();
   for (let partition = 0; partition < logCount; partition++) await world.create(partition);
   for (let turn = 0; turn < 400; turn++) {
@@ -74,8 +74,8 @@ describe('many busy logs', () => {
 
   test('keep no whole messages for the few bytes of them that wait behind the journal', async () => {
     const world = new LogWorld();
-    const unstoredBytesMax = 1024 * 1024;
-    world.limits = { unstoredBytesMax };
+    const maxUnstoredBytes = 1024 * 1024;
+    world.limits = { maxUnstoredBytes };
     await world.start();
     const logs = [];
     for (let partition = 0; partition < 6; partition++) logs.push(await world.create(partition));
@@ -90,7 +90,7 @@ describe('many busy logs', () => {
     }
     const all = { from: offset(0), upTo: offset(sent.length), maxBytes: 1e6 };
     const reads = await Promise.all(logs.map((log) => Promise.resolve(log.read(all))));
-    expect(retainedBytes(reads.flatMap(({ buffers }) => buffers))).toBeLessThan(unstoredBytesMax);
+    expect(retainedBytes(reads.flatMap(({ buffers }) => buffers))).toBeLessThan(maxUnstoredBytes);
     expect(reads.map(({ buffers }) => buffers)).toEqual(logs.map(() => sent));
     await world.stop();
     await world.start();
@@ -100,7 +100,7 @@ describe('many busy logs', () => {
 
   test('have new bytes in the journal at once while earlier ones are written behind it', async () => {
     const world = new LogWorld();
-    world.limits = { reserveBytes: 0, behindBytesMax: 10_000 };
+    world.limits = { reserveBytes: 0, maxWriteBehindBytes: 10_000 };
     await world.start();
     for (let partition = 0; partition < logCount; partition++) await world.create(partition);
     const appendToAll = (round: number): void => {

@@ -1,6 +1,6 @@
 /** What many logs that wake, rest, recover or close at once ask of the disk: they share, and take turns. */
 import { expect, test } from 'vitest';
-import { loadsAtOnce } from '../../../broker/storage/load-segments.ts';
+import { maxConcurrentLoads } from '../../../broker/storage/load-segments.ts';
 import {
   allOf,
   failWith,
@@ -13,7 +13,7 @@ import {
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
-const keys = Array.from({ length: 3 * loadsAtOnce }, (_, partition) => keyOf(partition));
+const keys = Array.from({ length: 3 * maxConcurrentLoads }, (_, partition) => keyOf(partition));
 const restMs = 15_000;
 
 /** Logs with so many batches each, which have not come to rest. */
@@ -34,7 +34,7 @@ test('logs that wake at once are opened a few at a time, and all in the end', as
   await world.settle(restMs);
   const lists = world.disk.faults.add(onOperation('list'), hang);
   await world.appendToEach(keys, 1);
-  expect(lists.hitCount).toBe(loadsAtOnce);
+  expect(lists.hitCount).toBe(maxConcurrentLoads);
   lists.remove();
   await world.settle();
   expect(storedEnds(world)).toEqual(new Set([2]));
@@ -47,14 +47,14 @@ test('new logs share the flushes of their names, and are there after a power los
     slowBy(0),
   );
   // The later ones are made behind the flush that served the earlier ones.
-  for (const some of [keys.slice(0, loadsAtOnce), keys.slice(loadsAtOnce)]) {
+  for (const some of [keys.slice(0, maxConcurrentLoads), keys.slice(maxConcurrentLoads)]) {
     await world.appendToEach(some, 0);
     await world.settle(restMs);
   }
   expect(flushes.hitCount).toBeLessThanOrEqual(4);
   world.powerLoss(new SeededRandom(1), 'drop');
   await world.start();
-  expect(world.directory.damaged()).toEqual([]);
+  expect(world.directory.damagedLogs()).toEqual([]);
   expect(storedEnds(world)).toEqual(new Set([1]));
 });
 

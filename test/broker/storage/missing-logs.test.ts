@@ -29,7 +29,7 @@ test('a log whose folder is gone does not pass for whole, though it was at rest'
   const world = await stopped();
   await remove(world, 0);
   await world.start();
-  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+  expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
   // In an election that takes what is left it has nothing to offer.
   expect([0, 1].map((partition) => world.log(partition).verifiedEpoch)).toEqual([undefined, 1]);
   expect([0, 1, 2].map((partition) => world.log(partition).logEndOffset)).toEqual([0, 1, 0]);
@@ -46,7 +46,7 @@ test('where all folders are gone nothing starts, and nothing is given up', async
   await world.run(back.rename('/data/elsewhere', '/data/logs'));
   expect(await world.run(back.stat('/data/clean-stop'))).toBeDefined();
   await world.start();
-  expect(world.directory.damaged()).toEqual([]);
+  expect(world.directory.damagedLogs()).toEqual([]);
   expect(world.log(1).logEndOffset).toBe(1);
 });
 
@@ -68,7 +68,7 @@ test('a node starts whose operator has set all its logs aside', async () => {
   for (const name of keys.map(logName))
     await world.run(fs.rename(`/data/logs/${name}`, `/data/quarantine/${name}-damaged`));
   await world.start();
-  expect(world.directory.damaged()).toEqual(keys);
+  expect(world.directory.damagedLogs()).toEqual(keys);
 });
 
 test('a log does not pass for whole since a folder of its name was once set aside', async () => {
@@ -79,9 +79,9 @@ test('a log does not pass for whole since a folder of its name was once set asid
   await world.stop();
   await remove(world, 0);
   await world.start();
-  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+  expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
   await world.run(world.directory.quarantine(keyOf(0)));
-  expect(world.directory.damaged()).toEqual([]);
+  expect(world.directory.damagedLogs()).toEqual([]);
 });
 
 /** Killed while logs are written whose records speak of what lies in their files; the journal has the rest. */
@@ -102,7 +102,7 @@ test('a log that was being written does not pass for whole with what the journal
   const world = await killed();
   await remove(world, 0);
   await world.start();
-  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+  expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
 });
 
 test('nor behind a start that has made its folder anew and got no further', async () => {
@@ -122,5 +122,5 @@ test('nor where its segment alone is gone, which the journal makes as long as it
   const fs = world.disk.mount(world.time.clockFor('hand'));
   await world.run(fs.remove(`/data/logs/${logName(keyOf(0))}/00000000000000000000.log`));
   await world.start();
-  expect(world.directory.damaged()).toEqual([keyOf(0)]);
+  expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
 });

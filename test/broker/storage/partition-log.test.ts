@@ -117,7 +117,7 @@ describe('a partition log', () => {
     const { world, log } = await started();
     for (let at = 0; at < 10; at += 2) log.append([batch({ baseOffset: at, count: 2, epoch: at })]);
     await world.settle();
-    expect(await world.run(log.truncateTo(offset(5), { keepAside: false }))).toBe(4);
+    expect(await world.run(log.truncateTo(offset(5), { keepCopy: false }))).toBe(4);
     expect(log.logEndOffset).toBe(4);
     expect(log.storedEnd).toBe(4);
     expect(log.latestEpoch).toBe(2);

@@ -25,5 +25,5 @@ test.each([
     if (at === 0) world.clock.jumpWall(-aheadMs);
   }
   world.log().setHighWatermark(offset(60));
-  expect(await world.run(world.log().retain())).toBe(40);
+  expect(await world.run(world.log().applyRetention())).toBe(40);
 });

@@ -39,7 +39,7 @@ function bytesOf({ buffers }: LogRead): Buffer {
 
 test('the piece behind a sequential read is read before it is asked for', async () => {
   const world = await logOf(12);
-  for (const from of [0, 2]) (await read(world, from)).giveBack();
+  for (const from of [0, 2]) (await read(world, from)).release();
   const reads = world.disk.countOf('read');
   const found = await read(world, 4);
   expect(bytesOf(found).equals(Buffer.concat([batchAt(4), batchAt(5)]))).toBe(true);
@@ -51,14 +51,14 @@ test('the piece behind a sequential read is read before it is asked for', async 
 
 test('a piece that could not be read ahead is read when it is asked for', async () => {
   const world = await logOf(12);
-  (await read(world, 0)).giveBack();
+  (await read(world, 0)).release();
   // The second read succeeds; what follows it by itself fails.
   let reads = 0;
   const failing = world.disk.faults.add(
     allOf(onOperation('read'), onPath(/\.log$/), () => ++reads > 1),
     failWith('EIO'),
   );
-  (await read(world, 2)).giveBack();
+  (await read(world, 2)).release();
   expect(failing.hitCount).toBe(1);
   failing.remove();
   expect(bytesOf(await read(world, 4)).equals(Buffer.concat([batchAt(4), batchAt(5)]))).toBe(true);
@@ -66,8 +66,8 @@ test('a piece that could not be read ahead is read when it is asked for', async 
 
 test('what was read ahead of a cut is not served behind it', async () => {
   const world = await logOf(12);
-  for (const from of [0, 2]) (await read(world, from)).giveBack();
-  await world.run(world.log().truncateTo(offset(5), { keepAside: false }));
+  for (const from of [0, 2]) (await read(world, from)).release();
+  await world.run(world.log().truncateTo(offset(5), { keepCopy: false }));
   for (let at = 5; at < 8; at++) world.log().append([batchAt(at, 0x77)]);
   await world.settle(100);
   expect(bytesOf(await read(world, 4)).equals(Buffer.concat([batchAt(4), batchAt(5, 0x77)]))).toBe(
@@ -82,7 +82,7 @@ test('a bad batch that was read ahead is damage to whoever asks for it, as any o
   const file = await world.run(fs.open(`/data/logs/${world.log().key.topicId}-0/${name}`, 'write'));
   await world.run(file.write([Buffer.from([1])], 5 * batchAt(0).length - 10));
   await world.run(file.close());
-  for (const from of [0, 2]) (await read(world, from)).giveBack();
+  for (const from of [0, 2]) (await read(world, from)).release();
   await expect(read(world, 4)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
 });
 

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { LogRead } from '../../../broker/storage/log-reader.ts';
-import { ReadBuffers } from '../../../broker/storage/read-buffers.ts';
+import { ReadBufferPool } from '../../../broker/storage/read-buffers.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { batch } from './batches.ts';
 import { LogWorld } from './log-world.ts';
@@ -13,43 +13,43 @@ const size = 64 * 1024;
 
 describe('the pool', () => {
   test('lends what was given back, of the same size, the last one first', () => {
-    const pool = new ReadBuffers(1e6);
-    const first = pool.lend(1000);
-    const second = pool.lend(size);
+    const pool = new ReadBufferPool(1e6);
+    const first = pool.acquire(1000);
+    const second = pool.acquire(size);
     expect(first.bytes).toHaveLength(1000);
     expect(second.bytes.buffer).not.toBe(first.bytes.buffer);
-    second.giveBack();
-    first.giveBack();
+    second.release();
+    first.release();
     expect(pool.freeBytes).toBe(2 * size);
-    expect(pool.lend(2 * size).bytes.buffer).not.toBe(first.bytes.buffer);
-    expect(pool.lend(5).bytes.buffer).toBe(first.bytes.buffer);
-    expect(pool.lend(5).bytes.buffer).toBe(second.bytes.buffer);
+    expect(pool.acquire(2 * size).bytes.buffer).not.toBe(first.bytes.buffer);
+    expect(pool.acquire(5).bytes.buffer).toBe(first.bytes.buffer);
+    expect(pool.acquire(5).bytes.buffer).toBe(second.bytes.buffer);
     expect(pool.freeBytes).toBe(0);
   });
 
   test('takes a piece back once, so that it is never lent to two', () => {
-    const pool = new ReadBuffers(1e6);
-    const piece = pool.lend(10);
-    piece.giveBack();
-    piece.giveBack();
-    expect(pool.lend(10).bytes.buffer).toBe(piece.bytes.buffer);
-    piece.giveBack();
-    expect(pool.lend(10).bytes.buffer).not.toBe(piece.bytes.buffer);
+    const pool = new ReadBufferPool(1e6);
+    const piece = pool.acquire(10);
+    piece.release();
+    piece.release();
+    expect(pool.acquire(10).bytes.buffer).toBe(piece.bytes.buffer);
+    piece.release();
+    expect(pool.acquire(10).bytes.buffer).not.toBe(piece.bytes.buffer);
   });
 
   test('keeps no more than its bound, and nothing of very large pieces', () => {
-    const pool = new ReadBuffers(3 * size);
-    const pieces = Array.from({ length: 5 }, () => pool.lend(size));
-    const large = pool.lend(100 * size);
+    const pool = new ReadBufferPool(3 * size);
+    const pieces = Array.from({ length: 5 }, () => pool.acquire(size));
+    const large = pool.acquire(100 * size);
     expect(large.bytes).toHaveLength(100 * size);
-    for (const piece of [large, ...pieces]) piece.giveBack();
+    for (const piece of [large, ...pieces]) piece.release();
     expect(pool.freeBytes).toBe(3 * size);
   });
 });
 
 async function manyBatches(count: number, payload: number): Promise<LogWorld> {
   const world = new LogWorld();
-  world.limits = { reserveBytes: 0, tailCacheBytes: 0, readBuffersBytesMax: 8 * 1024 * 1024 };
+  world.limits = { reserveBytes: 0, tailCacheBytes: 0, maxPooledReadBytes: 8 * 1024 * 1024 };
   await world.start();
   const log = await world.create();
   for (let at = 0; at < count; at++) {
@@ -93,7 +93,7 @@ describe('reads from the files', () => {
       expectBatches(found, from);
       memory.add(found.buffers[0]?.buffer);
       from = found.endOffset;
-      found.giveBack();
+      found.release();
     }
     expect(memory.size).toBe(1);
     expect(memory.has(kept.buffers[0]?.buffer)).toBe(false);
@@ -102,7 +102,7 @@ describe('reads from the files', () => {
 
   test('under way at the same time never share memory', async () => {
     const world = await manyBatches(40, 3000);
-    (await world.run(read(world, 0, 13_000))).giveBack();
+    (await world.run(read(world, 0, 13_000))).release();
     const reading = Promise.all([0, 10, 20, 30].map((from) => read(world, from, 13_000)));
     const found = await world.run(reading);
     for (const [at, one] of found.entries()) expectBatches(one, 10 * at);
@@ -117,7 +117,7 @@ describe('reads from the files', () => {
         expect(found.endOffset).toBeLessThanOrEqual(30);
         expectBatches(found, from);
         from = found.endOffset;
-        found.giveBack();
+        found.release();
       }
     }
   });
@@ -145,7 +145,7 @@ test('batches at the tail are not given back: they belong to the log', async () 
   const found = log.read({ from: offset(0), maxBytes: 1e6, upTo: log.logEndOffset });
   if (found instanceof Promise) throw new Error('the tail has it');
   expect(found.buffers[0]).toBe(bytes);
-  found.giveBack();
+  found.release();
   const again = log.read({ from: offset(0), maxBytes: 1e6, upTo: log.logEndOffset });
   if (again instanceof Promise) throw new Error('the tail has it');
   expect(again.buffers[0]).toBe(bytes);

@@ -17,12 +17,12 @@ test('what is accepted behind a cut that found no room is not dropped by the rep
   log.append([batch({ baseOffset: 2 })]);
   const cut = world.run(
     log
-      .truncateTo(offset(1), { keepAside: true })
+      .truncateTo(offset(1), { keepCopy: true })
       .catch(() => log.append([batch({ baseOffset: 2 })])),
   );
   const answer = await cut;
   await world.settle();
-  expect(answer).toEqual({ kind: 'refused', code: 'OVERLOADED' });
+  expect(answer).toEqual({ kind: 'rejected', code: 'OVERLOADED' });
   expect(log.append([batch({ baseOffset: 2 })]).kind).toBe('accepted');
   await world.settle();
   expect(log.storedEnd).toBe(3);
@@ -37,10 +37,10 @@ test.each(['truncate', 'sync'] as const)(
     await world.appendSingly(log, 3, 100);
     await world.run(log.flush());
     world.disk.faults.add(allOf(onOperation(operation), nth(1)), failWith('ENOSPC'));
-    const cut = log.truncateTo(offset(1), { keepAside: false });
+    const cut = log.truncateTo(offset(1), { keepCopy: false });
     await expect(world.run(cut)).rejects.toMatchObject({ errno: 'ENOSPC' });
     const answer = log.append([batch({ baseOffset: 3 })]);
-    expect(answer).toEqual({ kind: 'refused', code: 'STORAGE_ERROR' });
+    expect(answer).toEqual({ kind: 'rejected', code: 'STORAGE_ERROR' });
     await world.crash();
     expect(world.directory.recovered).toMatchObject([{ verdict: 'whole', logEndOffset: 1 }]);
   },
@@ -56,9 +56,9 @@ test('a log ends where it was cut, though its producers could not be read behind
   const log = world.log();
   const oldest = allOf(onOperation('open'), onPath(/0\.log$/), nth(1));
   const fault = world.disk.faults.add(oldest, failWith('ENOSPC'));
-  await world.run(log.truncateTo(offset(2), { keepAside: false }).catch(() => undefined));
+  await world.run(log.truncateTo(offset(2), { keepCopy: false }).catch(() => undefined));
   expect(fault.hitCount).toBe(1);
-  log.refusalOf(0); // Has the producers read again.
+  log.checkAppend(0); // Has the producers read again.
   await world.settle();
   expect(log.append([batch({ baseOffset: log.logEndOffset })]).kind).toBe('accepted');
   await world.settle();

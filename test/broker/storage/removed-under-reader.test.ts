@@ -34,7 +34,7 @@ test('a segment that is written again behind a cut is kept, though a time was lo
   await copyFrom(0);
   const before = await world.run(world.files());
   const removal = world.disk.faults.add(allOf(onOperation('remove'), onPath(/04\.log$/)), hang);
-  const cutting = log.truncateTo(offset(3), { keepAside: false });
+  const cutting = log.truncateTo(offset(3), { keepCopy: false });
   await world.settle();
   expect(removal.hitCount).toBe(1);
   const lookup = log.findTimestamp(5).catch(() => undefined);

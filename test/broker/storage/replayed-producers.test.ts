@@ -15,13 +15,13 @@ test('asked for behind a cut, it forgets nothing that is appended after the cut'
   await world.stop();
   const options = { durability: 'synced', tables: logTables } as const;
   const meta = await world.stores.mount().open('/data/meta', options);
-  await meta.commit(new LogChanges().cutProducers(keyOf(0), 0).list);
+  await meta.commit(new LogChanges().truncateProducers(keyOf(0), 0).list);
   await world.start();
   world.disk.latency = () => 1;
 
   const log = world.log();
-  const cut = log.truncateTo(offset(2), { keepAside: false });
-  expect(log.refusalOf(0)).toBe('OVERLOADED');
+  const cut = log.truncateTo(offset(2), { keepCopy: false });
+  expect(log.checkAppend(0)).toBe('OVERLOADED');
   await world.run(cut.then(() => log.append([batch(sent(2))])));
   await world.settle(100);
   expect(log.storedEnd).toBe(3);
@@ -45,6 +45,6 @@ test('a cut does not go back to a snapshot behind which batches are deleted', as
   await world.run(log.deleteRecords(offset(2)));
   const retry = { ...sent(1), lastOffsetDelta: 0, maxTimestamp: 1 };
   expect(log.checkSequence(retry)).toMatchObject({ kind: 'duplicate' });
-  await world.run(log.truncateTo(offset(3), { keepAside: true }));
-  expect(log.checkSequence(retry)).toEqual({ kind: 'refuse', code: 'UNKNOWN_PRODUCER' });
+  await world.run(log.truncateTo(offset(3), { keepCopy: true }));
+  expect(log.checkSequence(retry)).toEqual({ kind: 'reject', code: 'UNKNOWN_PRODUCER' });
 });

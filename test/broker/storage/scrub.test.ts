@@ -1,11 +1,11 @@
 /**
  * Goal: bytes that go bad in a sealed segment are found, kept and told, and the log is at nobody's
- * mercy meanwhile. Method: a log on a memory disk with a flipped bit, and a slow pace.
+ * mercy meanwhile. Method: a log on a memory disk with a flipped bit, and a slow throttle.
  */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import type { ScrubReport } from '../../../broker/storage/scrub/log-scrubber.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';
@@ -28,7 +28,7 @@ async function sealed({ isFlushed } = { isFlushed: true }): Promise<LogWorld> {
 }
 
 function scrub(world: LogWorld, bytesPerSecond: number): Promise<ScrubReport | undefined> {
-  return world.directory.scrub(keyOf(0), new IoPace(world.clock, bytesPerSecond));
+  return world.directory.scrub(keyOf(0), new TokenBucket(world.clock, bytesPerSecond));
 }
 
 function damage(world: LogWorld): void {
@@ -106,7 +106,7 @@ test('a cut into a segment that is being read is no damage', async () => {
   const scrubbing = scrub(world, 1e9);
   await world.settle(100);
   expect(hanging.hitCount).toBe(1);
-  await world.run(world.log().truncateTo(offset(3), { keepAside: false }));
+  await world.run(world.log().truncateTo(offset(3), { keepCopy: false }));
   world.log().append([batch({ baseOffset: 3, payload: 2000 })]);
   await world.settle();
   hanging.remove();
@@ -114,7 +114,7 @@ test('a cut into a segment that is being read is no damage', async () => {
   expect((await world.run(scrub(world, 1e9)))?.damage).toBeUndefined();
 });
 
-test('while damage is confirmed appends are stored, and a cut does not wait for the pace', async () => {
+test('while damage is confirmed appends are stored, and a cut does not wait for the throttle', async () => {
   const world = await sealed();
   damage(world);
   const log = world.log();
@@ -132,7 +132,7 @@ test('while damage is confirmed appends are stored, and a cut does not wait for 
   expect(log.storedEnd).toBe(11);
 
   let isCut = false;
-  const cutting = log.truncateTo(offset(10), { keepAside: false }).then(() => {
+  const cutting = log.truncateTo(offset(10), { keepCopy: false }).then(() => {
     isCut = true;
   });
   await world.settle(5);

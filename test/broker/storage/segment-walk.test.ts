@@ -1,10 +1,10 @@
 /** A walk in the background leaves the event loop to others. */
 import { expect, test } from 'vitest';
 import { HandlePool } from '../../../broker/storage/handle-pool.ts';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
-import { walkSegment } from '../../../broker/storage/segment-walk.ts';
+import { scanThrottled } from '../../../broker/storage/segment-walk.ts';
 import { writeAll } from '../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 import { keyedBatch } from './cleaner/keyed-batches.ts';
 
@@ -16,15 +16,16 @@ test('small batches that take long are visited in several steps, each once', asy
   await writeAll((await handles.lease('/0.log', 'create')).handle, batches, 0);
   const segment = { path: '/0.log', bytes: Buffer.concat(batches).length, baseOffset: 0 };
   let nowMs = 0;
-  const pace = new IoPace({ ...nodeClock, now: () => nowMs }, 1e9);
+  const clock = { ...nodeClock, now: () => nowMs };
+  const throttle = new TokenBucket(clock, 1e9);
   const visited: number[] = [];
   const steps: number[][] = [];
   const afterStep = () => Promise.resolve(void steps.push(visited.splice(0)));
-  const options = { handles, pace, wantsRecords: true, afterStep };
-  const end = await walkSegment(segment, options, ({ header }) => {
+  const options = { handles, clock, throttle, loadCodecs: true, afterStep };
+  const end = await scanThrottled(segment, options, ({ header }) => {
     nowMs += 15;
     visited.push(header.baseOffset);
-    return 'go-on';
+    return 'continue';
   });
   expect(end.kind).toBe('whole');
   expect(steps).toEqual([[0, 1], [2, 3], [4]]);

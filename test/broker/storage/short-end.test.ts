@@ -24,7 +24,7 @@ async function shortLog() {
 
 it('one within what is left is made, and the log goes on there', async () => {
   const { world, log } = await shortLog();
-  expect(await world.run(log.truncateTo(offset(2), { keepAside: false }))).toBe(2);
+  expect(await world.run(log.truncateTo(offset(2), { keepCopy: false }))).toBe(2);
   log.append([batch({ baseOffset: 2, payload })]);
   await world.settle();
   await world.crash();
@@ -34,7 +34,7 @@ it('one within what is left is made, and the log goes on there', async () => {
 
 it('one behind what is left is refused: nobody would know that records are missing', async () => {
   const { world, log } = await shortLog();
-  const cutting = world.run(log.truncateTo(offset(4), { keepAside: false }));
+  const cutting = world.run(log.truncateTo(offset(4), { keepCopy: false }));
   await expect(cutting).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
   expect(log.logEndOffset).toBe(5);
 });
@@ -42,7 +42,7 @@ it('one behind what is left is refused: nobody would know that records are missi
 it('a log that is known to be damaged ends where its good batches do', async () => {
   const { world, log } = await shortLog();
   await world.run(log.markDamage(offset(4)));
-  expect(await world.run(log.truncateTo(offset(4), { keepAside: false }))).toBe(3);
+  expect(await world.run(log.truncateTo(offset(4), { keepCopy: false }))).toBe(3);
 });
 
 it('the log can begin anew', async () => {
@@ -57,7 +57,7 @@ it('after a power loss at any step the cut was made, or the log says that it lac
   const cut = { isOver: false };
   for (let steps = 0; !cut.isOver; steps++) {
     const { world, log } = await shortLog();
-    void log.truncateTo(offset(2), { keepAside: false }).then(() => (cut.isOver = true));
+    void log.truncateTo(offset(2), { keepCopy: false }).then(() => (cut.isOver = true));
     const last = world.time.executedCount + steps;
     await world.time.runUntil(() => world.time.executedCount >= last, 1_000);
     world.powerLoss(new SeededRandom(steps));
@@ -86,11 +86,11 @@ async function lacking(base: number, limits: LogWorld['limits']) {
 it.each([
   ['the first segment', 0, {}],
   ['one between others', 2, {}],
-  ['one between others, which is not open', 2, { idleHandlesMax: 0 }],
+  ['one between others, which is not open', 2, { maxIdleHandles: 0 }],
 ])('what takes the place of %s is in a file that can be found', async (_, base, limits) => {
   const { world, log, gone } = await lacking(base, limits);
   await world.run<unknown>(
-    base === 0 ? log.resetTo(offset(0)) : log.truncateTo(offset(base), { keepAside: false }),
+    base === 0 ? log.resetTo(offset(0)) : log.truncateTo(offset(base), { keepCopy: false }),
   );
   log.append([batch({ baseOffset: base, payload })]);
   await world.settle();

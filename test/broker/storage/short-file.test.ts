@@ -27,7 +27,7 @@ function appendToBoth(world: LogWorld): void {
 test('the node and its other logs go on, and the next start finds what is left', async () => {
   const world = await shortened();
   const failures: string[] = [];
-  world.log(0).listen({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
+  world.log(0).setListener({ onStored() {}, onFailure: ({ code }) => failures.push(code) });
   appendToBoth(world);
   await world.settle(60_000);
   expect(failures).toEqual(['DAMAGED_LOG']);

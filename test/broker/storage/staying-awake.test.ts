@@ -47,7 +47,7 @@ test('after a longer one all rest, and no timer runs', async () => {
 });
 
 test('no more stay awake than may keep a file open', async () => {
-  const world = await written({ awakeLogsMax: 900 });
+  const world = await written({ maxLoadedLogs: 900 });
   await world.settle(pauseMs);
   expect(await wokenByAppend(world)).toBe(100);
 });

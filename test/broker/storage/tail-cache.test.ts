@@ -5,7 +5,7 @@ const bytes = Buffer.alloc(10);
 
 function push(tail: LogTail, baseOffset: number): void {
   tail.push({ bytes, baseOffset, endOffset: baseOffset + 1, maxTimestamp: 0 });
-  tail.written(baseOffset + 1);
+  tail.markWritten(baseOffset + 1);
 }
 
 describe('the tail cache', () => {
@@ -17,11 +17,11 @@ describe('the tail cache', () => {
       const passing = new LogTail(cache);
       push(passing, 0);
       if (round % 2 === 0) passing.clear();
-      else passing.cutTo(0);
+      else passing.truncateTo(0);
     }
-    expect(cache.places).toBeLessThan(3_000);
+    expect(cache.slotCount).toBeLessThan(3_000);
     expect(cache.bytes).toBe(lasting.writtenCount * bytes.length);
-    expect(lasting.holds(0) && lasting.holds(99)).toBe(true);
+    expect(lasting.contains(0) && lasting.contains(99)).toBe(true);
   });
 
   test('lets the oldest go first, also after it has been tidied up', () => {
@@ -35,7 +35,11 @@ describe('the tail cache', () => {
     for (let at = 0; at < 50; at++) push(first, at);
     for (let at = 0; at < 60; at++) push(second, at);
     expect(cache.bytes).toBe(1_000);
-    expect([first.holds(9), first.holds(10), second.holds(0)]).toEqual([false, true, true]);
+    expect([first.contains(9), first.contains(10), second.contains(0)]).toEqual([
+      false,
+      true,
+      true,
+    ]);
   });
 
   test('lets small batches go long before their bytes fill it: each may keep a piece of the pool', () => {
@@ -43,7 +47,7 @@ describe('the tail cache', () => {
     const tail = new LogTail(new TailCache(budget));
     for (let at = 0; at < 50_000; at++) push(tail, at);
     expect(tail.writtenCount * Buffer.poolSize).toBe(16 * budget);
-    expect(tail.holds(49_999)).toBe(true);
+    expect(tail.contains(49_999)).toBe(true);
   });
 
   test.each([
@@ -57,9 +61,9 @@ describe('the tail cache', () => {
       for (const tail of quiet) tail.push({ bytes, baseOffset: 0, endOffset: 1, maxTimestamp: 0 });
       const busy = new LogTail(cache);
       for (let at = 0; at < 1_000; at++) push(busy, at);
-      expect(quiet.every((tail) => tail.holds(0))).toBe(true);
-      expect([busy.holds(999 - kept), busy.holds(1_000 - kept)]).toEqual([false, true]);
-      for (const tail of quiet) tail.written(1);
+      expect(quiet.every((tail) => tail.contains(0))).toBe(true);
+      expect([busy.contains(999 - kept), busy.contains(1_000 - kept)]).toEqual([false, true]);
+      for (const tail of quiet) tail.markWritten(1);
       expect(cache.bytes).toBe(3_000);
     },
   );

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type DumpLine, dumpLog } from '../../../broker/storage/inspect/log-dump.ts';
 import { verifyLogs } from '../../../broker/storage/inspect/log-verify.ts';
-import { withStoppedDirectory } from '../../../broker/storage/inspect/stopped-directory.ts';
+import { withOfflineDirectory } from '../../../broker/storage/inspect/stopped-directory.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../../proto/records/batch-stamp.ts';
@@ -28,12 +28,12 @@ const path = `/data/logs/${keyOf(0).topicId}-0`;
 
 async function look<Result>(
   world: LogWorld,
-  work: Parameters<typeof withStoppedDirectory<Result>>[2],
+  work: Parameters<typeof withOfflineDirectory<Result>>[2],
 ): Promise<Result> {
   const { clock } = world.time;
   const ports = { fs: world.disk.mount(clock), stores: world.stores.mount(clock), clock };
   const progress = { isOver: false };
-  const looking = withStoppedDirectory(ports, '/data', work).finally(() => {
+  const looking = withOfflineDirectory(ports, '/data', work).finally(() => {
     progress.isOver = true;
   });
   looking.catch(() => undefined);
@@ -65,7 +65,7 @@ describe('the tools for a stopped directory', () => {
     const world = await stopped();
     const told: number[] = [];
     await look(world, (directory) =>
-      verifyLogs(directory, { tell: ({ batches }) => told.push(batches) }),
+      verifyLogs(directory, { onProgress: ({ batches }) => told.push(batches) }),
     );
     expect(told.length).toBeGreaterThan(1);
     expect(told.at(-1)).toBe(60);
@@ -140,7 +140,7 @@ describe('the tools for a stopped directory', () => {
   test('dump shows the records of a range, however they are compressed', async () => {
     const world = new LogWorld();
     await world.start();
-    const builder = new BatchBuilder({ bytesMax: 10_000 });
+    const builder = new BatchBuilder({ maxBytes: 10_000 });
     for (const value of ['a', 'b', 'c']) builder.append(1, null, value.repeat(1_000));
     const bytes = builder.seal({ ...unsequenced, codec: await loadZstd() });
     stampBatch(bytes, 0, { baseOffset: offset(0), leaderEpoch: leaderEpoch(0) });
@@ -185,8 +185,8 @@ test('a dump waits for its reader after each MiB, and goes on where it was', asy
   await world.appendSingly(await world.create(), 5, 600_000);
   await world.stop();
   const told: unknown[] = [];
-  const whenRead = () => Promise.resolve().then(() => void told.push('read'));
-  const request = { key: keyOf(0), from: 0, to: 5, what: 'batches', whenRead } as const;
+  const drain = () => Promise.resolve().then(() => void told.push('read'));
+  const request = { key: keyOf(0), from: 0, to: 5, what: 'batches', drain } as const;
   await look(world, (directory) =>
     dumpLog(directory, request, (line) => told.push(line['baseOffset'])),
   );

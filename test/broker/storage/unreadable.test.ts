@@ -1,8 +1,8 @@
 /** A place on the disk that cannot be read any more, below a sealed segment: the commonest end of a disk. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { cutFile } from '../../support/runtime/disk-damage.ts';
 import { failWith, onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
 import { batch } from './batches.ts';
@@ -20,7 +20,7 @@ function loseByte(world: LogWorld, file: string, at: number): void {
 /** Ten committed batches, two to a segment; the second of the second segment has a bad place. */
 async function unreadable(file = '02.log'): Promise<LogWorld> {
   const world = new LogWorld();
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 0 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };
   world.config = { ...world.config, segmentBytes: 1500, retentionMs: -1, compaction };
   world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
   await world.start();
@@ -35,12 +35,12 @@ async function unreadable(file = '02.log'): Promise<LogWorld> {
 
 test('it is damage from there on, which is cut and filled again', async () => {
   const world = await unreadable();
-  const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  const found = await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
   expect(found?.damage).toMatchObject({ at: 3, reason: 'the disk cannot read it' });
   const log = world.log();
   await world.run(log.markDamage(offset(3)));
   log.setHighWatermark(offset(3));
-  expect(await world.run(log.truncateTo(offset(3), { keepAside: false }))).toBe(3);
+  expect(await world.run(log.truncateTo(offset(3), { keepCopy: false }))).toBe(3);
   log.append([batch({ baseOffset: 3, payload: 100 })]);
   await world.settle();
   expect(log.storedEnd).toBe(4);
@@ -54,12 +54,12 @@ test('where the log is still written to it goes on, and is cut there and filled 
   await world.settle();
   expect(log.storedEnd).toBe(11);
   const path = `/data/logs/${logName(keyOf(0))}/00000000000000000008.log`;
-  const pace = new IoPace(world.clock, 1e9);
-  const found = await world.run(world.directory.scrub(keyOf(0), pace, path));
+  const throttle = new TokenBucket(world.clock, 1e9);
+  const found = await world.run(world.directory.scrub(keyOf(0), throttle, path));
   expect(found?.damage).toMatchObject({ at: 9, reason: 'the disk cannot read it' });
   await world.run(log.markDamage(offset(9)));
   log.setHighWatermark(offset(9));
-  expect(await world.run(log.truncateTo(offset(9), { keepAside: false }))).toBe(9);
+  expect(await world.run(log.truncateTo(offset(9), { keepCopy: false }))).toBe(9);
   expect(world.fatal).toBeUndefined();
 });
 
@@ -69,7 +69,7 @@ test('a start after a crash leaves it to the search for damage, and keeps what l
   await world.settle();
   await world.crash();
   expect(world.log().logEndOffset).toBe(11);
-  const found = await world.run(world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9)));
+  const found = await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
   expect(found?.damage).toMatchObject({ at: 9 });
 });
 
@@ -106,14 +106,18 @@ test('a log that is not known to be damaged is not cut further back than it is a
   const world = await unreadable();
   world.log().setHighWatermark(offset(2));
   // Offset 3 is inside the batch that cannot be read: its place is not known.
-  const cut = world.run(world.log().truncateTo(offset(3), { keepAside: false }));
+  const cut = world.run(world.log().truncateTo(offset(3), { keepCopy: false }));
   await expect(cut).rejects.toMatchObject({ errno: 'EIO' });
   expect(world.log().logEndOffset).toBe(10);
 });
 
 test('compaction leaves it to the search for damage, and the node goes on', async () => {
   const world = await unreadable();
-  const request = { pace: new IoPace(world.clock, 1e9), mapBytesMax: 1e5, mayDropMarks: true };
+  const request = {
+    throttle: new TokenBucket(world.clock, 1e9),
+    maxMapBytes: 1e5,
+    mayDropTombstones: true,
+  };
   const report = await world.run(world.directory.compact(keyOf(0), request));
   expect(report).toMatchObject({ kind: 'damaged', damage: { reason: 'the disk cannot read it' } });
   expect(world.fatal).toBeUndefined();
@@ -138,13 +142,13 @@ test('a second such place below the one that is cut keeps nobody from cutting, n
   loseByte(world, '06.log', 900);
   const path = `/data/logs/${logName(keyOf(0))}/00000000000000000006.log`;
   const found = await world.run(
-    world.directory.scrub(keyOf(0), new IoPace(world.clock, 1e9), path),
+    world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9), path),
   );
   expect(found?.damage).toMatchObject({ at: 7 });
   const log = world.log();
   await world.run(log.markDamage(offset(7)));
   log.setHighWatermark(offset(7));
-  expect(await world.run(log.truncateTo(offset(7), { keepAside: false }))).toBe(7);
+  expect(await world.run(log.truncateTo(offset(7), { keepCopy: false }))).toBe(7);
   log.append([batch({ baseOffset: 7, payload: 100 })]);
   await world.settle();
   expect(log.storedEnd).toBe(8);
@@ -156,7 +160,7 @@ test('a segment that cannot be read expires like others, by the time of its last
   const log = world.log();
   log.configure({ ...world.config, retentionMs: 1_000 });
   await world.settle(100_000);
-  expect(await world.run(log.retain())).toBe(10);
+  expect(await world.run(log.applyRetention())).toBe(10);
 });
 
 test('one within a batch that is cut short does not keep the node from starting', async () => {

@@ -1,7 +1,7 @@
 /** What `log verify` says of a node that was killed is what its next start finds. */
 import { expect, test } from 'vitest';
 import { verifyLogs } from '../../../broker/storage/inspect/log-verify.ts';
-import { withStoppedDirectory } from '../../../broker/storage/inspect/stopped-directory.ts';
+import { withOfflineDirectory } from '../../../broker/storage/inspect/stopped-directory.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
@@ -14,7 +14,7 @@ const payload = 70_000;
 function verify(world: LogWorld) {
   const { clock } = world.time;
   const ports = { fs: world.disk.mount(clock), stores: world.stores.mount(clock), clock };
-  return world.run(withStoppedDirectory(ports, '/data', (directory) => verifyLogs(directory)));
+  return world.run(withOfflineDirectory(ports, '/data', (directory) => verifyLogs(directory)));
 }
 
 async function withFourBatches(): Promise<LogWorld> {

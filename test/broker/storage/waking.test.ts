@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { defaultLogConfig } from '../../../broker/storage/log-config.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import { indexScansAtOnce } from '../../../broker/storage/segment-index.ts';
+import { maxConcurrentIndexScans } from '../../../broker/storage/segment-index.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { type FileOperation, onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
 import { batch } from './batches.ts';
@@ -83,7 +83,7 @@ describe('after a rest', () => {
 
   test('other batches of the same length in all are not looked for by the index of those that were cut', async () => {
     const world = await rested([100_000, 200_000]);
-    await world.run(world.log().truncateTo(offset(0), { keepAside: false }));
+    await world.run(world.log().truncateTo(offset(0), { keepCopy: false }));
     await append(world, [200_000, 100_000]);
     await world.settle(restMs);
     expect(await world.run(readAt(world, 1))).toBe(2);
@@ -122,7 +122,7 @@ describe('after a crash', () => {
   });
 
   test('the segments of very many logs are read for their indexes a few at a time', async () => {
-    const count = 5 * indexScansAtOnce;
+    const count = 5 * maxConcurrentIndexScans;
     const world = await rested([100, 100], count);
     await world.crash();
     const partitions = Array.from({ length: count }, (_, partition) => partition);
@@ -130,7 +130,7 @@ describe('after a crash', () => {
     const reads = countReads(world, 100);
     const ends = Promise.all(partitions.map((partition) => readAt(world, 1, partition)));
     await world.settle(50);
-    expect(reads.hitCount).toBe(indexScansAtOnce);
+    expect(reads.hitCount).toBe(maxConcurrentIndexScans);
     expect(await world.run(ends)).toEqual(partitions.map(() => 2));
   });
 });

@@ -70,7 +70,7 @@ test('a cut that was decided is carried out after a crash, whatever was recorded
   await world.appendSingly(world.log(), 6, 200);
   const isRemoval = onOperation('remove');
   const hanging = world.disk.faults.add(isRemoval, hang);
-  const cut = world.log().truncateTo(offset(1), { keepAside: false });
+  const cut = world.log().truncateTo(offset(1), { keepCopy: false });
   cut.catch(() => undefined);
   await world.settle();
   expect(hanging.hitCount).toBe(1);
@@ -93,7 +93,7 @@ test('a segment that a cut left wholly below the start stays until a snapshot kn
   await world.settle();
   log.setHighWatermark(offset(1));
   expect(await world.run(log.deleteRecords(offset(1)))).toBe(1);
-  expect(await world.run(log.truncateTo(offset(1), { keepAside: false }))).toBe(1);
+  expect(await world.run(log.truncateTo(offset(1), { keepCopy: false }))).toBe(1);
   log.append([batch({ baseOffset: 1, payload: 250 })]);
   await world.settle();
   expect(await world.files()).toHaveLength(2);
@@ -142,7 +142,7 @@ test('a cut removes no file that the log still counts among its segments', async
   await world.settle();
   log.setHighWatermark(offset(1));
   await world.run(log.deleteRecords(offset(1)));
-  await world.run(log.truncateTo(offset(1), { keepAside: false }));
+  await world.run(log.truncateTo(offset(1), { keepCopy: false }));
   for (let at = 1; at < 3; at++) {
     log.append([batch({ baseOffset: at, payload: 250 })]);
     await world.settle();
@@ -154,7 +154,7 @@ test('a cut removes no file that the log still counts among its segments', async
   await world.settle();
   // From here on a snapshot knows the producers of the first file, which is wholly below the start.
   again.setHighWatermark(offset(3));
-  await world.run(again.truncateTo(offset(3), { keepAside: false }));
+  await world.run(again.truncateTo(offset(3), { keepCopy: false }));
   await world.run(again.flush());
   expect(world.fatal).toBeUndefined();
   expect(again.storedEnd).toBe(3);

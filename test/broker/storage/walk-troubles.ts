@@ -105,17 +105,17 @@ async function fullDisk(walk: LogWalk, at: number): Promise<void> {
       failed.add(number);
       model.failedAt(logEndOffset);
     };
-    world.log(number).listen({ onStored: () => undefined, onFailure });
+    world.log(number).setListener({ onStored: () => undefined, onFailure });
   }
   await world.settle(50);
   world.disk.capacityBytes = world.disk.usedBytes + random.below(1_000);
-  if (world.log(at).refusalOf(2_000) === undefined) walk.append(world.log(at), walk.model(at));
+  if (world.log(at).checkAppend(2_000) === undefined) walk.append(world.log(at), walk.model(at));
   await world.settle(100);
   if (failed.size > 0) walk.count('disk full');
   const isOver = random.below(2) === 0;
   if (isOver) world.disk.capacityBytes = 2 ** 40;
   if (isOver && world.fatal === undefined) await serviceResumes(walk);
-  for (const number of models.keys()) world.log(number).listen(undefined);
+  for (const number of models.keys()) world.log(number).setListener(undefined);
   if (isOver && world.fatal === undefined) return;
   world.disk.capacityBytes = 2 ** 40;
   await crash(walk, random.below(2) === 0 ? 'kill' : 'power');
@@ -125,8 +125,8 @@ async function serviceResumes(walk: LogWalk): Promise<void> {
   const { world } = walk;
   for (const [at, model] of walk.models.entries()) {
     const log = world.log(at);
-    for (let tries = 0; log.refusalOf(10_000) !== undefined; tries++) {
-      hold(tries < 10, () => `B5.3 service resumes: ${log.refusalOf(10_000)}`);
+    for (let tries = 0; log.checkAppend(10_000) !== undefined; tries++) {
+      hold(tries < 10, () => `B5.3 service resumes: ${log.checkAppend(10_000)}`);
       await world.settle(1_100);
     }
     walk.sequences.reset(model);
@@ -145,10 +145,10 @@ async function reserve(walk: LogWalk, at: number): Promise<void> {
   const room = random.below(3_000);
   world.disk.capacityBytes = world.disk.usedBytes + reserveBytes + room;
   await world.settle(1_100);
-  log.refusalOf(1);
+  log.checkAppend(1);
   await world.settle(20);
   let accepted = 0;
-  while (log.refusalOf(700) === undefined) {
+  while (log.checkAppend(700) === undefined) {
     const before = log.unstoredBytes;
     walk.append(log, model, 1);
     accepted += log.unstoredBytes - before;
@@ -168,7 +168,7 @@ async function retain(walk: LogWalk, at: number): Promise<void> {
   const isByAge = random.below(3) === 0;
   const wish = isByAge ? { retentionMs: 0 } : { retentionBytes: random.below(3_000) };
   log.configure({ ...config, ...wish });
-  await world.run(log.retain());
+  await world.run(log.applyRetention());
   log.configure(config);
   if (log.logStartOffset === model.logStart) return;
   hold(

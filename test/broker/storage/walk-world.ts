@@ -1,12 +1,12 @@
 /** What a walk draws by chance: settings, bounds, batches with keys, and passes of compaction. */
 import type { CompactionReport } from '../../../broker/storage/cleaner/log-compactor.ts';
-import { IoPace } from '../../../broker/storage/io-pace.ts';
 import {
   defaultLogConfig,
   type LogConfig,
   type LogLimits,
 } from '../../../broker/storage/log-config.ts';
 import type { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyedBatch } from './cleaner/keyed-batches.ts';
@@ -15,8 +15,8 @@ import { keyOf, type LogWorld } from './log-world.ts';
 
 export function walkConfig(random: SeededRandom, isKeyed: boolean): LogConfig {
   const compaction = {
-    dirtyRatioMin: random.below(3) * 0.3,
-    lagMsMin: 0,
+    minDirtyRatio: random.below(3) * 0.3,
+    minLagMs: 0,
     deleteRetentionMs: random.below(2) * 100,
   };
   return {
@@ -33,11 +33,11 @@ export function walkLimits(random: SeededRandom): Partial<LogLimits> {
     stalledMs,
     tailCacheBytes: random.below(3) * 2000,
     journalFileBytes: 4096 * (2 + random.below(4)),
-    journalFilesMax: 2 + random.below(3),
-    behindBytesMax: 300 * (1 + random.below(8)),
+    maxJournalFiles: 2 + random.below(3),
+    maxWriteBehindBytes: 300 * (1 + random.below(8)),
     checkpointMs: 20 + random.below(40) ** 2,
-    writeBytesMax: 300 + random.below(2000),
-    idleHandlesMax: random.below(6),
+    maxWriteBytes: 300 + random.below(2000),
+    maxIdleHandles: random.below(6),
   };
 }
 
@@ -112,9 +112,9 @@ export function beginCompaction(
   random: SeededRandom,
   partition: number,
 ): Promise<CompactionReport | undefined> {
-  const pace = new IoPace(world.clock, random.below(2) === 0 ? 1e9 : 200_000);
-  const mapBytesMax = random.below(3) === 0 ? 0 : 1024 * 1024;
-  const request = { pace, mapBytesMax, mayDropMarks: random.below(4) > 0 };
+  const throttle = new TokenBucket(world.clock, random.below(2) === 0 ? 1e9 : 200_000);
+  const maxMapBytes = random.below(3) === 0 ? 0 : 1024 * 1024;
+  const request = { throttle, maxMapBytes, mayDropTombstones: random.below(4) > 0 };
   return world.directory.compact(keyOf(partition), request);
 }
 

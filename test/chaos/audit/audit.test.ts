@@ -19,7 +19,7 @@ afterEach(() => {
 
 /** A batch of the product's own encoder: the audit must read what the product writes. */
 function batchOf(baseOffset: number, values: readonly string[], epoch = 1): Buffer {
-  const builder = new BatchBuilder({ bytesMax: 65_536 });
+  const builder = new BatchBuilder({ maxBytes: 65_536 });
   for (const value of values) builder.append(1, null, value);
   const bytes = builder.seal({ producerId: 7, producerEpoch: 0, baseSequence: baseOffset });
   stampBatch(bytes, 0, { baseOffset: offset(baseOffset), leaderEpoch: leaderEpoch(epoch) });

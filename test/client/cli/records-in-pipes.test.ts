@@ -19,7 +19,7 @@ async function allLines(chunks: readonly Uint8Array[]): Promise<string[]> {
 
 /** A record as a reader gives it. */
 function readBack(key: Buffer | null, value: Buffer | null, headers: [string, Buffer | null][]) {
-  const builder = new BatchBuilder({ bytesMax: 100_000 });
+  const builder = new BatchBuilder({ maxBytes: 100_000 });
   builder.append(1_000, key, value, headers);
   const bytes = builder.seal();
   const header = readBatchHeader(bytes, 0);

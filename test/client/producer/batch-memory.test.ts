@@ -12,7 +12,7 @@ describe('the memory of batches', () => {
     const first = memory.lend(target);
     const second = memory.lend(target);
     expect(first === second).toBe(false);
-    memory.takeBack(first ?? Buffer.alloc(0));
+    memory.recycle(first ?? Buffer.alloc(0));
     expect(memory.lend(target) === first).toBe(true);
   });
 
@@ -36,7 +36,7 @@ describe('the memory of batches', () => {
   it('of one size is not lent for another', () => {
     const memory = new BatchMemory(target, () => bytesMax);
     const small = memory.lend(64 * 1024) ?? Buffer.alloc(0);
-    memory.takeBack(small);
+    memory.recycle(small);
     expect(memory.lend(target) === small).toBe(false);
     expect(memory.lend(64 * 1024) === small).toBe(true);
   });
@@ -44,13 +44,13 @@ describe('the memory of batches', () => {
   it('comes back from a batch that has outgrown it, once that is sealed', () => {
     const memory = new BatchMemory(target, () => bytesMax);
     const first = memory.lend(20 * 1024);
-    const batch = new BatchBuilder({ bytesMax: target, memory: first, source: memory });
+    const batch = new BatchBuilder({ maxBytes: target, memory: first, allocator: memory });
     const value = Buffer.alloc(1024);
     while (batch.byteLength < target / 2) expect(batch.append(1, null, value)).toBe(true);
     expect(memory.lend(20 * 1024) === first).toBe(false);
     const bytes = batch.seal();
     expect(memory.lend(20 * 1024) === first).toBe(true);
-    memory.takeBack(batch.memory);
+    memory.recycle(batch.memory);
     expect(memory.lend(bytes.length)?.buffer === bytes.buffer).toBe(true);
     expect(nextBatch(bytes, 0).kind).toBe('batch');
   });
@@ -58,7 +58,7 @@ describe('the memory of batches', () => {
   it('does not pile up', () => {
     const memory = new BatchMemory(target, () => bytesMax);
     const lent = Array.from({ length: 100 }, () => memory.lend(target) ?? Buffer.alloc(0));
-    for (const one of lent) memory.takeBack(one);
+    for (const one of lent) memory.recycle(one);
     const again = Array.from({ length: 100 }, () => memory.lend(target));
     const known = again.filter((one) => lent.some((before) => before === one));
     expect(known.length).toBeGreaterThan(0);
@@ -69,7 +69,7 @@ describe('the memory of batches', () => {
     const memory = new BatchMemory(target, () => bytesMax);
     const lendAndReturn = (bytes: number) => {
       const lent = Array.from({ length: 200 }, () => memory.lend(bytes) ?? Buffer.alloc(0));
-      for (const one of lent) memory.takeBack(one);
+      for (const one of lent) memory.recycle(one);
       return lent;
     };
     lendAndReturn(40 * 1024);
@@ -80,7 +80,7 @@ describe('the memory of batches', () => {
   it('is let go when no batch is under way', () => {
     const memory = new BatchMemory(target, () => bytesMax);
     const lent = memory.lend(target) ?? Buffer.alloc(0);
-    memory.takeBack(lent);
+    memory.recycle(lent);
     memory.release();
     expect(memory.lend(target) === lent).toBe(false);
   });

@@ -215,9 +215,9 @@ export class FakeBroker {
         if (refusal !== undefined) throw new HighwaterError(refusal, refusal);
         if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
         const batchBytesMax = Number(topic.config.get('max.message.bytes') ?? limits.batchBytesMax);
-        const rules = { batchBytesMax, nowMs: this.clock.wall() };
+        const rules = { maxBatchBytes: batchBytesMax, nowMs: this.clock.wall() };
         const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
-        if (checked.kind === 'fault') throw new HighwaterError(checked.code, checked.reason);
+        if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);
         const { base, last, again } = partition.append(bytes, write.expectedOffset);
         const epoch = partition.epoch;
         const acknowledge = (): void =>

@@ -17,7 +17,7 @@ export interface StoredBatch {
   readonly header: BatchHeader;
 }
 
-const settings = { expiryMs: Number.MAX_SAFE_INTEGER / 4, producersMax: 10_000 };
+const settings = { expiryMs: Number.MAX_SAFE_INTEGER / 4, maxProducers: 10_000 };
 
 /** The one log of a partition that all its replicas share at once, and who leads it. */
 export class FakePartition {
@@ -62,7 +62,7 @@ export class FakePartition {
       const { baseOffset, lastOffset } = verdict.batch;
       return { base: offset(baseOffset), last: offset(lastOffset), again: true };
     }
-    if (verdict.kind === 'refuse') throw new HighwaterError(verdict.code, 'the sequence');
+    if (verdict.kind === 'reject') throw new HighwaterError(verdict.code, 'the sequence');
     if (expectedOffset !== undefined && expectedOffset !== this.end)
       throw new HighwaterError('OFFSET_MISMATCH', `the log ends at ${this.end}`);
     const base = this.end;

@@ -21,7 +21,7 @@ export function oddWrite(random: FuzzRandom, chosen: Chosen): Buffer {
 }
 
 function oddBatch(random: FuzzRandom): Buffer {
-  const builder = new BatchBuilder({ bytesMax: 16_384 });
+  const builder = new BatchBuilder({ maxBytes: 16_384 });
   const bytes = () => oneOf(random, [null, '', 'a', 'b', 'x'.repeat(1_500)]);
   const times = several(1 + random.below(4), () => oneOf(random, timestamps));
   for (const timestamp of times) builder.append(timestamp, bytes(), bytes());

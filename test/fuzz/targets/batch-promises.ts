@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
 import { nextBatch } from '../../../proto/records/batch-scan.ts';
-import { decompress, decompressedBytesAllowed } from '../../../proto/records/compression/codecs.ts';
+import { decompress, decompressionLimit } from '../../../proto/records/compression/codecs.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { RecordWriter } from '../../../proto/records/record-writer.ts';
 
-const rules = { batchBytesMax: 1_048_576, nowMs: 1_800_000_000_000 };
+const rules = { maxBatchBytes: 1_048_576, nowMs: 1_800_000_000_000 };
 
 /** Makes length and checksum right, so that what lies behind them is reached. */
 export function repairBatch(input: Buffer): Buffer {
@@ -49,7 +49,7 @@ function recordBytes(bytes: Buffer, header: BatchHeader): Buffer {
   if (header.compression === 0) return packed;
   const records = decompress(header.compression, packed);
   assert.ok(Buffer.isBuffer(records), 'what was decompressed once is decompressed again');
-  assert.ok(records.length <= decompressedBytesAllowed(packed.length), 'a bomb went off');
+  assert.ok(records.length <= decompressionLimit(packed.length), 'a bomb went off');
   return records;
 }
 

@@ -2,20 +2,20 @@
 
 import {
   type CheckedContent,
+  formatCheckedFile,
   parseCheckedFile,
-  textOf,
 } from '../../../broker/storage/checked-file.ts';
 import { packProducers } from '../../../broker/storage/core/packed-producers.ts';
 import {
   decodeBlock,
   encodeBlock,
   type JournalEntry,
-  readBlockHead,
+  readBlockHeader,
 } from '../../../broker/storage/journal-format.ts';
 import {
-  decodeLogRecord,
-  encodeLogRecord,
-  freshRecord,
+  decodeLogMetadata,
+  encodeLogMetadata,
+  newLogMetadata,
 } from '../../../broker/storage/log-record.ts';
 import { decodeProducers, encodeProducers } from '../../../broker/storage/producer-snapshot.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
@@ -28,16 +28,16 @@ import { checkDecoder } from './decoder-promises.ts';
 export const logRecordTarget: FuzzTarget = {
   name: 'log-record',
   async seeds() {
-    const fresh = freshRecord(offset(0), 'ack', 1);
+    const fresh = newLogMetadata(offset(0), 'ack', 1);
     const epochs = [3, 9].map((epoch) => ({
       epoch: leaderEpoch(epoch),
       startOffset: offset(epoch * 100),
     }));
     const damage = { at: offset(7), logEndBefore: offset(900) };
-    return [fresh, { ...fresh, epochs }, { ...fresh, epochs, damage }].map(encodeLogRecord);
+    return [fresh, { ...fresh, epochs }, { ...fresh, epochs, damage }].map(encodeLogMetadata);
   },
   repair: sealAtEnd,
-  check: (input) => checkDecoder({ decode: decodeLogRecord, encode: encodeLogRecord }, input),
+  check: (input) => checkDecoder({ decode: decodeLogMetadata, encode: encodeLogMetadata }, input),
 };
 
 /** A snapshot of producer state. */
@@ -89,7 +89,7 @@ export const journalBlockTarget: FuzzTarget = {
     checkDecoder(
       {
         decode(bytes) {
-          const head = readBlockHead(bytes);
+          const head = readBlockHeader(bytes);
           return head?.bytes === bytes.length ? decodeBlock(bytes) : undefined;
         },
         encode: blockOf,
@@ -101,7 +101,7 @@ export const journalBlockTarget: FuzzTarget = {
 
 function blockOf(entries: readonly JournalEntry[]): Buffer {
   const bytes = Buffer.concat(encodeBlock(entries, 1, Buffer.alloc(65_536)));
-  return bytes.subarray(0, readBlockHead(bytes)?.bytes);
+  return bytes.subarray(0, readBlockHeader(bytes)?.bytes);
 }
 
 /** Small files that are replaced as a whole. */
@@ -122,7 +122,7 @@ export const checkedFileTarget: FuzzTarget = {
 };
 
 function fileOf(content: CheckedContent): Buffer {
-  return Buffer.from(textOf(content));
+  return Buffer.from(formatCheckedFile(content));
 }
 
 /** Puts the checksum at the end right again. */

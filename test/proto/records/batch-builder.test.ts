@@ -6,7 +6,7 @@ import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
 it('a record that cannot be written leaves the batch as it was', () => {
-  const builder = new BatchBuilder({ bytesMax: 10_000 });
+  const builder = new BatchBuilder({ maxBytes: 10_000 });
   builder.append(1, null, 'before');
   const before = builder.byteLength;
   expect(() => builder.append(1, 'key', 'lost', null as never)).toThrow(TypeError);
@@ -33,15 +33,19 @@ it('a batch of many pieces has the bytes of one that had room, and gives each pi
   const property = fc.property(records, fc.integer({ min: 61, max: 300 }), (all, firstBytes) => {
     const lent = new Set<Buffer>();
     const source = {
-      larger(bytes: number): Buffer {
+      acquire(bytes: number): Buffer {
         const memory = Buffer.alloc(bytes, 0xaa);
         lent.add(memory);
         return memory;
       },
-      takeBack: (memory: Buffer) => expect(lent.delete(memory.fill(0xff))).toBe(true),
+      recycle: (memory: Buffer) => expect(lent.delete(memory.fill(0xff))).toBe(true),
     };
-    const pieces = new BatchBuilder({ bytesMax, memory: source.larger(firstBytes), source });
-    const whole = new BatchBuilder({ bytesMax, memory: Buffer.alloc(4 * bytesMax) });
+    const pieces = new BatchBuilder({
+      maxBytes: bytesMax,
+      memory: source.acquire(firstBytes),
+      allocator: source,
+    });
+    const whole = new BatchBuilder({ maxBytes: bytesMax, memory: Buffer.alloc(4 * bytesMax) });
     for (const builder of [pieces, whole]) builder.append(1, null, 'first');
     for (const record of all) expect(pieces.append(...record)).toBe(whole.append(...record));
     expect(pieces.bytesHeld).toBe([...lent].reduce((sum, { length }) => sum + length, 0));

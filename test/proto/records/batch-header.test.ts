@@ -50,7 +50,7 @@ describe('a head', () => {
     for (const [at, value, code] of beyond) {
       const bad = Buffer.from(batch);
       bad.writeBigInt64BE(value, at);
-      expect(readBatchHeader(bad, 0)).toMatchObject({ kind: 'fault', code });
+      expect(readBatchHeader(bad, 0)).toMatchObject({ kind: 'error', code });
     }
   });
 
@@ -62,15 +62,15 @@ describe('a head', () => {
     };
     expect(readBatchHeader(withCount(3), 0).kind).toBe('batch');
     expect(readBatchHeader(withCount(0), 0).kind).toBe('batch');
-    expect(readBatchHeader(withCount(records.length + 1), 0).kind).toBe('fault');
-    expect(readBatchHeader(withCount(-1), 0).kind).toBe('fault');
+    expect(readBatchHeader(withCount(records.length + 1), 0).kind).toBe('error');
+    expect(readBatchHeader(withCount(-1), 0).kind).toBe('error');
   });
 
   it('refuses a count of records that its bytes cannot hold', () => {
     const lying = Buffer.from(batch);
     lying.writeInt32BE(1_000_000, layout.recordCount);
     lying.writeInt32BE(999_999, layout.lastOffsetDelta);
-    expect(readBatchHeader(lying, 0)).toMatchObject({ kind: 'fault', code: 'CORRUPT_BATCH' });
+    expect(readBatchHeader(lying, 0)).toMatchObject({ kind: 'error', code: 'CORRUPT_BATCH' });
   });
 });
 

@@ -5,7 +5,7 @@ import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.
 import { layout } from '../../../proto/records/batch-layout.ts';
 import {
   decompress,
-  decompressedBytesAllowed,
+  decompressionLimit,
   findCodec,
   isCompressionLoaded,
   loadCompression,
@@ -80,9 +80,9 @@ describe.each(names)('%s', (name) => {
   });
 
   it('refuses a bomb before it goes off', () => {
-    const bomb = compressed(name, Buffer.alloc(decompressedBytesAllowed(8 * MiB) + 1));
+    const bomb = compressed(name, Buffer.alloc(decompressionLimit(8 * MiB) + 1));
     const before = process.memoryUsage();
-    expect(decompress(id, bomb)).toMatchObject({ kind: 'fault', code: 'RECORD_TOO_LARGE' });
+    expect(decompress(id, bomb)).toMatchObject({ kind: 'error', code: 'RECORD_TOO_LARGE' });
     const after = process.memoryUsage();
     expect(after.external + after.heapUsed - before.external - before.heapUsed).toBeLessThan(
       100 * MiB,
@@ -99,9 +99,9 @@ describe.each(names)('%s', (name) => {
 });
 
 it('the bound is a whole batch, then the ratio, then the bytes', () => {
-  expect(decompressedBytesAllowed(1)).toBe(limits.batchBytesMax);
-  expect(decompressedBytesAllowed(20_000)).toBe(20_000 * limits.decompressionRatioMax);
-  expect(decompressedBytesAllowed(MiB)).toBe(limits.decompressedBytesMax);
+  expect(decompressionLimit(1)).toBe(limits.batchBytesMax);
+  expect(decompressionLimit(20_000)).toBe(20_000 * limits.decompressionRatioMax);
+  expect(decompressionLimit(MiB)).toBe(limits.decompressedBytesMax);
 });
 
 it.each(goldenFrames)('reads a frame of the command line tool, %s (%s)', (_what, name, hex) => {
@@ -172,7 +172,7 @@ describe('zstd', () => {
 });
 
 it('records that do not shrink stay as they are', () => {
-  const builder = new BatchBuilder({ bytesMax: 1000 });
+  const builder = new BatchBuilder({ maxBytes: 1000 });
   builder.append(1, null, Buffer.from('7f3a', 'hex'));
   const codec = findCodec(1);
   const batch = builder.seal(codec === undefined ? unsequenced : { ...unsequenced, codec });
@@ -182,7 +182,7 @@ it('records that do not shrink stay as they are', () => {
 
 it('a nested batch is only bytes: nothing is decompressed twice', () => {
   const inner = gzipSync(Buffer.alloc(1000));
-  const builder = new BatchBuilder({ bytesMax: 10_000 });
+  const builder = new BatchBuilder({ maxBytes: 10_000 });
   builder.append(1, null, Buffer.concat([inner, Buffer.alloc(2000)]));
   const codec = findCodec(1);
   const read = decode(builder.seal(codec === undefined ? unsequenced : { ...unsequenced, codec }));

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { crc32c as usual } from '@node-rs/crc32';
 import { describe, expect, it } from 'vitest';
-import { checksumsFrom, crc32c } from '../../../proto/records/crc32c.ts';
+import { crc32c, crc32cProvider } from '../../../proto/records/crc32c.ts';
 
 describe('checksums', () => {
   it('are CRC-32C', () => {
@@ -16,7 +16,7 @@ describe('checksums', () => {
     }
   });
 
-  it(`are the same from every package; this machine has ${checksumsFrom()}`, () => {
+  it(`are the same from every package; this machine has ${crc32cProvider()}`, () => {
     const memory = randomBytes(70_000);
     for (let bytes = 0; bytes < 600; bytes++) {
       // Places in memory that no word boundary favours.

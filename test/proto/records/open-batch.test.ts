@@ -57,7 +57,7 @@ describe('a batch with a right checksum', () => {
     ['the same offset twice', '0e 00 00 00 02 6b 01 00 0e 00 00 00 02 6b 01 00', 2],
   ])('is refused with %s', (_what, hex, count) => {
     const refusal = decode(batchOf(hex, count));
-    expect(refusal).toMatchObject({ kind: 'fault' });
+    expect(refusal).toMatchObject({ kind: 'error' });
     expect(['INVALID_RECORD', 'CORRUPT_BATCH']).toContain('code' in refusal && refusal.code);
   });
 
@@ -117,7 +117,7 @@ describe('any records', () => {
 
 describe('the builder', () => {
   it('writes strings as UTF-8, long and short, and lone surrogates as the replacement', () => {
-    const builder = new BatchBuilder({ bytesMax: 1_000_000, bytesExpected: 0 });
+    const builder = new BatchBuilder({ maxBytes: 1_000_000, expectedBytes: 0 });
     const texts = ['', 'abc', 'größe', '日本'.repeat(50), 'x'.repeat(100), '😀', 'a\ud800b'];
     for (const text of texts) expect(builder.append(1, text, text, { [text]: text })).toBe(true);
     const read = decode(builder.seal());
@@ -129,7 +129,7 @@ describe('the builder', () => {
   });
 
   it('keeps headers of the same key, in order, when they are given as pairs', () => {
-    const builder = new BatchBuilder({ bytesMax: 1000 });
+    const builder = new BatchBuilder({ maxBytes: 1000 });
     const pairs = [
       ['a', 'one'],
       ['b', null],
@@ -158,7 +158,7 @@ describe('the builder', () => {
   });
 
   it('refuses a record that does not fit and stays as it was', () => {
-    const builder = new BatchBuilder({ bytesMax: 200, bytesExpected: 64 });
+    const builder = new BatchBuilder({ maxBytes: 200, expectedBytes: 64 });
     expect(builder.append(10, 'a', 'first')).toBe(true);
     const before = builder.byteLength;
     expect(builder.append(99, 'b', 'x'.repeat(500))).toBe(false);
@@ -170,7 +170,7 @@ describe('the builder', () => {
 
   it('fills a batch to its limit and not a byte further', () => {
     for (let bytesMax = 70; bytesMax < 200; bytesMax++) {
-      const builder = new BatchBuilder({ bytesMax });
+      const builder = new BatchBuilder({ maxBytes: bytesMax });
       while (builder.append(0, 'k', 'value'));
       expect(builder.byteLength).toBeLessThanOrEqual(bytesMax);
       expect(builder.byteLength).toBeGreaterThan(bytesMax - 14);

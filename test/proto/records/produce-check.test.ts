@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { limits } from '../../../proto/model/limits.ts';
-import { attributeBits, layout, recordBytesMin } from '../../../proto/records/batch-layout.ts';
+import { attributeBits, layout, minRecordBytes } from '../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
 import { encode, sampleRecords } from './records.ts';
@@ -18,7 +18,11 @@ function changed(change: (batch: Buffer) => void): Buffer {
 }
 
 function check(batch: Buffer, batchBytesMax = 1_048_576): unknown {
-  return checkProducedBatch(batch, { at: 0, end: batch.length }, { batchBytesMax, nowMs });
+  return checkProducedBatch(
+    batch,
+    { at: 0, end: batch.length },
+    { maxBatchBytes: batchBytesMax, nowMs },
+  );
 }
 
 const attributes =
@@ -41,7 +45,7 @@ describe('a produced batch', () => {
   it('is taken where it lies among other bytes', () => {
     const frame = Buffer.concat([Buffer.alloc(9, 0xff), good, Buffer.alloc(9, 0xff)]);
     const span = { at: 9, end: 9 + good.length };
-    expect(checkProducedBatch(frame, span, { batchBytesMax: 1_000_000, nowMs })).toMatchObject({
+    expect(checkProducedBatch(frame, span, { maxBatchBytes: 1_000_000, nowMs })).toMatchObject({
       kind: 'batch',
       at: 9,
       recordCount: 5,
@@ -91,7 +95,7 @@ describe('a produced batch', () => {
     ['a largest time that was left at -1', int64(layout.maxTimestamp, -1n), 'INVALID_TIMESTAMP'],
     ['a time that no number holds', int64(layout.maxTimestamp, 2n ** 60n), 'INVALID_TIMESTAMP'],
   ])('is refused with %s', (_what, change, code) => {
-    expect(check(changed(change))).toMatchObject({ kind: 'fault', code });
+    expect(check(changed(change))).toMatchObject({ kind: 'error', code });
   });
 
   it('is refused with more compressed records than a reader would unpack: they use up offsets', () => {
@@ -101,10 +105,10 @@ describe('a produced batch', () => {
         int32(layout.recordCount, count)(batch);
         int32(layout.lastOffsetDelta, count - 1)(batch);
       });
-    const most = Math.floor(limits.batchBytesMax / recordBytesMin);
+    const most = Math.floor(limits.batchBytesMax / minRecordBytes);
     expect(check(claiming(most))).toMatchObject({ kind: 'batch' });
     for (const count of [most + 1, 2 ** 31 - 1])
-      expect(check(claiming(count))).toMatchObject({ kind: 'fault', code: 'CORRUPT_BATCH' });
+      expect(check(claiming(count))).toMatchObject({ kind: 'error', code: 'CORRUPT_BATCH' });
   });
 
   it('is refused with a wrong checksum, one byte too many or too few', () => {
@@ -119,7 +123,7 @@ describe('a produced batch', () => {
 
   it('is refused above the size that the topic takes', () => {
     expect(check(good, good.length)).toMatchObject({ kind: 'batch' });
-    expect(check(good, good.length - 1)).toMatchObject({ kind: 'fault', code: 'RECORD_TOO_LARGE' });
+    expect(check(good, good.length - 1)).toMatchObject({ kind: 'error', code: 'RECORD_TOO_LARGE' });
   });
 
   it('may carry sequences that wrap at 2^31 - 1', () => {

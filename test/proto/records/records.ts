@@ -1,7 +1,7 @@
 /** Records for the codec tests, and ours both ways on them. */
 import { expect } from 'vitest';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../../proto/records/batch-builder.ts';
-import { type BatchFault, batchFault } from '../../../proto/records/batch-fault.ts';
+import { type BatchError, batchError } from '../../../proto/records/batch-fault.ts';
 import { nextBatch } from '../../../proto/records/batch-scan.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { PeerRecord } from './peers.ts';
@@ -37,7 +37,7 @@ export function sampleRecords(): PeerRecord[] {
 
 /** A batch as ours writes it. */
 export function encode(records: readonly PeerRecord[], seal: BatchSeal = unsequenced): Buffer {
-  const builder = new BatchBuilder({ bytesMax: 8_000_000, bytesExpected: 256 });
+  const builder = new BatchBuilder({ maxBytes: 8_000_000, expectedBytes: 256 });
   for (const record of records) {
     expect(builder.append(record.timestamp, record.key, record.value, record.headers)).toBe(true);
   }
@@ -45,10 +45,10 @@ export function encode(records: readonly PeerRecord[], seal: BatchSeal = unseque
 }
 
 /** What ours reads from a batch, or why it does not. */
-export function decode(bytes: Buffer): PeerRecord[] | BatchFault {
+export function decode(bytes: Buffer): PeerRecord[] | BatchError {
   const header = nextBatch(bytes, 0);
-  if (header.kind === 'damaged') return header.fault;
-  if (header.kind !== 'batch') return batchFault('CORRUPT_BATCH', header.kind);
+  if (header.kind === 'damaged') return header.error;
+  if (header.kind !== 'batch') return batchError('CORRUPT_BATCH', header.kind);
   const cursor = openBatch(bytes, header);
   if ('kind' in cursor) return cursor;
   const records: PeerRecord[] = [];

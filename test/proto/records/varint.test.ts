@@ -63,7 +63,7 @@ describe('varints', () => {
   ] as const)('are refused: %s', (_what, hex, form) => {
     const reader = new ByteReader(Buffer.from(hex, 'hex'), 0, hex.length / 2);
     expect(reader[form]()).toBe(0);
-    expect(reader.fault).toBeTypeOf('string');
+    expect(reader.error).toBeTypeOf('string');
     expect(reader.varint()).toBe(0);
   });
 });

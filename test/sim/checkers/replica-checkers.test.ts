@@ -263,7 +263,7 @@ describe('S8: the watermark', () => {
 
 describe('S3, S6 and S7: one batch at a place', () => {
   const batch = (value: string, epoch = 1): Buffer => {
-    const builder = new BatchBuilder({ bytesMax: 1000 });
+    const builder = new BatchBuilder({ maxBytes: 1000 });
     builder.append(1, null, Buffer.from(value));
     const bytes = builder.seal(unsequenced);
     stampBatch(bytes, 0, { baseOffset: offset(0), leaderEpoch: leaderEpoch(epoch) });

@@ -176,10 +176,10 @@ function drawBounds(random: SeededRandom): BoundsPlan | undefined {
   if (random.below(4) > 0) return undefined;
   const tight: BoundsPlan = {
     tailCacheBytes: 0,
-    writeBytesMax: 2_048,
-    readBuffersBytesMax: 8_192,
-    unstoredBytesPerLogMax: 131_072,
-    idleHandlesMax: 1,
+    maxWriteBytes: 2_048,
+    maxPooledReadBytes: 8_192,
+    maxUnstoredBytesPerLog: 131_072,
+    maxIdleHandles: 1,
     journalFileBytes: 65_536,
     checkpointMs: 50 + random.below(500),
     compactionCheckMs: 100,

@@ -8,9 +8,9 @@
 /** Settings of a compacted topic. */
 export interface CompactionSettings {
   /** Share of dirty bytes from which on a pass is worth its cost, 0 to 1. */
-  readonly dirtyRatioMin: number;
+  readonly minDirtyRatio: number;
   /** Records younger than this stay as they are. */
-  readonly lagMsMin: number;
+  readonly minLagMs: number;
   /** How long the mark of a deleted key is kept once it is the only record of its key. */
   readonly deleteRetentionMs: number;
   /** Size up to which neighbouring segments become one. */
@@ -27,7 +27,7 @@ export interface CompactedSegment {
 }
 
 /** What the decision rests on. */
-export interface CompactionFacts {
+export interface CompactionInput {
   /** Sealed ones, oldest first. */
   readonly segments: readonly CompactedSegment[];
   readonly highWatermark: number;
@@ -37,7 +37,7 @@ export interface CompactionFacts {
   /** When the next mark of a deleted key may go; -1: there is none. */
   readonly nextHorizonMs: number;
   /** Marks of deleted keys may go: every replica has them. */
-  readonly mayDropMarks: boolean;
+  readonly mayDropTombstones: boolean;
   readonly nowMs: number;
 }
 
@@ -49,7 +49,7 @@ export interface CompactionPlan {
 /** What is to be compacted; undefined: nothing is due. */
 export function planCompaction(
   settings: CompactionSettings,
-  facts: CompactionFacts,
+  facts: CompactionInput,
 ): CompactionPlan | undefined {
   let last: CompactedSegment | undefined;
   let cleanBytes = 0;
@@ -57,26 +57,29 @@ export function planCompaction(
   for (const segment of facts.segments) {
     if (segment.endOffset > facts.highWatermark || segment.endOffset > facts.flushedTo) break;
     const isDirty = segment.endOffset > facts.cleanedTo;
-    if (isDirty && facts.nowMs - segment.largestTimestamp < settings.lagMsMin) break;
+    if (isDirty && facts.nowMs - segment.largestTimestamp < settings.minLagMs) break;
     last = segment;
     if (isDirty) dirtyBytes += segment.bytes;
     else cleanBytes += segment.bytes;
   }
   if (last === undefined) return undefined;
   const isDirtyEnough =
-    dirtyBytes > 0 && dirtyBytes >= settings.dirtyRatioMin * (dirtyBytes + cleanBytes);
-  const marksAreDue =
-    facts.mayDropMarks && facts.nextHorizonMs >= 0 && facts.nextHorizonMs <= facts.nowMs;
+    dirtyBytes > 0 && dirtyBytes >= settings.minDirtyRatio * (dirtyBytes + cleanBytes);
+  const tombstonesAreDue =
+    facts.mayDropTombstones && facts.nextHorizonMs >= 0 && facts.nextHorizonMs <= facts.nowMs;
   // The last pass may have ended in a segment that is too young again. One that ends before it is never recorded.
   const reachesDirty = last.endOffset >= facts.cleanedTo;
-  return isDirtyEnough || (marksAreDue && reachesDirty) ? { end: last.endOffset } : undefined;
+  return isDirtyEnough || (tombstonesAreDue && reachesDirty) ? { end: last.endOffset } : undefined;
 }
 
 /**
  * A segment expires by its youngest record: one that took in the newest at each pass never would. So only those of
  * one period become one, and a record outlives `retentionMs` by no more than a quarter for that.
  */
-export function periodOf({ largestTimestamp }: CompactedSegment, retentionMs: number): number {
+export function retentionPeriod(
+  { largestTimestamp }: CompactedSegment,
+  retentionMs: number,
+): number {
   return retentionMs < 0 ? 0 : Math.floor(largestTimestamp / Math.max(1, retentionMs / 4));
 }
 

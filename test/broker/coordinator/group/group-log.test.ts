@@ -86,7 +86,7 @@ it('a full disk refuses commits and disturbs no member, and they are taken once 
     world.disk.capacityBytes = capacityBytes;
     await world.settle(1_000);
     // The disk is asked anew when somebody wants to know, and answers a moment later.
-    void world.directory.space.free;
+    void world.directory.space.freeBytes;
     await world.settle();
     return world.run(shard.commit('g', commitOf('m1', 1, 7)));
   };
@@ -103,7 +103,7 @@ it('a full disk refuses commits and disturbs no member, and they are taken once 
 
 it('writes to other topics that the disk is behind with put a commit off, and disturb no member', async () => {
   const large = batch({ baseOffset: 0, payload: 200_000 });
-  const { world, failures, coordinate } = await replica({ unstoredBytesMax: large.length });
+  const { world, failures, coordinate } = await replica({ maxUnstoredBytes: large.length });
   const shard = await coordinate(1, [1]);
   const line = new Line();
   shard.join('g', joining('m1', ['a']), line);

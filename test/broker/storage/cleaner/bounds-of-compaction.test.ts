@@ -5,12 +5,12 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { CompactionReport } from '../../../../broker/storage/cleaner/log-compactor.ts';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import type { PartitionLog } from '../../../../broker/storage/partition-log.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { cutFile, flipBit } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,
@@ -27,13 +27,13 @@ import { decodeBatches, type FoundRecord, type KeyedRecord, keyedBatch } from '.
 let world: LogWorld;
 let log: PartitionLog;
 
-async function begin(dirtyRatioMin: number, deleteRetentionMs: number): Promise<void> {
+async function begin(minDirtyRatio: number, deleteRetentionMs: number): Promise<void> {
   world = new LogWorld();
   world.config = {
     ...defaultLogConfig,
     segmentBytes: 400,
     retentionMs: -1,
-    compaction: { dirtyRatioMin, lagMsMin: 0, deleteRetentionMs },
+    compaction: { minDirtyRatio, minLagMs: 0, deleteRetentionMs },
   };
   world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
   await world.start();
@@ -51,8 +51,8 @@ async function putMany(count: number, keys: number): Promise<void> {
 
 function compact(): Promise<CompactionReport | undefined> {
   log.setHighWatermark(log.logEndOffset);
-  const pace = new IoPace(world.clock, 1e9);
-  const request = { pace, mapBytesMax: 1024 * 1024, mayDropMarks: true };
+  const throttle = new TokenBucket(world.clock, 1e9);
+  const request = { throttle, maxMapBytes: 1024 * 1024, mayDropTombstones: true };
   return world.run(world.directory.compact(keyOf(0), request));
 }
 
@@ -84,7 +84,7 @@ describe('what counts as dirty', () => {
 
 test('records without a timestamp are as old as the last write to their segment', async () => {
   await begin(0, 0);
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 60_000, deleteRetentionMs: 0 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 0 };
   log.configure({ ...world.config, compaction });
   for (let at = 0; at < 4; at++) {
     log.append([batch({ baseOffset: at, payload: 200, timestamp: -1 })]);
@@ -112,7 +112,7 @@ describe('a deleted key', () => {
     expect(await recordsOf('gone')).toEqual([]);
     const end = log.logEndOffset;
     await putMany(3, 2);
-    await world.run(log.truncateTo(end, { keepAside: false }));
+    await world.run(log.truncateTo(end, { keepCopy: false }));
     await world.stop();
     await world.start();
     log = world.log();
@@ -161,21 +161,21 @@ describe('a deleted key', () => {
     // The first pass has no memory for all of that batch, and the second finds it too young.
     const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
     const request = {
-      pace: new IoPace(world.clock, 1e9),
-      mapBytesMax: 64 * 24,
-      mayDropMarks: true,
+      throttle: new TokenBucket(world.clock, 1e9),
+      maxMapBytes: 64 * 24,
+      mayDropTombstones: true,
     };
     const compacting = world.directory.compact(keyOf(0), request);
     await world.settle(100);
-    const compaction = { dirtyRatioMin: 0, lagMsMin: 60_000, deleteRetentionMs: 1000 };
+    const compaction = { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 1000 };
     log.configure({ ...world.config, compaction });
     slow.remove();
     expect((await world.run(compacting))?.passes).toBe(1);
     await world.settle(1100);
 
-    const pace = new IoPace(world.clock, 1000);
-    world.clock.after(10_000, () => pace.stop());
-    const report = await world.run(world.directory.compact(keyOf(0), { ...request, pace }));
+    const throttle = new TokenBucket(world.clock, 1000);
+    world.clock.after(10_000, () => throttle.close());
+    const report = await world.run(world.directory.compact(keyOf(0), { ...request, throttle }));
     expect(report).toMatchObject({ kind: 'nothing-due', passes: 0 });
     await world.settle(60_000);
     await compact();
@@ -207,7 +207,7 @@ describe('a pass that cannot go on', () => {
       await putMany(20, 2);
       const before = await readWhole(world, log);
       world.disk.faults.add(allOf(onOperation(operation), onPath(/cleaned/)), failWith('ENOSPC'));
-      expect(await compact()).toMatchObject({ kind: 'no-room', passes: 0 });
+      expect(await compact()).toMatchObject({ kind: 'no-space', passes: 0 });
       expect(await leftovers()).toEqual([]);
       expect(await readWhole(world, log)).toEqual(before);
       world.disk.faults.clear();

@@ -4,9 +4,9 @@
  * after two, and so on to its end; half of the times the power goes too. The log is read back whole.
  */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { findNode } from '../../../support/runtime/directory-tree.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
@@ -19,7 +19,7 @@ async function smallSegments(): Promise<LogWorld> {
     ...defaultLogConfig,
     segmentBytes: 400,
     retentionMs: -1,
-    compaction: { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1000 },
+    compaction: { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1000 },
   };
   world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
   await world.start();
@@ -37,8 +37,8 @@ async function smallSegments(): Promise<LogWorld> {
 }
 
 function compact(world: LogWorld): ReturnType<LogWorld['directory']['compact']> {
-  const pace = new IoPace(world.clock, 1e9);
-  return world.directory.compact(keyOf(0), { pace, mapBytesMax: 1e5, mayDropMarks: true });
+  const throttle = new TokenBucket(world.clock, 1e9);
+  return world.directory.compact(keyOf(0), { throttle, maxMapBytes: 1e5, mayDropTombstones: true });
 }
 
 /** The log reads as one unbroken stretch that ends with the newest of each key. */

@@ -1,6 +1,6 @@
 /** A pass is killed behind a rename that it has not flushed, and the power goes under the next process. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { allOf, hang, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
@@ -12,7 +12,7 @@ const onFolderFlush = allOf(onOperation('sync-directory'), onPath(/-0$/));
 /** A log at rest with a segment for each list of keys; its pass would put the sealed ones into one file. */
 async function killedInExchange(segments: readonly (readonly string[])[]): Promise<LogWorld> {
   const world = new LogWorld();
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1000 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1000 };
   world.config = { ...world.config, segmentBytes: 100, retentionMs: -1, compaction };
   await world.start();
   const log = await world.create();
@@ -36,8 +36,8 @@ async function killedInExchange(segments: readonly (readonly string[])[]): Promi
 }
 
 function compact(world: LogWorld): Promise<unknown> {
-  const pace = new IoPace(world.clock, 1e9);
-  return world.directory.compact(keyOf(0), { pace, mapBytesMax: 1e5, mayDropMarks: true });
+  const throttle = new TokenBucket(world.clock, 1e9);
+  return world.directory.compact(keyOf(0), { throttle, maxMapBytes: 1e5, mayDropTombstones: true });
 }
 
 async function keysOf(world: LogWorld): Promise<unknown[]> {

@@ -1,9 +1,9 @@
 /** What a pass may meet: reads that are under way, cuts, and deletions that came before its exchange. */
 import { expect, test } from 'vitest';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import type { LogRead } from '../../../../broker/storage/log-reader.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { allOf, hang, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
@@ -15,7 +15,7 @@ async function ofOneKey(batches: number, tailCacheBytes = 0): Promise<LogWorld> 
     ...defaultLogConfig,
     segmentBytes: 400,
     retentionMs: -1,
-    compaction: { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1000 },
+    compaction: { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1000 },
   };
   world.limits = { reserveBytes: 0, tailCacheBytes };
   await world.start();
@@ -45,8 +45,12 @@ function read(world: LogWorld, from: number): Promise<LogRead> {
 }
 
 function compact(world: LogWorld): ReturnType<LogWorld['directory']['compact']> {
-  const pace = new IoPace(world.clock, 1e9);
-  return world.directory.compact(keyOf(0), { pace, mapBytesMax: 1024 * 1024, mayDropMarks: true });
+  const throttle = new TokenBucket(world.clock, 1e9);
+  return world.directory.compact(keyOf(0), {
+    throttle,
+    maxMapBytes: 1024 * 1024,
+    mayDropTombstones: true,
+  });
 }
 
 test('a read that outlives an exchange leaves no place of the file that is gone', async () => {
@@ -108,7 +112,7 @@ test('a pass does not take a segment that is cut while it reads for damaged', as
   await world.settle(100);
   expect(hanging.hitCount).toBe(1);
 
-  await world.run(world.log().truncateTo(offset(0), { keepAside: true }));
+  await world.run(world.log().truncateTo(offset(0), { keepCopy: true }));
   hanging.remove();
   expect(await world.run(compacting)).toMatchObject({ kind: 'changed', damage: undefined });
 });
@@ -165,7 +169,7 @@ test('a pass whose segments are deleted before its exchange leaves no file behin
 test('a mark that is committed during a pass stays: a replica may have left meanwhile', async () => {
   const world = await ofOneKey(10);
   const log = world.log();
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 0 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };
   log.configure({ ...world.config, compaction });
   const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
   const compacting = compact(world);
@@ -181,7 +185,7 @@ test('a mark that is committed during a pass stays: a replica may have left mean
 test('a mark outlasts the compaction that removes what it deleted: a new replica may have copied that', async () => {
   const world = await ofOneKey(10);
   const log = world.log();
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 0 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };
   log.configure({ ...world.config, compaction });
   await deleteAt10(world);
   const recordsAt = async (at: number) =>
@@ -259,7 +263,7 @@ test('old records expire also where all that is left would fit one segment', asy
     await world.settle(1_000);
     log.setHighWatermark(log.logEndOffset);
     await world.run(compact(world));
-    await world.run(log.retain());
+    await world.run(log.applyRetention());
   }
   expect(log.logStartOffset).toBeGreaterThanOrEqual(15);
   expect(log.logStartOffset).toBeLessThanOrEqual(21);

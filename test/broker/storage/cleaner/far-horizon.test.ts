@@ -11,15 +11,15 @@ const nowMs = Date.UTC(2026, 0, 1);
 const greatest = Number.MAX_SAFE_INTEGER;
 
 /** What a pass makes of one batch, none of whose keys comes again. */
-function compacted(piece: Buffer, deleteRetentionMs: number) {
-  const header = readBatchHeader(piece, 0);
+function compacted(chunk: Buffer, deleteRetentionMs: number) {
+  const header = readBatchHeader(chunk, 0);
   if (header.kind !== 'batch') throw new Error('no batch');
-  const times = { nowMs, marksGoBelow: 0, deleteRetentionMs };
+  const times = { nowMs, dropTombstonesBelow: 0, deleteRetentionMs };
   const keys = { map: new OffsetMap(1e3), mapEnd: header.lastOffset + 1 };
   const pass = { ...times, ...keys, remembered: new Set<number>(), stuckAt: -1 };
   const emitted: Buffer[] = [];
   const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
-  Array.from(filter.take({ header, piece }));
+  Array.from(filter.take({ header, chunk }));
   const records = decodeBatches(Buffer.concat(emitted)).flatMap((batch) => batch.records);
   return { records, horizonMs: filter.nextHorizonMs };
 }

@@ -5,11 +5,11 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { CompactionReport } from '../../../../broker/storage/cleaner/log-compactor.ts';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
 import { defaultLogConfig, type LogConfig } from '../../../../broker/storage/log-config.ts';
 import type { PartitionLog } from '../../../../broker/storage/partition-log.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { decodeBatches, type FoundBatch, type KeyedRecord, keyedBatch } from './keyed-batches.ts';
 
@@ -17,7 +17,7 @@ const compacted: LogConfig = {
   ...defaultLogConfig,
   segmentBytes: 400,
   retentionMs: -1,
-  compaction: { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 1000 },
+  compaction: { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1000 },
 };
 
 let world: LogWorld;
@@ -45,12 +45,12 @@ async function putMany(count: number, keys: number): Promise<void> {
 }
 
 async function compact(
-  wish: { mapBytesMax?: number; mayDropMarks?: boolean } = {},
+  wish: { maxMapBytes?: number; mayDropTombstones?: boolean } = {},
 ): Promise<CompactionReport | undefined> {
   log.setHighWatermark(log.logEndOffset);
-  const pace = new IoPace(world.clock, 1e9);
-  const { mapBytesMax = 1024 * 1024, mayDropMarks = true } = wish;
-  return world.run(world.directory.compact(keyOf(0), { pace, mapBytesMax, mayDropMarks }));
+  const throttle = new TokenBucket(world.clock, 1e9);
+  const { maxMapBytes = 1024 * 1024, mayDropTombstones = true } = wish;
+  return world.run(world.directory.compact(keyOf(0), { throttle, maxMapBytes, mayDropTombstones }));
 }
 
 async function readAll(): Promise<FoundBatch[]> {
@@ -107,8 +107,8 @@ describe('what stays', () => {
   test('nothing at or above the watermark, and nothing of the active segment, goes', async () => {
     await putMany(20, 1);
     log.setHighWatermark(offset(7));
-    const pace = new IoPace(world.clock, 1e9);
-    const request = { pace, mapBytesMax: 1e6, mayDropMarks: true };
+    const throttle = new TokenBucket(world.clock, 1e9);
+    const request = { throttle, maxMapBytes: 1e6, mayDropTombstones: true };
     await world.run(world.directory.compact(keyOf(0), request));
     const kept = (await readAll()).flatMap((one) => one.records.map((record) => record.offset));
     expect(kept).toEqual(expect.arrayContaining([7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19]));
@@ -145,7 +145,7 @@ describe('what stays', () => {
   test('records younger than the minimum lag', async () => {
     world.config = {
       ...compacted,
-      compaction: { dirtyRatioMin: 0, lagMsMin: 60_000, deleteRetentionMs: 0 },
+      compaction: { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 0 },
     };
     log.configure(world.config);
     const timestamp = world.clock.wall();
@@ -160,7 +160,7 @@ describe('what stays', () => {
   test('what came after the last pass, until enough of it is dirty', async () => {
     world.config = {
       ...compacted,
-      compaction: { dirtyRatioMin: 0.5, lagMsMin: 0, deleteRetentionMs: 0 },
+      compaction: { minDirtyRatio: 0.5, minLagMs: 0, deleteRetentionMs: 0 },
     };
     log.configure(world.config);
     await putMany(40, 40);
@@ -200,7 +200,7 @@ describe('marks of deleted keys', () => {
   test('stay while a replica may not have them', async () => {
     await deleteOne();
     await world.settle(5000);
-    await compact({ mayDropMarks: false });
+    await compact({ mayDropTombstones: false });
     expect(marks(await readAll())).toHaveLength(1);
   });
 });
@@ -242,7 +242,7 @@ describe('memory and time', () => {
       await put(records);
     }
     const before = tableOf(await readAll());
-    const report = await compact({ mapBytesMax: 64 * 24 });
+    const report = await compact({ maxMapBytes: 64 * 24 });
     expect(report?.passes).toBeGreaterThan(3);
     const after = await readAll();
     expectUnbroken(after);
@@ -266,14 +266,14 @@ describe('memory and time', () => {
   test('a pass that is stopped ends at once and leaves a whole log', async () => {
     await putMany(60, 2);
     log.setHighWatermark(log.logEndOffset);
-    const pace = new IoPace(world.clock, 1000);
+    const throttle = new TokenBucket(world.clock, 1000);
     const running = world.directory.compact(keyOf(0), {
-      pace,
-      mapBytesMax: 1e6,
-      mayDropMarks: true,
+      throttle,
+      maxMapBytes: 1e6,
+      mayDropTombstones: true,
     });
     await world.settle(50);
-    pace.stop();
+    throttle.close();
     expect((await world.run(running))?.kind).toBe('stopped');
     expectUnbroken(await readAll());
     expect((await compact())?.kind).toBe('done');

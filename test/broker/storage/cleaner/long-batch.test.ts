@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
 import { OffsetMap } from '../../../../broker/storage/cleaner/core/offset-map.ts';
-import { buildMap } from '../../../../broker/storage/cleaner/map-builder.ts';
+import { buildOffsetMap } from '../../../../broker/storage/cleaner/map-builder.ts';
 import { HandlePool } from '../../../../broker/storage/handle-pool.ts';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
-import { walkSegment } from '../../../../broker/storage/segment-walk.ts';
+import { scanThrottled } from '../../../../broker/storage/segment-walk.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
 import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
@@ -19,7 +19,7 @@ const records = Array.from({ length: 3_500 }, (_, at) => ({
 }));
 
 /** A segment of that batch, on a machine so slow that each look at the clock finds a step over. */
-async function slowly(onPause: (pace: IoPace) => void) {
+async function slowly(onPause: (throttle: TokenBucket) => void) {
   const handles = new HandlePool(new MemoryDisk().mount(), 10);
   const batch = keyedBatch({ baseOffset: 0 }, records);
   await writeAll((await handles.lease('/0.log', 'create')).handle, [batch], 0);
@@ -29,16 +29,16 @@ async function slowly(onPause: (pace: IoPace) => void) {
     now: () => 100 * looks++,
     after(ms, callback) {
       return nodeClock.after(ms, () => {
-        onPause(pace);
+        onPause(throttle);
         callback();
       });
     },
   };
-  const pace = new IoPace(clock, 1e9);
+  const throttle = new TokenBucket(clock, 1e9);
   const segment = { path: '/0.log', bytes: batch.length, baseOffset: 0, endOffset: 3_500 };
-  const options = { handles, pace, wantsRecords: true };
+  const options = { handles, clock, throttle, loadCodecs: true };
   const map = new OffsetMap(1e6);
-  const built = await buildMap(map, { segments: [segment], from: 0 }, options);
+  const built = await buildOffsetMap(map, { segments: [segment], from: 0 }, options);
   return { segment, options, map, built };
 }
 
@@ -46,13 +46,13 @@ test('one batch of many records is read, judged and written anew in several step
   let pauses = 0;
   const { segment, options, map, built } = await slowly(() => pauses++);
   expect([built, pauses]).toEqual([{ kind: 'built', mapEnd: 3_500 }, 3]);
-  const times = { nowMs: 5, marksGoBelow: 0, deleteRetentionMs: 1_000 };
+  const times = { nowMs: 5, dropTombstonesBelow: 0, deleteRetentionMs: 1_000 };
   const pass = { ...times, map, mapEnd: 3_500, remembered: new Set<number>(), stuckAt: -1 };
   const emitted: Buffer[] = [];
   const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
-  const end = await walkSegment(segment, options, function* (batch) {
+  const end = await scanThrottled(segment, options, function* (batch) {
     yield* filter.take(batch);
-    return 'go-on' as const;
+    return 'continue' as const;
   });
   expect([end.kind, pauses]).toEqual(['whole', 9]);
   expect(decodeBatches(Buffer.concat(emitted)).flatMap((batch) => batch.records)).toEqual(
@@ -61,7 +61,7 @@ test('one batch of many records is read, judged and written anew in several step
 });
 
 test('a map that is stopped inside a batch is not taken for built', async () => {
-  const { built, map } = await slowly((pace) => pace.stop());
+  const { built, map } = await slowly((throttle) => throttle.close());
   expect(built).toEqual({ kind: 'stopped' });
   expect(map.size).toBeLessThan(3_000);
 });

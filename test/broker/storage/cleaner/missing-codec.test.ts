@@ -1,7 +1,7 @@
 /** A node compacts a log with a batch whose codec it lacks, and is started again with the codec installed. */
 import { expect, test, vi } from 'vitest';
-import { IoPace } from '../../../../broker/storage/io-pace.ts';
 import { loadLz4 } from '../../../../proto/records/compression/lz4.ts';
+import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { readWhole } from '../walk-world.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
@@ -9,7 +9,11 @@ import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 /** A codec is looked for on the real disk: virtual time waits for that. */
 async function compact(world: LogWorld): Promise<number> {
   let isOver = false;
-  const request = { pace: new IoPace(world.clock, 1e9), mapBytesMax: 1e6, mayDropMarks: true };
+  const request = {
+    throttle: new TokenBucket(world.clock, 1e9),
+    maxMapBytes: 1e6,
+    mayDropTombstones: true,
+  };
   const running = world.directory.compact(keyOf(0), request).finally(() => {
     isOver = true;
   });
@@ -23,7 +27,7 @@ test('a key that was deleted behind that batch does not come back', async () => 
     throw new Error('not installed');
   });
   const world = new LogWorld();
-  const compaction = { dirtyRatioMin: 0, lagMsMin: 0, deleteRetentionMs: 0 };
+  const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 0 };
   world.config = { ...world.config, segmentBytes: 400, retentionMs: -1, compaction };
   await world.start();
   await world.create();

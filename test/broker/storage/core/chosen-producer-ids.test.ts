@@ -1,6 +1,6 @@
 /** A batch bears whatever producer id its sender likes, and every replica has to find it again. */
 import { expect, test } from 'vitest';
-import { EarlierProducers } from '../../../../broker/storage/core/earlier-producers.ts';
+import { PackedProducerTable } from '../../../../broker/storage/core/earlier-producers.ts';
 import { packProducers } from '../../../../broker/storage/core/packed-producers.ts';
 
 const count = 1_000;
@@ -20,7 +20,7 @@ test.each([
     reads++;
     return read(at);
   };
-  const producers = new EarlierProducers({ count, bytes });
+  const producers = new PackedProducerTable({ count, bytes });
   expect(entries.map(({ producerId }) => producers.find(producerId))).toEqual(entries);
   expect(entries.flatMap(({ producerId }) => producers.find(producerId + 1) ?? [])).toEqual([]);
   expect(reads).toBeGreaterThan(count);

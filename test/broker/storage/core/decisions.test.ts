@@ -6,7 +6,7 @@ import {
   trimEpochs,
   truncateEpochs,
 } from '../../../../broker/storage/core/epoch-history.ts';
-import { journalRoundsAfterCrowd, planFlush } from '../../../../broker/storage/core/flush-plan.ts';
+import { planFlush, stickyJournalRounds } from '../../../../broker/storage/core/flush-plan.ts';
 import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
 import { retentionStart } from '../../../../broker/storage/core/retention-policy.ts';
 import { shouldRoll } from '../../../../broker/storage/core/roll-policy.ts';
@@ -34,7 +34,7 @@ describe('the epoch history', () => {
 });
 
 describe('producer state', () => {
-  const settings = { expiryMs: 1000, producersMax: 3 };
+  const settings = { expiryMs: 1000, maxProducers: 3 };
   const sent = (baseSequence: number, baseOffset: number, producerId = 1, maxTimestamp = 10) => ({
     producerId,
     producerEpoch: 0,
@@ -67,7 +67,7 @@ describe('producer state', () => {
     const state = new ProducerState(settings);
     state.apply({ ...sent(0, 0), producerEpoch: 2 }, 0);
     expect(state.check(sent(5, 0))).toMatchObject({ code: 'PRODUCER_FENCED' });
-    expect(state.check({ ...sent(5, 0), producerEpoch: 3 })).toMatchObject({ kind: 'refuse' });
+    expect(state.check({ ...sent(5, 0), producerEpoch: 3 })).toMatchObject({ kind: 'reject' });
     expect(state.check({ ...sent(0, 0), producerEpoch: 3 })).toEqual({ kind: 'append' });
     expect(state.check(sent(5, 0, 9))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
   });
@@ -131,28 +131,30 @@ describe('producer state', () => {
 describe('the other decisions', () => {
   test('a segment rolls by size and by age, never while it is empty', () => {
     const settings = { segmentBytes: 100, segmentMs: 1000 };
-    const active = { bytes: 1, beganMs: 1, firstTimestamp: -1 };
+    const active = { bytes: 1, firstWriteMs: 1, firstTimestamp: -1 };
     const next = { bytes: 60, timestamp: -1, nowMs: 500 };
     const huge = { ...next, bytes: 500, nowMs: 9999 };
-    expect(shouldRoll(settings, { ...active, bytes: 0, beganMs: undefined }, huge)).toBe(false);
+    expect(shouldRoll(settings, { ...active, bytes: 0, firstWriteMs: undefined }, huge)).toBe(
+      false,
+    );
     expect(shouldRoll(settings, { ...active, bytes: 40 }, next)).toBe(false);
     expect(shouldRoll(settings, { ...active, bytes: 41 }, next)).toBe(true);
     const late = { bytes: 1, timestamp: -1, nowMs: 1500 };
-    expect(shouldRoll(settings, { ...active, beganMs: 500 }, late)).toBe(true);
-    expect(shouldRoll(settings, { ...active, beganMs: 501 }, late)).toBe(false);
+    expect(shouldRoll(settings, { ...active, firstWriteMs: 500 }, late)).toBe(true);
+    expect(shouldRoll(settings, { ...active, firstWriteMs: 501 }, late)).toBe(false);
     // Its age is not known: no write of this process has touched it.
-    expect(shouldRoll(settings, { ...active, beganMs: undefined }, late)).toBe(false);
+    expect(shouldRoll(settings, { ...active, firstWriteMs: undefined }, late)).toBe(false);
   });
 
   test('a segment that an earlier process began is as old as its records are apart', () => {
     const settings = { segmentBytes: 100, segmentMs: 1000 };
-    const active = { bytes: 1, beganMs: undefined, firstTimestamp: 50 };
+    const active = { bytes: 1, firstWriteMs: undefined, firstTimestamp: 50 };
     const next = { bytes: 1, nowMs: 1_000_000 };
     expect(shouldRoll(settings, active, { ...next, timestamp: 1049 })).toBe(false);
     expect(shouldRoll(settings, active, { ...next, timestamp: 1050 })).toBe(true);
     expect(shouldRoll(settings, active, { ...next, timestamp: -1 })).toBe(false);
     // Once it is written to, records may lie as far apart as they like.
-    const begun = { ...active, beganMs: 999_999 };
+    const begun = { ...active, firstWriteMs: 999_999 };
     expect(shouldRoll(settings, begun, { ...next, timestamp: 900_000 })).toBe(false);
   });
 
@@ -175,9 +177,9 @@ describe('the other decisions', () => {
   test('few files are flushed in place, many small ones through the journal', () => {
     const share = (bytes: number) => ({ files: 1, bytes, inPlaceOnly: false, isWritten: true });
     const many = (bytes: number) => Array.from({ length: 50 }, () => share(bytes));
-    expect(planFlush([share(10), share(10)], 0).way).toBe('in-place');
-    expect(planFlush(many(10_000), 0).way).toBe('journal');
-    expect(planFlush(many(8_000_000), 3)).toEqual({ way: 'in-place', crowdedFor: 0 });
+    expect(planFlush([share(10), share(10)], 0).method).toBe('in-place');
+    expect(planFlush(many(10_000), 0).method).toBe('journal');
+    expect(planFlush(many(8_000_000), 3)).toEqual({ way: 'in-place', journalRoundsLeft: 0 });
   });
 
   test('small rounds that follow a large one go through the journal as well, for a while', () => {
@@ -187,9 +189,9 @@ describe('the other decisions', () => {
       0,
     );
     let rounds = 0;
-    for (; plan.way === 'journal'; rounds++) plan = planFlush([share], plan.crowdedFor);
-    expect(rounds).toBe(1 + journalRoundsAfterCrowd);
-    expect(planFlush([share], plan.crowdedFor).way).toBe('in-place');
+    for (; plan.method === 'journal'; rounds++) plan = planFlush([share], plan.journalRoundsLeft);
+    expect(rounds).toBe(1 + stickyJournalRounds);
+    expect(planFlush([share], plan.journalRoundsLeft).method).toBe('in-place');
   });
 
   test('an index never points behind the batch that is looked for, wherever it was begun', () => {
@@ -205,7 +207,7 @@ describe('the other decisions', () => {
           const placed: { position: number; time: number }[] = [];
           let position = 0;
           for (const [at, { bytes, time }] of batches.entries()) {
-            if (at === begunAt) index = SparseIndex.behind(position);
+            if (at === begunAt) index = SparseIndex.startingAt(position);
             index.add({ baseOffset: at, position, bytes, maxTimestamp: time });
             placed.push({ position, time });
             position += bytes;

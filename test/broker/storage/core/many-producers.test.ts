@@ -4,7 +4,7 @@ import { ProducerState } from '../../../../broker/storage/core/producer-state.ts
 import { decodeProducers, encodeProducers } from '../../../../broker/storage/producer-snapshot.ts';
 import { liveBufferBytes, liveHeapBytes } from '../../../support/live-heap.ts';
 
-const settings = { expiryMs: 1_000, producersMax: 50_000 };
+const settings = { expiryMs: 1_000, maxProducers: 50_000 };
 
 function sent(producerId: number, baseSequence = 0, maxTimestamp = 0) {
   const baseOffset = producerId + baseSequence;
@@ -20,7 +20,7 @@ function sent(producerId: number, baseSequence = 0, maxTimestamp = 0) {
 
 function filled(): ProducerState {
   const state = new ProducerState(settings);
-  for (let id = 0; id < settings.producersMax; id++) state.apply(sent(id), 0);
+  for (let id = 0; id < settings.maxProducers; id++) state.apply(sent(id), 0);
   return state;
 }
 
@@ -32,7 +32,7 @@ test('producers that do not come again are no objects, neither before a rest nor
   const before = liveHeapBytes();
   const state = filled();
   const states = [state, woken(state)];
-  expect((liveHeapBytes() - before) / settings.producersMax).toBeLessThan(80);
+  expect((liveHeapBytes() - before) / settings.maxProducers).toBeLessThan(80);
   for (const known of states) {
     for (const id of [0, 25_000, 49_999])
       expect(known.check(sent(id))).toMatchObject({ kind: 'duplicate', batch: { baseOffset: id } });

@@ -41,7 +41,7 @@ export class SequencedLog {
     const header = readBatchHeader(bytes, 0);
     if (header.kind !== 'batch') throw new Error(`a whole batch, not ${header.kind}`);
     const verdict = this.#producers.check(header);
-    if (verdict.kind === 'refuse')
+    if (verdict.kind === 'reject')
       throw new HighwaterError(verdict.code, verdict.code, { outcome: 'not-written' });
     if (verdict.kind === 'duplicate') return;
     this.#producers.apply({ ...header, baseOffset: this.values.length }, 0);
@@ -60,7 +60,7 @@ export class SequencedLog {
 }
 
 function noProducers(rules: LogRules): ProducerState {
-  return new ProducerState({ expiryMs: Number.MAX_SAFE_INTEGER / 4, producersMax: 100, rules });
+  return new ProducerState({ expiryMs: Number.MAX_SAFE_INTEGER / 4, maxProducers: 100, rules });
 }
 
 function valuesOf(bytes: Buffer): number[] {
@@ -123,7 +123,10 @@ export class QueueWorld {
       isExclusive,
       expectedOffset: undefined,
     };
-    const builder = new BatchBuilder(plan);
+    const builder = new BatchBuilder({
+      maxBytes: plan.bytesMax,
+      expectedBytes: plan.bytesExpected,
+    });
     return { batch: this.queue.begin(plan, builder), builder };
   }
 

@@ -3,12 +3,12 @@ import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
-  type CompactionFacts,
+  type CompactionInput,
   groupSegments,
   planCompaction,
 } from '../../../../../broker/storage/cleaner/core/compaction-plan.ts';
 import { OffsetMap } from '../../../../../broker/storage/cleaner/core/offset-map.ts';
-import { staysInLog } from '../../../../../broker/storage/cleaner/core/record-verdict.ts';
+import { shouldRetainRecord } from '../../../../../broker/storage/cleaner/core/record-verdict.ts';
 
 const hashOf = (key: string): Buffer => createHash('sha256').update(key).digest().subarray(0, 16);
 
@@ -46,20 +46,20 @@ describe('the map of newest offsets', () => {
 });
 
 describe('when a log is compacted', () => {
-  const settings = { dirtyRatioMin: 0.5, lagMsMin: 100, deleteRetentionMs: 0, segmentBytes: 100 };
+  const settings = { minDirtyRatio: 0.5, minLagMs: 100, deleteRetentionMs: 0, segmentBytes: 100 };
   const segment = (at: number, bytes = 100) => ({
     baseOffset: at * 10,
     endOffset: at * 10 + 10,
     bytes,
     largestTimestamp: at,
   });
-  const facts: CompactionFacts = {
+  const facts: CompactionInput = {
     segments: [segment(0), segment(1), segment(2), segment(3)],
     highWatermark: 40,
     flushedTo: 40,
     cleanedTo: 0,
     nextHorizonMs: -1,
-    mayDropMarks: true,
+    mayDropTombstones: true,
     nowMs: 1000,
   };
 
@@ -79,7 +79,7 @@ describe('when a log is compacted', () => {
     expect(planCompaction(settings, mostlyClean)).toBeUndefined();
     expect(planCompaction(settings, { ...mostlyClean, nextHorizonMs: 1000 })?.end).toBe(40);
     expect(planCompaction(settings, { ...mostlyClean, nextHorizonMs: 1001 })).toBeUndefined();
-    const withheld = { ...mostlyClean, nextHorizonMs: 1000, mayDropMarks: false };
+    const withheld = { ...mostlyClean, nextHorizonMs: 1000, mayDropTombstones: false };
     expect(planCompaction(settings, withheld)).toBeUndefined();
   });
 
@@ -101,23 +101,38 @@ describe('when a log is compacted', () => {
 });
 
 describe('which records stay', () => {
-  const pass = { mapEnd: 100, horizonMs: undefined, nowMs: 50, mayDropMarks: true };
+  const pass = { mapEnd: 100, horizonMs: undefined, nowMs: 50, mayDropTombstones: true };
 
   test.each([
-    ['the newest of its key', { offset: 5, newest: 5, isMark: false }, {}, true],
-    ['an older one', { offset: 5, newest: 6, isMark: false }, {}, false],
-    ['one that the pass does not know', { offset: 5, newest: undefined, isMark: false }, {}, true],
-    ['one above the map', { offset: 100, newest: 120, isMark: false }, {}, true],
-    ['a mark without a horizon', { offset: 5, newest: 5, isMark: true }, {}, true],
-    ['a mark before its horizon', { offset: 5, newest: 5, isMark: true }, { horizonMs: 51 }, true],
-    ['a mark at its horizon', { offset: 5, newest: 5, isMark: true }, { horizonMs: 50 }, false],
+    ['the newest of its key', { offset: 5, newest: 5, isTombstone: false }, {}, true],
+    ['an older one', { offset: 5, newest: 6, isTombstone: false }, {}, false],
+    [
+      'one that the pass does not know',
+      { offset: 5, newest: undefined, isTombstone: false },
+      {},
+      true,
+    ],
+    ['one above the map', { offset: 100, newest: 120, isTombstone: false }, {}, true],
+    ['a mark without a horizon', { offset: 5, newest: 5, isTombstone: true }, {}, true],
+    [
+      'a mark before its horizon',
+      { offset: 5, newest: 5, isTombstone: true },
+      { horizonMs: 51 },
+      true,
+    ],
+    [
+      'a mark at its horizon',
+      { offset: 5, newest: 5, isTombstone: true },
+      { horizonMs: 50 },
+      false,
+    ],
     [
       'a mark that some replica may not have',
-      { offset: 5, newest: 5, isMark: true },
-      { horizonMs: 50, mayDropMarks: false },
+      { offset: 5, newest: 5, isTombstone: true },
+      { horizonMs: 50, mayDropTombstones: false },
       true,
     ],
   ])('%s', (_what, record, change, stays) => {
-    expect(staysInLog(record, { ...pass, ...change })).toBe(stays);
+    expect(shouldRetainRecord(record, { ...pass, ...change })).toBe(stays);
   });
 });
