@@ -1,7 +1,7 @@
 /** One client of one cluster: its connections, its view of the metadata, and what it opened. */
 import { stayingReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
+import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId } from '../proto/model/ids.ts';
 import type { RpcConnector, RpcHeaders } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
@@ -154,7 +154,7 @@ export class Client implements AsyncDisposable {
         // An outage is told as one, and what was last heard of the brokers says nothing then.
         if (this.#closing !== undefined || this.outage !== undefined) return undefined;
         const brokers = [...this.#parts.metadata.view.brokers.values()];
-        return brokers.find((broker) => !broker.fenced && hostPort(broker) === address);
+        return brokers.find((broker) => !broker.fenced && formatHostPort(broker) === address);
       },
       warn: (text) => warn(text, { code: 'HIGHWATER_BROKER_UNREACHED' }),
     });
@@ -200,7 +200,7 @@ function withPlainAddresses(options: ClientOptions): ClientOptions {
 
 function plainAddress(text: string): string {
   const address = isHostPort(text) ? parseHostPort(text) : undefined;
-  return address === undefined ? text : hostPort(address);
+  return address === undefined ? text : formatHostPort(address);
 }
 
 /** What cannot be meant. A token is never repeated: errors end up in logs. */

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
 import {
   type ClientTls,
-  credentialsOf,
+  createChannelCredentials,
   GrpcConnector,
   isSameTls,
 } from '../proto/rpc/grpc/connector.ts';
@@ -104,7 +104,7 @@ function tlsInForce(given: ClientTls | (() => ClientTls)): () => ClientTls {
   return () => {
     try {
       const tls = checkedTls(ask());
-      if (!isSameTls(tls, inForce)) credentialsOf(tls);
+      if (!isSameTls(tls, inForce)) createChannelCredentials(tls);
       inForce = tls;
       isTold = false;
     } catch (caught) {

@@ -112,7 +112,7 @@ export class DecisionQueue {
   }
 
   get #isTurnOver(): boolean {
-    return this.#clientsMs >= limits.rpcTurnMs;
+    return this.#clientsMs >= limits.rpcTimeSliceMs;
   }
 
   async #runBatch(): Promise<void> {

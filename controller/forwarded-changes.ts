@@ -9,7 +9,7 @@ import type {
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { type Revision, revision } from '../proto/model/offset.ts';
-import { weightOf } from '../proto/rpc/call/request-weight.ts';
+import { estimateDecodedBytes } from '../proto/rpc/decoded-size.ts';
 import type { UnaryMethod } from '../proto/runtime/rpc.ts';
 import type { Decision } from './decision-queue.ts';
 import type { HeldChanges } from './held-changes.ts';
@@ -68,7 +68,7 @@ export function forwarded<
     {
       read(bytes) {
         const request = method.request.decode(bytes);
-        const weight = bytes.length + weightOf(request);
+        const weight = bytes.length + estimateDecodedBytes(request);
         return {
           requestId: request.requestId,
           weight,

@@ -13,7 +13,7 @@ export class HeldChanges {
 
   /** Counts so many bytes until the change is answered, or refuses it. */
   async hold<Answer>(bytes: number, change: () => Promise<Answer>): Promise<Answer> {
-    const most = limits.forwardedBytesMax;
+    const most = limits.maxForwardedBytes;
     if (bytes > smallBytesMax && this.#bytes >= most) {
       const text = `the changes that wait for the quorum take ${this.#bytes} bytes; expected less than ${most}`;
       throw new HighwaterError('OVERLOADED', text, { outcome: 'not-written' });

@@ -6,7 +6,7 @@
 import type { RecordedEvent } from '../proto/generated/highwater/peer/v1/control.ts';
 import { callControl, controlMethods } from '../proto/link/control-methods.ts';
 import { type LinkRequests, openRequests } from '../proto/link/requests.ts';
-import type { EventKind } from '../proto/model/event-kinds.ts';
+import type { EventKind } from '../proto/model/events.ts';
 import type { NodeId } from '../proto/model/ids.ts';
 import type { Clock, Timer } from '../proto/runtime/clock.ts';
 import type { LinkEndpoint } from '../proto/runtime/link.ts';

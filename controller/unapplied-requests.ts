@@ -55,10 +55,10 @@ export class UnappliedRequests<Answer extends { readonly bytes: Uint8Array }> {
     const isRefused = outcome.kind === 'refused';
     if (!isRefused && outcome.records.length > 0) return false;
     const { length } = isRefused ? JSON.stringify(outcome) : outcome.response.bytes;
-    if (length > limits.requestAnswerBytesMax) return false;
+    if (length > limits.maxRememberedResponseBytes) return false;
     this.#outcomes.set(key, isRefused ? outcome : decided(outcome.response));
     const [oldest = ''] = this.#outcomes.keys();
-    if (this.#outcomes.size > limits.requestsRememberedMax) this.#outcomes.delete(oldest);
+    if (this.#outcomes.size > limits.maxRememberedRequests) this.#outcomes.delete(oldest);
     return true;
   }
 }

@@ -18,7 +18,7 @@ import { controlMethods } from '../proto/link/control-methods.ts';
 import type { MetadataImage } from '../proto/metadata/image.ts';
 import type { Voter as NotedVoter } from '../proto/metadata/records.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { hostPort, parseHostPort } from '../proto/model/host-port.ts';
+import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId, StorageId } from '../proto/model/ids.ts';
 import type { Revision } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/runtime/clock.ts';
@@ -185,11 +185,11 @@ export class VoterChanges {
     const { self, named, quorum, image } = this.#options;
     const asBroker = image().brokers.has(to.nodeId) ? [this.#registered(to.nodeId)] : [];
     const known = [...named, ...quorum.status.voters, ...asBroker];
-    if (known.some((one) => one.nodeId === to.nodeId && hostPort(one) === hostPort(to)))
+    if (known.some((one) => one.nodeId === to.nodeId && formatHostPort(one) === formatHostPort(to)))
       return self.storageId;
     throw new HighwaterError(
       'INVALID_VOTERS',
-      `node ${to.nodeId} is the active controller, and does not know ${hostPort(to)} as its own address: put it into its quorum setting, or let another voter take over first`,
+      `node ${to.nodeId} is the active controller, and does not know ${formatHostPort(to)} as its own address: put it into its quorum setting, or let another voter take over first`,
       { facts: { ...to } },
     );
   }
@@ -207,7 +207,7 @@ export class VoterChanges {
     } catch (cause) {
       throw new HighwaterError(
         'INVALID_VOTERS',
-        `node ${to.nodeId} at ${hostPort(to)} does not answer as a controller of this cluster`,
+        `node ${to.nodeId} at ${formatHostPort(to)} does not answer as a controller of this cluster`,
         { cause, facts: { ...to } },
       );
     }

@@ -1,6 +1,6 @@
 /** Keeps calls that are meant for another cluster or another node from the services, whatever their method. */
 import type { NodeId } from '../../proto/model/ids.ts';
-import { checkAddressee } from '../../proto/rpc/addressee.ts';
+import { checkCallTarget } from '../../proto/rpc/call-target.ts';
 import type { RpcRegistry } from '../../proto/runtime/rpc.ts';
 
 /** The same registry. The ids are those of the data directory: clients come before the first metadata does. */
@@ -12,12 +12,12 @@ export function addressedCalls(
   return {
     unary: (method, handler) =>
       registry.unary(method, (request, context) => {
-        checkAddressee(context.headers, clusterId, node);
+        checkCallTarget(context.headers, clusterId, node);
         return handler(request, context);
       }),
     stream: (method, handler) =>
       registry.stream(method, (stream, context) => {
-        checkAddressee(context.headers, clusterId, node);
+        checkCallTarget(context.headers, clusterId, node);
         return handler(stream, context);
       }),
   };

@@ -2,7 +2,7 @@
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { ActiveController } from './active-controller.ts';
 import { brokerStops, type MetadataSource } from './metadata-source.ts';

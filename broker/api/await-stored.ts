@@ -9,7 +9,7 @@ import type {
 import { errorTable, HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../replication/core/effects.ts';
 import type { Partition } from '../replication/partition.ts';

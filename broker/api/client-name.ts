@@ -5,10 +5,10 @@ import { limits } from '../../proto/model/limits.ts';
 /** Refuses a name that is too long, or that would do something to the terminal it is printed on. */
 export function checkClientName(what: string, name: string, least: 0 | 1): void {
   const bytes = Buffer.byteLength(name);
-  if (bytes < least || bytes > limits.clientIdBytesMax)
+  if (bytes < least || bytes > limits.maxClientIdBytes)
     throw new HighwaterError(
       'INVALID_REQUEST',
-      `a ${what} of ${bytes} bytes; expected ${least} to ${limits.clientIdBytesMax}`,
+      `a ${what} of ${bytes} bytes; expected ${least} to ${limits.maxClientIdBytes}`,
     );
   for (let at = 0; at < name.length; at++) {
     const unit = name.charCodeAt(at);

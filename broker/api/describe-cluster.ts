@@ -6,7 +6,7 @@ import type {
 import type { BrokerImage, MetadataImage } from '../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../proto/metadata/partition-fault.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { hostPort } from '../../proto/model/host-port.ts';
+import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { MetadataSource } from './metadata-source.ts';
 
 /** Brokers, voters and the health of all partitions. */
@@ -28,7 +28,7 @@ export function describeCluster(
     brokers: Array.from(image.brokers.values(), (broker) => describeBroker(image, broker)),
     voters: image.voters.map(({ nodeId, storageId, isLearner, ...at }) => ({
       nodeId,
-      address: hostPort(at),
+      address: formatHostPort(at),
       storageId,
       isActive: nodeId === activeController,
       isLearner,
@@ -48,7 +48,7 @@ function describeBroker(image: MetadataImage, broker: BrokerImage): BrokerDescri
   const wanted = intent === 'serve' ? state : `${state}, ${intent}`;
   return {
     nodeId,
-    address: hostPort(broker),
+    address: formatHostPort(broker),
     rack,
     state: wanted,
     brokerEpoch,

@@ -5,7 +5,7 @@
 import { limits } from '../../proto/model/limits.ts';
 
 /** Enough at once to keep a disk busy. */
-export const diskBytesMax = 4 * limits.rpcMessageBytesTarget;
+export const diskBytesMax = 4 * limits.targetRpcMessageBytes;
 export const diskReadsMax = 8;
 
 /** What a read counts as until it is known. */

@@ -27,7 +27,7 @@ export class DoneRequests {
     if ((request.requestId ?? '') === '') return;
     this.#keys.add(keyOf(request));
     const [oldest = ''] = this.#keys;
-    if (this.#keys.size > limits.requestsRememberedMax) this.#keys.delete(oldest);
+    if (this.#keys.size > limits.maxRememberedRequests) this.#keys.delete(oldest);
   }
 }
 

@@ -34,7 +34,7 @@ export interface FetchServiceOptions {
 /** Registers `Fetch`, `FetchStream` and `ListOffsets`. */
 export function registerFetch(registry: RpcRegistry, options: FetchServiceOptions): void {
   const { authorizer } = options;
-  const unsent = new UnsentReads(limits.readUnsentBytesMax, options.traffic);
+  const unsent = new UnsentReads(limits.maxUnsentReadBytes, options.traffic);
   registry.unary(fetchService.fetch, (request, context) => {
     const principal = authorizer.authenticate(context);
     const share = unsent.share();

@@ -65,7 +65,7 @@ export class FetchStream {
   #credit = 0;
   #level: ReadLevel = 'session';
   /** Leaves room for the part that tells of the last batches of a message. */
-  #messageBytesMax: number = limits.clientMessageBytesMax;
+  #messageBytesMax: number = limits.maxClientMessageBytes;
   #hasRoom = true;
   readonly #unsent: UnsentShare;
   /** Memory that unsent batches keep beside their own bytes: at the tail, the messages that brought them. */
@@ -103,7 +103,7 @@ export class FetchStream {
 
   #onRequest(request: FetchStreamRequest): void {
     if (request.level !== 'unspecified') this.#level = request.level;
-    const taken = Math.min(request.maxMessageBytes, limits.rpcMessageBytesMax);
+    const taken = Math.min(request.maxMessageBytes, limits.maxRpcMessageBytes);
     if (taken > 0) this.#messageBytesMax = Math.max(1, taken - partBytesMax);
     this.#credit += request.creditBytes;
     for (const stop of request.stop) this.#stop(`${stop.topicId}/${stop.partition}`);
@@ -178,9 +178,9 @@ export class FetchStream {
   #pump(): void {
     while (!this.#isClosed && this.#hasRoom) {
       this.#isHeldBack =
-        !this.#unsent.mayRead() || this.#bytesBeside > limits.rpcStreamBufferBytesMax;
+        !this.#unsent.mayRead() || this.#bytesBeside > limits.maxRpcStreamBufferBytes;
       if (this.#isHeldBack) return;
-      const most = Math.min(limits.rpcMessageBytesTarget, this.#messageBytesMax);
+      const most = Math.min(limits.targetRpcMessageBytes, this.#messageBytesMax);
       const partitions = takeFitting(this.#notices, most);
       const reads: LogRead[] = [];
       const diskBytes = partitions.length > 0 ? 0 : this.#collect(partitions, reads, most);

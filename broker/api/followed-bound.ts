@@ -4,9 +4,9 @@ import { limits } from '../../proto/model/limits.ts';
 
 /** Throws, which ends the stream, where it or its connection has asked for too many. */
 export function checkFollowed(ofStream: number, ofConnection: number): void {
-  if (ofStream > limits.readPartitionsMax) throw tooMany('stream', limits.readPartitionsMax);
-  if (ofConnection > limits.connectionReadPartitionsMax)
-    throw tooMany('connection', limits.connectionReadPartitionsMax);
+  if (ofStream > limits.maxReadPartitions) throw tooMany('stream', limits.maxReadPartitions);
+  if (ofConnection > limits.maxConnectionReadPartitions)
+    throw tooMany('connection', limits.maxConnectionReadPartitions);
 }
 
 function tooMany(what: string, most: number): HighwaterError {

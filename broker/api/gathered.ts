@@ -59,7 +59,7 @@ export class Gathered {
     this.#unsent = unsent;
     this.readers = opened.filter((one) => one instanceof PartitionReader);
     this.#hasFailure = this.readers.length < opened.length;
-    this.#messageBytesMax = limits.clientMessageBytesMax - opened.length * partBytesMax;
+    this.#messageBytesMax = limits.maxClientMessageBytes - opened.length * partBytesMax;
     this.#bytesMin = Math.max(1, minBytes);
     this.#bytesMax = Math.min(
       maxBytes === 0 ? bytesMaxDefault : maxBytes,
@@ -123,7 +123,7 @@ export class Gathered {
       this.bytes === 0 ? Number.POSITIVE_INFINITY : this.#messageBytesMax - this.bytes;
     const isBesideDisk = this.#asked > 0;
     const step = reader.step({
-      bytesMax: Math.min(room, share, limits.rpcMessageBytesTarget),
+      bytesMax: Math.min(room, share, limits.targetRpcMessageBytes),
       room: isBesideDisk ? room : fitting,
     });
     switch (step.kind) {
@@ -225,7 +225,7 @@ export class Gathered {
         partitions.push(reader.emptyPart(isAtEnd || reader.isDone));
       }
     }
-    const room = limits.clientMessageBytesMax - this.bytes;
+    const room = limits.maxClientMessageBytes - this.bytes;
     return { partitions: shortenedTo(partitions, room), batches };
   }
 }
@@ -236,7 +236,7 @@ export class Gathered {
  * comes in a later round, if the minimum needs it: the others have had their turn by then.
  */
 function isLastRead({ caughtUp, batchBytes }: PartitionBatches, share: number): boolean {
-  const readMax = limits.rpcMessageBytesTarget;
+  const readMax = limits.targetRpcMessageBytes;
   return !caughtUp && (share <= readMax || (batchBytes > readMax && 2 * batchBytes > share));
 }
 

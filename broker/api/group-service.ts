@@ -203,7 +203,7 @@ async function fetchOffsets(
 /** Commits outlive their topic, and add up where topics come and go: they give way where not all fit an answer. */
 function committedKeys(image: MetadataImage, state: GroupState | undefined): PartitionKey[] {
   const keys = [...(state?.offsets.keys() ?? [])];
-  if (keys.length <= limits.readPartitionsMax) return keys;
+  if (keys.length <= limits.maxReadPartitions) return keys;
   return keys.filter((key) => image.topics.has(placeOf(key).topicId));
 }
 

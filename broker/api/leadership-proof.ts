@@ -16,7 +16,7 @@ import { partitionOf } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import { awaitRevision } from './await-revision.ts';

@@ -38,7 +38,7 @@ export function registerListOffsets(registry: RpcRegistry, options: ListOffsetsO
     const answers = request.partitions.some(({ at }) => at?.kind === 'timestamp')
       ? await lookups.ofCall(context, answerAll)
       : await answerAll((find) => find());
-    return { partitions: shortenedTo(answers, limits.clientMessageBytesMax) };
+    return { partitions: shortenedTo(answers, limits.maxClientMessageBytes) };
   });
 }
 

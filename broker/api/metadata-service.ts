@@ -68,7 +68,7 @@ const nameBytes = 64;
 /** Counts the names that a stream keeps; throws, which ends it, where its connection keeps too many (row F31). */
 function holdNames(load: LoadShare, topics: readonly string[]): void {
   load.set(topics.reduce((sum, name) => sum + nameBytes + name.length, 0));
-  const most = limits.rpcConnectionRequestBytesMax;
+  const most = limits.maxRpcConnectionRequestBytes;
   if (load.total() <= most) return;
   const text = `the topics that this connection watches take ${load.total()} bytes; expected at most ${most}`;
   throw new HighwaterError('OVERLOADED', text);
@@ -187,7 +187,7 @@ class MetadataStream {
     const factsText = JSON.stringify(facts);
     if (!this.#isAsked || (image === this.#told && factsText === this.#toldFacts)) return;
     if (this.#held > image.revision && factsText === this.#toldFacts) return;
-    if (this.#loads.unsent.total() >= limits.connectionUpdateBytesMax) return this.#holdBack();
+    if (this.#loads.unsent.total() >= limits.maxConnectionUpdateBytes) return this.#holdBack();
     // No change can say that partitions are gone from a topic, as those are that a lost quorum had added.
     const update =
       this.#told === undefined || hasForgotten(this.#told, image)
@@ -207,7 +207,7 @@ class MetadataStream {
   #holdBack(): void {
     this.#hasRoom = false;
     if (this.#unsentBytes > 0) return;
-    const text = `the metadata that this connection has not read takes ${this.#loads.unsent.total()} bytes; expected less than ${limits.connectionUpdateBytesMax}`;
+    const text = `the metadata that this connection has not read takes ${this.#loads.unsent.total()} bytes; expected less than ${limits.maxConnectionUpdateBytes}`;
     this.#stream.cancel(new HighwaterError('OVERLOADED', text));
   }
 

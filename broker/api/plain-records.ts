@@ -7,7 +7,7 @@ import { tightened } from './kept-messages.ts';
 
 /** Encodes the records without compression; a record without a timestamp gets the broker's. */
 export function encodePlainRecords(records: readonly PlainRecord[], nowMs: number): Buffer {
-  const builder = new BatchBuilder({ maxBytes: limits.batchBytesMax });
+  const builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes });
   for (const record of records) {
     const timestamp = record.timestamp ?? nowMs;
     if (timestamp < 0)
@@ -16,7 +16,7 @@ export function encodePlainRecords(records: readonly PlainRecord[], nowMs: numbe
     if (!builder.append(timestamp, record.key, record.value, headers)) {
       throw new HighwaterError(
         'RECORD_TOO_LARGE',
-        `the records exceed ${limits.batchBytesMax} bytes`,
+        `the records exceed ${limits.maxBatchBytes} bytes`,
       );
     }
   }

@@ -235,7 +235,7 @@ function check(batch: Buffer, { topic, replica }: Hosted, nowMs: number): BatchH
   const span = { at: 0, end: batch.length };
   const header = checkProducedBatch(batch, span, { maxBatchBytes: topic.batchBytesMax, nowMs });
   if (header.kind === 'batch') return header;
-  const atAnyTime = { maxBatchBytes: limits.batchBytesMax, nowMs: Number.POSITIVE_INFINITY };
+  const atAnyTime = { maxBatchBytes: limits.maxBatchBytes, nowMs: Number.POSITIVE_INFINITY };
   const copy = checkProducedBatch(batch, span, atAnyTime);
   return copy.kind === 'batch' && !isNew(replica, copy) ? copy : header;
 }

@@ -8,7 +8,9 @@
 import { limits } from '../../proto/model/limits.ts';
 import { ConnectionLoad } from '../../proto/rpc/connection-load.ts';
 
-export type WaitingBounds = Readonly<Record<'waitingWritesPauseFrom' | 'waitingWritesMax', number>>;
+export type WaitingBounds = Readonly<
+  Record<'pendingWritesPauseThreshold' | 'maxPendingWrites', number>
+>;
 
 /** What one call has of them. */
 export interface CallWrites {
@@ -30,7 +32,7 @@ export class WaitingWrites {
 
   ofCall(remote: string): CallWrites {
     const load = this.#load;
-    const { waitingWritesPauseFrom, waitingWritesMax } = this.#bounds;
+    const { pendingWritesPauseThreshold, maxPendingWrites } = this.#bounds;
     const share = load.shareOf(remote);
     let own = 0;
     const add = (count: number): void => {
@@ -38,12 +40,12 @@ export class WaitingWrites {
       share.set(own);
     };
     const isGreedyAbove = (bound: number): boolean =>
-      load.all > bound && share.total() > waitingWritesPauseFrom / load.connectionCount;
+      load.all > bound && share.total() > pendingWritesPauseThreshold / load.connectionCount;
     return {
       begun: add,
       decided: (count) => add(-count),
-      mustRefuse: () => isGreedyAbove(waitingWritesMax),
-      mustPause: () => own > 0 && isGreedyAbove(waitingWritesPauseFrom),
+      mustRefuse: () => isGreedyAbove(maxPendingWrites),
+      mustPause: () => own > 0 && isGreedyAbove(pendingWritesPauseThreshold),
     };
   }
 }

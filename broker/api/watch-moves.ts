@@ -1,6 +1,6 @@
 /** Waits for the watermark or role of replicas to move, for a bounded time. */
 
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Partition } from '../replication/partition.ts';
 

@@ -22,7 +22,7 @@ const bulky: ReadonlySet<unknown> = new Set([controlMethods.forward, controlMeth
 /** Made as often as clients like. */
 const forClients: ReadonlySet<unknown> = new Set([...bulky, controlMethods.readCommitted]);
 /** The rest of what may wait on a stream is for this broker's own calls: without heartbeats it would be fenced. */
-const forClientsMax = limits.linkRequestsMax * 0.75;
+const forClientsMax = limits.maxLinkRequests * 0.75;
 
 /** Failures of one attempt that say nothing of what was asked. */
 const passing: ReadonlySet<string> = new Set([

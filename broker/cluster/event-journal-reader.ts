@@ -8,7 +8,7 @@ import type {
   ReadEventsResponse,
   RecordedEvent,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { type EventPlace, isBefore } from '../../proto/model/event-order.ts';
+import { type EventPosition, isEventBefore } from '../../proto/model/event-order.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 
 export interface EventJournalSource {
@@ -40,7 +40,7 @@ export class EventJournalReader {
   /** Whose numbers `#next` counts in, and since when it is the active one. */
   #journal: { readonly node: NodeId; readonly term: number } | undefined;
   /** Everything before this place has been read; a page may end within a revision. */
-  #readTo: EventPlace = { revision: 0, sequence: 0 };
+  #readTo: EventPosition = { revision: 0, sequence: 0 };
   /** Events before this place were another journal's to tell. */
   #toldTo = this.#readTo;
 
@@ -68,8 +68,8 @@ export class EventJournalReader {
     // One of an earlier version does not tell its revision.
     const revision = Math.max(page.revision, page.events.at(-1)?.revision ?? 0);
     const end = { revision, sequence: page.nextSequence };
-    if (isBefore(this.#readTo, end)) this.#readTo = end;
-    const events = page.events.filter((event) => !isBefore(event, this.#toldTo));
+    if (isEventBefore(this.#readTo, end)) this.#readTo = end;
+    const events = page.events.filter((event) => !isEventBefore(event, this.#toldTo));
     return { events, isCaughtUp: page.caughtUp, term };
   }
 }

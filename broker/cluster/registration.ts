@@ -55,6 +55,6 @@ export function buildRegistration(
     ...featureLevels,
     // Also what an earlier start or a scrub found, if nothing has refilled it since. And what was written at
     // flush=os: the topic may have changed to flush=ack since the power failed. A full list stands for all.
-    damaged: logs.damagedLogs(kernelChanged && !cleanStop).slice(0, limits.repeatedElementsMax),
+    damaged: logs.damagedLogs(kernelChanged && !cleanStop).slice(0, limits.maxRepeatedElements),
   };
 }

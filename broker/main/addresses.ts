@@ -1,6 +1,11 @@
 /** Addresses as the settings write them. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Address, hostPort, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
+import {
+  type Address,
+  formatHostPort,
+  isLoopback,
+  parseHostPort,
+} from '../../proto/model/host-port.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 
@@ -30,7 +35,7 @@ export function parseQuorum(text: string, self?: PeerAddress): PeerAddress[] {
   if (self !== undefined && other !== undefined && other.nodeId !== self.nodeId) {
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `quorum names node ${other.nodeId} at ${hostPort(self)}, which is peer-listen of this node, ${self.nodeId}: name the voters of the cluster that it belongs to`,
+      `quorum names node ${other.nodeId} at ${formatHostPort(self)}, which is peer-listen of this node, ${self.nodeId}: name the voters of the cluster that it belongs to`,
     );
   }
   return voters;
@@ -43,5 +48,5 @@ export function advertised(setting: string, at: Address, port: number): Address 
 
 /** `host:port`; nothing for a role that the node does not have. */
 export function addressText(address: Address | undefined): string {
-  return address === undefined ? '' : hostPort(address);
+  return address === undefined ? '' : formatHostPort(address);
 }

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type CommandContext, UsageError } from '../../client/cli/command.ts';
-import { isEveryAddress } from '../../proto/model/host-port.ts';
+import { isWildcardAddress } from '../../proto/model/host-port.ts';
 import {
   type NodeSettings,
   nodeSettings,
@@ -53,7 +53,7 @@ function untold(settings: NodeSettings): readonly string[] {
   return ['listen', 'peer-listen'].flatMap((name) => {
     const [at = '', given = ''] = [settings.get(name), settings.get(`advertised-${name}`)];
     const told = given === '' ? at : given;
-    if (!isEveryAddress(hostAndPort(told).host)) return [];
+    if (!isWildcardAddress(hostAndPort(told).host)) return [];
     return `setting advertised-${name}: give the address where others find this broker, ${told} is none`;
   });
 }

@@ -1,6 +1,6 @@
 /** Names of requests to replicas hosted here, and where to go for the others. */
 import { type MetadataImage, partitionOf, topicNamed } from '../../proto/metadata/image.ts';
-import { hostPort } from '../../proto/model/host-port.ts';
+import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { failureOf } from '../api/failure.ts';
@@ -27,7 +27,7 @@ export function hostedPartitions(
       ...facts,
       leader: String(state.leader),
       leaderEpoch: String(state.leaderEpoch),
-      ...(broker === undefined ? {} : { address: hostPort(broker) }),
+      ...(broker === undefined ? {} : { address: formatHostPort(broker) }),
     };
   };
   const missing = (name: PartitionName): HostedPartition => {
@@ -78,6 +78,6 @@ export function hostedPartitions(
 
 /** No more of it than a topic may have: a name may fill a message, and six of them once it is escaped (row F32). */
 function quoted(name: string): string {
-  const shown = name.slice(0, limits.topicNameBytesMax);
+  const shown = name.slice(0, limits.maxTopicNameBytes);
   return `${JSON.stringify(shown)}${shown.length < name.length ? '…' : ''}`;
 }

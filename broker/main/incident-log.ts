@@ -1,7 +1,7 @@
 /** Lines that tell the story of an incident from a node's side. */
 import type { ClusterId, NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 
 /** In or out of touch with the controllers. */

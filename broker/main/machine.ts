@@ -16,8 +16,8 @@ import type { WireNetwork } from '../../proto/link/wire.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { SchemaFiles } from '../../proto/rpc/grpc/descriptor-index.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.ts';
-import type { RenewedTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
-import type { Identify } from '../../proto/rpc/grpc/strangers.ts';
+import type { ReloadableTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
+import type { AuthenticateCall } from '../../proto/rpc/grpc/strangers.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
@@ -59,7 +59,7 @@ export interface Machine {
   readonly logger: Logger;
   readonly network: WireNetwork;
   /** `isReady`: what it tells those who ask for its health, which is all that strangers may ask. */
-  createRpcServer(isReady: () => boolean, identify?: Identify): RpcServer;
+  createRpcServer(isReady: () => boolean, identify?: AuthenticateCall): RpcServer;
   createHttpServer(): HttpServer;
   /** Identity of the running kernel: another one means that the page cache is gone. */
   readonly bootId: string;
@@ -91,7 +91,7 @@ export interface Machine {
 
 /** The machine of a real process: its gRPC server can refuse connections, its certificates and tokens change. */
 export interface NodeMachine extends Machine {
-  createRpcServer(isReady: () => boolean, identify?: Identify): GrpcServer;
+  createRpcServer(isReady: () => boolean, identify?: AuthenticateCall): GrpcServer;
   /** Looks whether the files of certificates and tokens are others, and uses them from here on. */
   renew(): void;
 }
@@ -108,11 +108,11 @@ export function createNodeMachine(
   const files = nodeFileSystem({
     // What is no number gives libuv one thread.
     threadPoolSize: threads === undefined ? undefined : Number.parseInt(threads, 10) || 1,
-    inlineBytesMax: Number(settings.get('inline-write-bytes')),
+    maxInlineBytes: Number(settings.get('inline-write-bytes')),
   });
   // A commit that hangs ends the node when any other flush would.
   const flushMsMax = 2 * Number(settings.get('disk-stall-ms'));
-  const stores = lmdbKeyValueOpener({ clock, flushMsMax });
+  const stores = lmdbKeyValueOpener({ clock, flushTimeoutMs: flushMsMax });
   const isLossy = environment['HIGHWATER_TEST_DISK'] === 'lossy';
   const certificates = openCertificates(settings, node);
   const looks = [() => certificates?.renew()];
@@ -131,7 +131,13 @@ export function createNodeMachine(
       connectionLimits: shares.link,
     }),
     createRpcServer: (isReady, identify) =>
-      createServer(tls, { logger: node, clock, isReady, identify, bounds: shares.rpc }),
+      createServer(tls, {
+        logger: node,
+        clock,
+        isReady,
+        authenticate: identify,
+        limits: shares.rpc,
+      }),
     certificates,
     onRenewal: (look) => looks.push(look),
     renew() {
@@ -155,7 +161,7 @@ function logLevel(settings: NodeSettings): LogLevel {
 }
 
 /** What clients are shown, on either address, and whose certificates they are asked for. */
-function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): RenewedTls {
+function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): ReloadableTls {
   const tlsOf = ({ certificate, key, authority }: Certificates): ServerTls => ({
     certificate,
     key,
@@ -165,15 +171,15 @@ function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): 
     get current() {
       return tlsOf(certificates.current);
     },
-    use: (renewed) => certificates.use((found) => renewed(tlsOf(found))),
+    onReload: (renewed) => certificates.use((found) => renewed(tlsOf(found))),
   };
 }
 
-function createServer(tls: RenewedTls | undefined, environment: GrpcServerOptions): GrpcServer {
+function createServer(tls: ReloadableTls | undefined, environment: GrpcServerOptions): GrpcServer {
   const common = { ...environment, schema: publicSchema() };
   if (tls === undefined) return new GrpcServer(common);
   const server = new GrpcServer({ ...common, tls: tls.current });
-  tls.use((renewed) => server.reloadTls(renewed));
+  tls.onReload((renewed) => server.reloadTls(renewed));
   return server;
 }
 

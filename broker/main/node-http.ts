@@ -7,7 +7,7 @@
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
-import { hostPort } from '../../proto/model/host-port.ts';
+import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
@@ -69,7 +69,7 @@ export class NodeHttp {
     const at = hostAndPort(settings.get('http-listen') ?? '');
     const server = machine.createHttpServer();
     const port = await server.listen(at.host, at.port);
-    return new NodeHttp(server, hostPort({ host: at.host, port }), readiness);
+    return new NodeHttp(server, formatHostPort({ host: at.host, port }), readiness);
   }
 
   /** The node has its roles: there are metrics and a dashboard from here on. */
@@ -148,7 +148,7 @@ function createDashboard(
   const brokers = (): string[] => {
     const all = [...image().brokers.values()].filter((one) => one.state !== 'fenced');
     all.sort((a, b) => Number(b.nodeId === nodeId) - Number(a.nodeId === nodeId));
-    return all.map(hostPort);
+    return all.map(formatHostPort);
   };
   const own = { clock, random, certificates, brokers };
   const dashboard = new Dashboard({ ...own, settings, authorizer, feed });

@@ -4,7 +4,7 @@
  * Busy logs get half, connections about a third; the rest is for stores, dials and what is open for a moment.
  */
 import { limits } from '../../proto/model/limits.ts';
-import type { GrpcServerBounds } from '../../proto/rpc/grpc/server.ts';
+import type { GrpcServerLimits } from '../../proto/rpc/grpc/server.ts';
 import { defaultHttpBounds, type HttpBounds } from '../listeners/http/http-server.ts';
 import { defaultLogLimits, type LogLimits } from '../storage/log-config.ts';
 
@@ -13,8 +13,8 @@ const ampleFiles = 16_384;
 
 export interface OpenFileShares {
   readonly logs: Partial<LogLimits>;
-  readonly rpc: GrpcServerBounds;
-  readonly link: { readonly connectionsMax: number; readonly addressMax: number };
+  readonly rpc: GrpcServerLimits;
+  readonly link: { readonly maxConnections: number; readonly maxConnectionsPerAddress: number };
   readonly http: HttpBounds;
 }
 
@@ -24,18 +24,24 @@ export function shareOpenFiles(processLimits: string): OpenFileShares {
   const part = Math.min(1, Number(told ?? ampleFiles) / ampleFiles);
   const scaled = (most: number): number => Math.ceil(most * part);
   const connections = (most: number, ofAddress: number) => ({
-    connectionsMax: scaled(most),
-    addressMax: Math.min(ofAddress, scaled(most / 2)),
+    maxConnections: scaled(most),
+    maxConnectionsPerAddress: Math.min(ofAddress, scaled(most / 2)),
   });
-  const rpc = connections(limits.rpcConnectionsMax, limits.rpcConnectionsPerAddressMax);
-  const http = connections(defaultHttpBounds.connectionsMax, defaultHttpBounds.addressMax);
+  const rpc = connections(limits.maxRpcConnections, limits.maxRpcConnectionsPerAddress);
+  const http = connections(
+    defaultHttpBounds.maxConnections,
+    defaultHttpBounds.maxConnectionsPerAddress,
+  );
   return {
     logs: {
       maxIdleHandles: scaled(defaultLogLimits.maxIdleHandles),
       ...(told === undefined ? {} : { maxLoadedLogs: Math.floor(Number(told) / 2) }),
     },
-    rpc: { connectionsMax: rpc.connectionsMax, connectionsPerAddressMax: rpc.addressMax },
-    link: connections(limits.linkConnectionsMax, limits.linkConnectionsPerAddressMax),
+    rpc: {
+      maxConnections: rpc.maxConnections,
+      maxConnectionsPerAddress: rpc.maxConnectionsPerAddress,
+    },
+    link: connections(limits.maxLinkConnections, limits.maxLinkConnectionsPerAddress),
     http: { ...defaultHttpBounds, ...http },
   };
 }

@@ -17,7 +17,7 @@ export class FeedFrame {
   readonly #reads: LogRead[] = [];
   readonly #payload: Buffer[] = [];
   /** Bytes of batches that still fit. */
-  room: number = limits.coalescedBytesMax;
+  room: number = limits.maxCoalescedBytes;
   /** Bytes of batches that were read from the disk. */
   fetchedBytes = 0;
 
@@ -26,7 +26,7 @@ export class FeedFrame {
   }
 
   get isFull(): boolean {
-    return this.room <= 0 || this.#entries >= limits.linkFrameEntriesMax;
+    return this.room <= 0 || this.#entries >= limits.maxLinkFrameEntries;
   }
 
   get #entries(): number {

@@ -14,7 +14,7 @@ import type { FeedSlot } from './feed-slot.ts';
 
 const readsMax = 16;
 /** One frame that the machine is taking, and the next. */
-const unsentBytesMax = 2 * limits.coalescedBytesMax;
+const unsentBytesMax = 2 * limits.maxCoalescedBytes;
 
 export class FeedTurns {
   /** Slots with batches or a watermark to send, in the order in which they became so. */

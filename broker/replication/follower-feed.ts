@@ -186,8 +186,8 @@ export class FollowerFeed implements SlotFeed {
     while (!this.#isClosed && this.#hasCredit && !this.#keepsTooMuch) {
       const frame = new FeedFrame();
       // Batches follow the answer that starts their stream. Collecting may find a stream to be over.
-      if (this.#answers.length < limits.linkFrameEntriesMax) this.#collect(frame);
-      const answers = this.#answers.splice(0, limits.linkFrameEntriesMax);
+      if (this.#answers.length < limits.maxLinkFrameEntries) this.#collect(frame);
+      const answers = this.#answers.splice(0, limits.maxLinkFrameEntries);
       if (answers.length === 0 && frame.isEmpty) return;
       const { bytesBeside, fetchedBytes } = frame;
       this.#bytesBeside += bytesBeside;
@@ -210,7 +210,7 @@ export class FollowerFeed implements SlotFeed {
         continue;
       }
       const { hasFetched } = slot;
-      const taken = this.#take(slot, Math.min(frame.room, limits.rpcMessageBytesTarget));
+      const taken = this.#take(slot, Math.min(frame.room, limits.targetRpcMessageBytes));
       if (taken === undefined) {
         const watermark = slot.watermarkToSend();
         if (watermark !== undefined) frame.addWatermark(watermark);

@@ -265,7 +265,7 @@ export class LeaderIntake {
 
 /** Mostly one. Closes come last: a slot that was opened and closed in one turn has to end up closed. */
 function* framesOf({ open, reports, close }: FollowerFrame): Generator<FollowerFrame> {
-  const most = limits.linkFrameEntriesMax;
+  const most = limits.maxLinkFrameEntries;
   const beforeClose = open.length + reports.length;
   for (let at = 0; at < beforeClose + close.length; at += most) {
     const cut = <Entry>(entries: readonly Entry[], before: number): readonly Entry[] =>

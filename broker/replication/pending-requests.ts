@@ -3,7 +3,7 @@
  * record.
  */
 import { invariant } from '../../proto/model/invariant.ts';
-import { Numbered } from '../../proto/model/numbered.ts';
+import { SequenceMap } from '../../proto/model/numbered.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ProduceResult } from './core/effects.ts';
 import type { Produce, RequestToken } from './core/inputs.ts';
@@ -17,7 +17,7 @@ interface PendingRequest {
 }
 
 export class PendingRequests {
-  readonly #pending = new Numbered<PendingRequest>();
+  readonly #pending = new SequenceMap<PendingRequest>();
 
   /** Names the request. Without a batch it only waits for what is there. */
   add(batch: Buffer | undefined, done: Done): RequestToken {

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { isCertifiedFor } from '../../proto/link/node/certified-name.ts';
-import { isEveryAddress, isLoopback } from '../../proto/model/host-port.ts';
+import { isLoopback, isWildcardAddress } from '../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import { hostAndPort, parseQuorum } from '../main/addresses.ts';
 import { type CertificatePath, isValidAt } from './certificate-path.ts';
@@ -74,7 +74,7 @@ export function clientNameFault(certificate: Buffer, settings: NodeSettings): st
 
 function nameFault(certificate: Buffer, places: readonly Place[]): string | undefined {
   const chain = new X509Certificate(certificate);
-  const wrong = places.find(([, host]) => !isEveryAddress(host) && !isCertifiedFor(chain, host));
+  const wrong = places.find(([, host]) => !isWildcardAddress(host) && !isCertifiedFor(chain, host));
   if (wrong === undefined) return undefined;
   const [setting, host] = wrong;
   const names = chain.subjectAltName ?? 'no name';

@@ -11,7 +11,7 @@ import { checkChain } from '../../proto/link/node/chain-check.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { checkAuthority } from '../../proto/runtime/node/authority-check.ts';
+import { validateCaCertificate } from '../../proto/runtime/node/authority-check.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { hostAndPort } from '../main/addresses.ts';
 import { certificateFault, clientNameFault, settingText } from './certificate-check.ts';
@@ -98,7 +98,7 @@ function read(settings: NodeSettings): Certificates {
       key: file('tls-key'),
       authority: settingText(settings, 'tls-ca') === '' ? undefined : file('tls-ca'),
     };
-    if (found.authority !== undefined) checkAuthority(found.authority);
+    if (found.authority !== undefined) validateCaCertificate(found.authority);
     // Given a bad one, grpc-js would drop each new connection without a word.
     checkChain(found.certificate);
     fits = new X509Certificate(found.certificate).checkPrivateKey(createPrivateKey(found.key));

@@ -20,7 +20,7 @@ export interface SearchRange {
   readonly offsetAbove: number;
 }
 
-const pieceBytes = 2 * limits.batchBytesMax;
+const pieceBytes = 2 * limits.maxBatchBytes;
 
 /** A segment never holds more offsets than this above its damage; guards against chance hits. */
 const offsetSpanMax = 2 ** 31;
@@ -34,7 +34,7 @@ const checkedBytesMax = 8 * pieceBytes;
 /** True if the range has a good batch, or more that look like one than can be checked. */
 export async function mayHoldBatch(file: FileHandle, range: SearchRange): Promise<boolean> {
   // Pieces overlap by the largest batch, so that one is always seen whole.
-  const step = pieceBytes - limits.batchBytesMax;
+  const step = pieceBytes - limits.maxBatchBytes;
   for (let start = range.from; start < range.to; start += step) {
     const chunk = Buffer.allocUnsafeSlow(Math.min(pieceBytes, range.to - start));
     const count = await readFully(file, chunk, start);

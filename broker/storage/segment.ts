@@ -77,7 +77,8 @@ export class ActiveSegment {
 
   /** Writes a group behind the last one within this call; false if that was not to be: `write` does. */
   tryWriteSync(group: WriteGroup): boolean {
-    if (this.#lease?.handle.writeAtOnce?.(group.buffers, this.#bytes) !== group.bytes) return false;
+    if (this.#lease?.handle.tryWriteInline?.(group.buffers, this.#bytes) !== group.bytes)
+      return false;
     this.#addToIndex(group);
     this.#count(group);
     return true;

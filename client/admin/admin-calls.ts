@@ -4,7 +4,7 @@
  * attempts, so it is applied once and a retry is answered as the first time (rule 6.13).
  */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
-import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { drawBackoff } from '../connection/backoff.ts';
@@ -75,7 +75,8 @@ export class AdminCalls {
         } catch (caught) {
           const error = HighwaterError.from(caught);
           // The metadata names this broker, which may not have heard of the topic yet: `at` says when it is gone.
-          const isUnheard = at !== undefined && address !== undefined && isUnknownPlace(error);
+          const isUnheard =
+            at !== undefined && address !== undefined && isUnknownTopicOrPartition(error);
           if (!error.retriable && !isUnheard) throw error;
           last = told(last, error);
           this.#metadata.suspect();

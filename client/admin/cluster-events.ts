@@ -5,8 +5,8 @@ import {
   type WatchEventsRequest,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isBefore } from '../../proto/model/event-order.ts';
-import { abortWith, listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { isEventBefore } from '../../proto/model/event-order.ts';
+import { forwardAbort, listenForAbort } from '../../proto/runtime/abort.ts';
 import type { RpcStream } from '../../proto/runtime/rpc.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { drawBackoff } from '../connection/backoff.ts';
@@ -88,7 +88,7 @@ async function* untilLeft(
   end: AbortController,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<ClusterEvent> {
-  const stopListening = abortWith(end, signal);
+  const stopListening = forwardAbort(end, signal);
   try {
     yield* events;
   } catch (caught) {
@@ -116,7 +116,7 @@ async function* eventsOfAll(
     try {
       const from = last === undefined ? options : { ...options, fromSequence: 0 };
       for await (const event of eventsOfOne(parts, from, queue)) {
-        if (last !== undefined && !isBefore(last, event)) continue;
+        if (last !== undefined && !isEventBefore(last, event)) continue;
         yield event;
         last = event;
         failingSinceMs = undefined;

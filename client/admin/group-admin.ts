@@ -9,7 +9,7 @@ import {
 import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { abortWith } from '../../proto/rpc/call/abort-listener.ts';
+import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { checkedOptions, checkNames } from '../connection/checked-input.ts';
 import { withJson } from '../connection/json-texts.ts';
@@ -157,7 +157,7 @@ export class GroupAdmin {
     const stopWatching = metadata.onChange(() => {
       if (isGone()) gone.abort();
     });
-    const stopListening = abortWith(gone, signal);
+    const stopListening = forwardAbort(gone, signal);
     try {
       return await calls.call(
         groupService.listGroups,

@@ -118,7 +118,7 @@ export function parseInteger(text: string, what: string, min: number): number {
 
 /** A node's id. Of a larger number a request would carry the last 32 bits, which may be those of a node. */
 export function parseNodeId(text: string, what: string): number {
-  return parseBoundedInteger(text, what, limits.nodeIdMax);
+  return parseBoundedInteger(text, what, limits.maxNodeId);
 }
 
 /** A whole number from 1 to `max`. */

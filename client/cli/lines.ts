@@ -5,7 +5,7 @@ import { limits } from '../../proto/model/limits.ts';
 const newline = 0x0a;
 
 /** The largest record, each byte of it escaped as JSON does. Input without newlines would take all memory. */
-const lineBytesMax = 6 * limits.decompressedBytesMax;
+const lineBytesMax = 6 * limits.maxDecompressedBytes;
 
 /**
  * One array of whole lines for each chunk that brings any; a last line without an end counts too. Only

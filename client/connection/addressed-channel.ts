@@ -1,9 +1,9 @@
 /** A channel whose calls say whom they are meant for, and that tells when somebody else is at its other end. */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Address, hostPort } from '../../proto/model/host-port.ts';
+import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { addresseeHeaders, isMisdirected } from '../../proto/rpc/addressee.ts';
+import { isMisdirected, targetHeaders } from '../../proto/rpc/call-target.ts';
 import type { RpcChannel, RpcHeaders } from '../../proto/runtime/rpc.ts';
 
 /** Who is where, as the metadata says. */
@@ -23,8 +23,8 @@ export function addressedChannel(
     const { clusterId, brokers } = known();
     // Any node may tell the metadata: how else would a client learn that an address is another's for good?
     const meant = path === metadataService.watchMetadata.path ? [] : [...brokers];
-    const nodes = meant.filter(([, at]) => hostPort(at) === address).map(([node]) => node);
-    return { ...given, ...addresseeHeaders(clusterId, nodes) };
+    const nodes = meant.filter(([, at]) => formatHostPort(at) === address).map(([node]) => node);
+    return { ...given, ...targetHeaders(clusterId, nodes) };
   };
   const noticed = (error: HighwaterError): HighwaterError => {
     if (!isMisdirected(error)) return error;

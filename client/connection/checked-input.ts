@@ -19,14 +19,14 @@ export function invalidRequest(message: string): HighwaterError {
 
 /** A node id from 1. Of a larger number than ids have a request would carry the last 32 bits: those of another node. */
 export function checkedNode(value: number): NodeId {
-  if (!Number.isSafeInteger(value) || value < 1 || value > limits.nodeIdMax)
-    throw invalidRequest(`node ${value}: expected a whole number from 1 to ${limits.nodeIdMax}`);
+  if (!Number.isSafeInteger(value) || value < 1 || value > limits.maxNodeId)
+    throw invalidRequest(`node ${value}: expected a whole number from 1 to ${limits.maxNodeId}`);
   return nodeId(value);
 }
 
 /** A partition number from 0. */
 export function checkedPartition(value: number): PartitionNumber {
-  if (!Number.isSafeInteger(value) || value < 0 || value >= limits.topicPartitionsMax)
+  if (!Number.isSafeInteger(value) || value < 0 || value >= limits.maxTopicPartitions)
     throw invalidRequest(`partition ${value}: expected a whole number from 0`);
   return partitionNumber(value);
 }

@@ -2,7 +2,7 @@
  * Waiting within bounds: every wait of the client ends by a clock, a signal or its reason.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 
 /** How long to wait, and who may end the wait. */

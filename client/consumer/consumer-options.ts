@@ -106,9 +106,9 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   if (
     typeof group !== 'string' ||
     group === '' ||
-    Buffer.byteLength(group) > limits.clientIdBytesMax
+    Buffer.byteLength(group) > limits.maxClientIdBytes
   )
-    throw invalidRequest(`group: expected 1 to ${limits.clientIdBytesMax} bytes`);
+    throw invalidRequest(`group: expected 1 to ${limits.maxClientIdBytes} bytes`);
   if (topics.length === 0 && topicPattern === '')
     throw invalidRequest('a consumer subscribes to topics or to a topicPattern');
   const settings: ConsumerSettings = {

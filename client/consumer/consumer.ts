@@ -8,7 +8,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { checkedOffset, invalidRequest } from '../connection/checked-input.ts';
 import { cancelledBefore, pause } from '../connection/waiting.ts';

@@ -3,7 +3,7 @@
  * the client was started with, in a circle, so that none is passed over and none is asked twice in a row.
  */
 import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
-import { hostPort } from '../../proto/model/host-port.ts';
+import { formatHostPort } from '../../proto/model/host-port.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 
 export class BrokerRotation {
@@ -52,5 +52,5 @@ export class BrokerRotation {
 
 /** Where a broker listens for clients. */
 export function addressOf(broker: { readonly host: string; readonly port: number }): string {
-  return hostPort(broker);
+  return formatHostPort(broker);
 }

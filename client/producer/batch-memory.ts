@@ -35,7 +35,7 @@ export class BatchMemory implements BufferAllocator {
   constructor(batchBytesTarget: number, bytesLeft: () => number, spareBytes = 0) {
     this.#spareBytes = spareBytes;
     this.#bytesLeft = bytesLeft;
-    this.#largestBytes = Math.min(batchBytesTarget, limits.batchBytesMax) + beyondTargetBytes;
+    this.#largestBytes = Math.min(batchBytesTarget, limits.maxBatchBytes) + beyondTargetBytes;
     for (let bytes = this.#largestBytes; bytes > slabBytesMin; bytes = Math.floor(bytes / 2))
       this.#sizes.unshift({ bytes, free: [], lentAt: 0 });
   }

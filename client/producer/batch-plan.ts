@@ -28,7 +28,7 @@ export function isShared(batch: Asked, asked: Asked, deliveryTimeoutMs: number):
 
 /** The brokers may refuse its time, and the whole batch with it: it gets one of its own. */
 export function isAhead({ timestamp }: ProducerRecord, wallMs: number): boolean {
-  return timestamp !== undefined && timestamp > wallMs + limits.timestampAheadMsMax / 2;
+  return timestamp !== undefined && timestamp > wallMs + limits.maxTimestampAheadMs / 2;
 }
 
 export function planOf(

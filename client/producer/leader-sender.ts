@@ -14,7 +14,7 @@ import type {
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { Numbered } from '../../proto/model/numbered.ts';
+import { SequenceMap } from '../../proto/model/numbered.ts';
 import type { CompressionCodec } from '../../proto/records/compression/codec.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
@@ -59,7 +59,7 @@ export class LeaderSender {
   readonly reach: LeaderReach;
   readonly #options: LeaderSenderOptions;
   readonly #ready = new Set<PartitionProducer>();
-  readonly #requests = new Numbered<SentRequest>();
+  readonly #requests = new SequenceMap<SentRequest>();
   #open: ProduceStream | undefined;
   #bytesInFlight = 0;
   #batchesInFlight = 0;
@@ -147,7 +147,7 @@ export class LeaderSender {
         bytesGathered: 0,
         gatheredMs: this.#gathering.gatheredMs(nowMs),
       };
-      const enough = isWindowFull(load) ? 1 : limits.rpcMessageBytesTarget;
+      const enough = isWindowFull(load) ? 1 : limits.targetRpcMessageBytes;
       load.bytesGathered = this.#gathered(nowMs, enough);
       const mayGo = mayLeave(load);
       if (!mayGo && load.bytesGathered > 0) this.#gathering.wait(nowMs);
@@ -187,7 +187,7 @@ export class LeaderSender {
         const batch = partition.queue.next(nowMs);
         if (batch === undefined) break;
         acks ??= batch.plan.acks;
-        isFull = bytes > 0 && bytes + batch.byteLength > limits.coalescedBytesMax;
+        isFull = bytes > 0 && bytes + batch.byteLength > limits.maxCoalescedBytes;
         if (batch.plan.acks !== acks || isFull) break;
         const part = this.#take(partition, batch);
         bytes += part.length;

@@ -1,6 +1,6 @@
 /** Whether there is a topic or partition that the metadata does not show: asked for as long as its first record may wait. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { abortWith } from '../../proto/rpc/call/abort-listener.ts';
+import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { awaitTopic } from '../connection/known-topic.ts';
 import { nameOf, type UnknownPlace } from './waiting-line.ts';
@@ -18,7 +18,7 @@ export async function askForTopic(
     isLate = true;
     end.abort();
   });
-  const stopListening = abortWith(end, signal);
+  const stopListening = forwardAbort(end, signal);
   let last: HighwaterError | undefined;
   try {
     for (;;) {

@@ -1,5 +1,5 @@
 /** The batches that have no outcome, and who waits for those of a moment to have one. */
-import { Numbered } from '../../proto/model/numbered.ts';
+import { SequenceMap } from '../../proto/model/numbered.ts';
 import type { WaitedBatch } from './partition-producer.ts';
 
 interface Flush {
@@ -9,7 +9,7 @@ interface Flush {
 }
 
 export class UnresolvedBatches {
-  readonly #batches = new Numbered<WaitedBatch>();
+  readonly #batches = new SequenceMap<WaitedBatch>();
   readonly #flushes: Flush[] = [];
 
   add(batch: WaitedBatch): void {

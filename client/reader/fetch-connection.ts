@@ -110,7 +110,7 @@ export class FetchConnection implements CreditLine {
       stop: this.#stop,
       creditBytes: this.#grant,
       level: this.#options.level,
-      maxMessageBytes: limits.rpcMessageBytesMax,
+      maxMessageBytes: limits.maxRpcMessageBytes,
     });
     this.#start.clear();
     this.#stop = [];

@@ -6,7 +6,7 @@
  * broker checks them against its history (rule B6.8).
  */
 import type { FetchResponse, PartitionBatches } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClusterView } from '../metadata/cluster-view.ts';
@@ -214,7 +214,9 @@ export class PartitionReads {
       return;
     }
     cursor.failures++;
-    cursor.unknownSinceMs = isUnknownPlace(error) ? (cursor.unknownSinceMs ?? nowMs) : undefined;
+    cursor.unknownSinceMs = isUnknownTopicOrPartition(error)
+      ? (cursor.unknownSinceMs ?? nowMs)
+      : undefined;
     cursor.failedUnder = knownOf(cursor, parts.metadata.view);
     if (connection !== undefined) cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
     parts.metadata.suspect();

@@ -4,7 +4,7 @@ import {
   errorTable,
   HighwaterError,
   isErrorCode,
-  isUnknownPlace,
+  isUnknownTopicOrPartition,
 } from '../../proto/model/errors.ts';
 import { invalidRequest } from '../connection/checked-input.ts';
 import { errorOfFailure } from '../connection/failure.ts';
@@ -49,7 +49,7 @@ export function mayBeKeptElsewhere(
 export function isBearable(cursor: PartitionCursor, error: ReadFailure, nowMs: number): boolean {
   if (isRetriable(error) || error.code === 'CORRUPT_BATCH' || error.code === 'CLOSED') return true;
   // The metadata names this broker; it may not have heard of the partition yet.
-  if (!isUnknownPlace(error)) return false;
+  if (!isUnknownTopicOrPartition(error)) return false;
   return nowMs - (cursor.unknownSinceMs ?? nowMs) < unknownMsMax;
 }
 

@@ -8,7 +8,7 @@ import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
-import { listenForAbort } from '../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientParts } from '../client-parts.ts';
 import { invalidRequest } from '../connection/checked-input.ts';
 import { askMs, awaitTopic } from '../connection/known-topic.ts';

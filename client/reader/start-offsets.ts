@@ -1,7 +1,7 @@
 /** From words (earliest, latest, a time, the last n) to offsets: the leader of each partition is asked. */
 import type { Failure, Position } from '../../proto/generated/highwater/v1/common.ts';
 import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
-import { HighwaterError, isUnknownPlace } from '../../proto/model/errors.ts';
+import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { ClientParts } from '../client-parts.ts';
@@ -170,7 +170,7 @@ export async function askUntilAnswered(target: OffsetTarget, attempt: Attempt): 
         cause: errorOf(last),
       });
     // A broker that has not heard of the topic, or does not host the partition yet or any more, is no final answer.
-    if (!isRetriable(last) && !isUnknownPlace(last)) throw errorOf(last);
+    if (!isRetriable(last) && !isUnknownTopicOrPartition(last)) throw errorOf(last);
     parts.metadata.suspect();
     await parts.offsets.pause(failures, signal);
   }

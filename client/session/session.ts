@@ -34,7 +34,7 @@ interface SessionTopic {
 
 const tokenVersion = 1;
 /** A token longer than this names more partitions than one reader reads; each takes at most so many letters. */
-const tokenLengthMax = limits.readPartitionsMax * 128;
+const tokenLengthMax = limits.maxReadPartitions * 128;
 
 export class Session {
   readonly #topics = new Map<TopicId, SessionTopic>();

@@ -25,7 +25,7 @@ export class PendingRequests {
   /** A request without an id was refused at once: too many bytes wait already. */
   add(bytes: number): { readonly id: number | undefined; readonly settled: Promise<LogIndex> } {
     const counted = Math.max(bytes, requestBytesMin);
-    if (this.#bytes + counted > limits.quorumPendingBytesMax) {
+    if (this.#bytes + counted > limits.maxQuorumPendingBytes) {
       const error = new HighwaterError('OVERLOADED', 'too many changes wait for the quorum');
       return { id: undefined, settled: Promise.reject(error) };
     }

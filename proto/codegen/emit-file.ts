@@ -133,7 +133,7 @@ function imports(file: SchemaFile, body: string): string {
     body.includes(`satisfies ${name}<`),
   );
   if (shapes.length > 0)
-    lines.push(`import type { ${shapes.join(', ')} } from '${up}ports/rpc.ts';`);
+    lines.push(`import type { ${shapes.join(', ')} } from '${up}runtime/rpc.ts';`);
   lines.push(...foreignImports(file));
   return `${lines.join('\n')}\n`;
 }

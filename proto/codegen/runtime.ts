@@ -98,7 +98,7 @@ export function branded<In, Out>(make: (value: In) => Out, value: In, field: str
 export function bounded(
   count: number,
   field: string,
-  max: number = limits.repeatedElementsMax,
+  max: number = limits.maxRepeatedElements,
 ): void {
   if (count >= max) throw refused(field, `at most ${max} elements`);
 }
@@ -106,8 +106,8 @@ export function bounded(
 /** Passes a text, a byte string or a number of a list on, unless the message has had too many. */
 export function counted<Value>(value: Value): Value {
   valuesRead += 1;
-  if (valuesRead > limits.messageValuesMax)
-    throw new RangeError(`more than ${limits.messageValuesMax} values`);
+  if (valuesRead > limits.maxMessageValues)
+    throw new RangeError(`more than ${limits.maxMessageValues} values`);
   return value;
 }
 
@@ -117,9 +117,9 @@ const hashedLengthMax = 16_383;
 /** Passes a text of a list or a key of a map on, unless the message has had too many that may share a hash. */
 export function hashable(name: string): string {
   if (name.length > hashedLengthMax) longNamesRead += 1;
-  if (longNamesRead <= limits.messageLongNamesMax) return name;
+  if (longNamesRead <= limits.maxMessageLongNames) return name;
   throw new RangeError(
-    `more than ${limits.messageLongNamesMax} names of more than ${hashedLengthMax} characters`,
+    `more than ${limits.maxMessageLongNames} names of more than ${hashedLengthMax} characters`,
   );
 }
 
@@ -151,8 +151,8 @@ export function parts(reader: Reader): readonly Uint8Array[] {
 /** Reads the length of a nested message or map entry and returns where it ends. */
 export function nested(reader: Reader): number {
   messagesRead += 1;
-  if (messagesRead > limits.nestedMessagesMax) {
-    throw new RangeError(`more than ${limits.nestedMessagesMax} nested messages`);
+  if (messagesRead > limits.maxNestedMessages) {
+    throw new RangeError(`more than ${limits.maxNestedMessages} nested messages`);
   }
   return endOf(reader);
 }

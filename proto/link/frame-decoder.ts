@@ -103,8 +103,8 @@ export class FrameDecoder {
     this.#streamId = head.readUInt32BE(at + 4);
     this.#payloadBytes = head.readUInt32BE(at + 8);
     if (this.#type < frameType.open || this.#type > frameType.goodbye) return 'unknown-type';
-    if (headerBytes > limits.linkHeaderBytesMax) return 'header-too-large';
-    if (this.#payloadBytes > limits.linkFrameBytesMax) return 'payload-too-large';
+    if (headerBytes > limits.maxLinkHeaderBytes) return 'header-too-large';
+    if (this.#payloadBytes > limits.maxLinkFrameBytes) return 'payload-too-large';
     if (this.#type !== frameType.data && this.#payloadBytes > 0) return 'payload-not-allowed';
     this.#header = headerBytes === 0 ? nothing : Buffer.allocUnsafe(headerBytes);
     this.#inBody = true;

@@ -97,7 +97,7 @@ export function encodeCredit(grants: readonly CreditGrant[]): Buffer {
 
 export function readCredit(header: Buffer): readonly CreditGrant[] | undefined {
   const count = header.length / 8;
-  if (!Number.isInteger(count) || count > limits.linkStreamsMax) return undefined;
+  if (!Number.isInteger(count) || count > limits.maxLinkStreams) return undefined;
   const grants: CreditGrant[] = [];
   for (let at = 0; at < header.length; at += 8) {
     grants.push({ streamId: header.readUInt32BE(at), bytes: header.readUInt32BE(at + 4) });

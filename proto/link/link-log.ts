@@ -3,7 +3,7 @@
  * from outside (scanners, foreign clusters, peers that cannot be reached) one line per class and
  * interval, with how many there were.
  */
-import { hostPort } from '../model/host-port.ts';
+import { formatHostPort } from '../model/host-port.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { LinkCloseReason, PeerAddress, PeerIdentity } from '../runtime/link.ts';
 import type { LogFields, Logger } from '../runtime/logger.ts';
@@ -62,7 +62,7 @@ export class LinkLog {
     }
     this.#rarely(`dialled ${to.nodeId} ${reason}`, 'link-failed', {
       message: 'A peer cannot be reached.',
-      fields: { peer: to.nodeId, address: hostPort(to), reason, detail },
+      fields: { peer: to.nodeId, address: formatHostPort(to), reason, detail },
     });
   }
 

@@ -76,8 +76,8 @@ export class LinkStreamEnd implements LinkStream {
     if (this.#isClosed) return false;
     let payloadBytes = 0;
     for (const part of payload) payloadBytes += part.length;
-    invariant(payloadBytes <= limits.linkFrameBytesMax, 'a payload fits into one frame');
-    invariant(header.length <= limits.linkHeaderBytesMax, 'a header fits into one frame');
+    invariant(payloadBytes <= limits.maxLinkFrameBytes, 'a payload fits into one frame');
+    invariant(header.length <= limits.maxLinkHeaderBytes, 'a header fits into one frame');
     const head = encodeFrameHead(frameType.data, this.id, header, payloadBytes);
     this.#push({ head, payload, payloadBytes, sent });
     this.#isBlocked = !this.#hasRoom();

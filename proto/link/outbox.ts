@@ -75,7 +75,7 @@ export class Outbox {
   frameQueued(stream: LinkStreamEnd, bytes: number): void {
     this.#queuedBytes += bytes;
     this.wake(stream);
-    if (this.#queuedBytes + this.#unsentBytes > limits.linkBufferBytesMax) this.#onOverflow();
+    if (this.#queuedBytes + this.#unsentBytes > limits.maxLinkBufferBytes) this.#onOverflow();
   }
 
   /** The stream may have become able to send. */

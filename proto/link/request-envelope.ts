@@ -60,7 +60,7 @@ export function faultOf(
   isBlocked: boolean,
   outcome: ErrorOutcome,
 ): HighwaterError | undefined {
-  const bytesMax = limits.linkHeaderBytesMax - envelopeBytes;
+  const bytesMax = limits.maxLinkHeaderBytes - envelopeBytes;
   if (header.length > bytesMax) {
     const text = `a message of ${header.length} bytes between nodes; expected up to ${bytesMax}`;
     return new HighwaterError('MESSAGE_TOO_LARGE', text, { outcome });

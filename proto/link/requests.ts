@@ -138,7 +138,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     if (this.#closed !== undefined) return Promise.reject(lost(this.#closed, false));
     const fault = faultOf(message, this.#isBlocked, 'not-written');
     if (fault !== undefined) return Promise.reject(fault);
-    if (this.#waiting.size >= limits.linkRequestsMax) {
+    if (this.#waiting.size >= limits.maxLinkRequests) {
       const error = new HighwaterError('OVERLOADED', 'too much waits for this peer');
       return Promise.reject(error);
     }
@@ -245,7 +245,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     if (handler === undefined) {
       return new HighwaterError('UNSUPPORTED_VERSION', `method ${method} is not known here`);
     }
-    if (this.#answering < limits.linkRequestsMax) return undefined;
+    if (this.#answering < limits.maxLinkRequests) return undefined;
     return new HighwaterError('OVERLOADED', 'too many calls are being answered');
   }
 

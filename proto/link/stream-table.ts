@@ -53,7 +53,7 @@ export class StreamTable implements StreamCarrier {
    */
   get hasRoom(): boolean {
     const open = this.#streams.size + this.#outbox.closingStreams;
-    return open < limits.linkStreamsMax && this.#lastId < streamIdMax;
+    return open < limits.maxLinkStreams && this.#lastId < streamIdMax;
   }
 
   /** Opens a stream from the side that dialled. */
@@ -158,7 +158,7 @@ export class StreamTable implements StreamCarrier {
     if (this.#options.isDialler) return 'a stream opened by the side that was dialled';
     if (kind === undefined) return 'a stream of an unknown kind';
     if (streamId !== this.#lastId + 1) return `stream ${streamId} after stream ${this.#lastId}`;
-    if (this.#streams.size >= limits.linkStreamsMax) return 'too many streams';
+    if (this.#streams.size >= limits.maxLinkStreams) return 'too many streams';
     this.#lastId = streamId;
     const peer = this.#peer;
     if (peer === undefined) return 'a stream before the hello';

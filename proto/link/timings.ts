@@ -22,7 +22,7 @@ export interface LinkTimings {
 }
 
 export const defaultLinkTimings: LinkTimings = {
-  helloMs: limits.linkHelloMsMax,
+  helloMs: limits.maxLinkHelloMs,
   dialMs: 2_000,
   heartbeatMs: 500,
   silentMs: 2_000,

@@ -26,7 +26,7 @@ export class ChangeHistory {
   /** Everything after this revision is kept. */
   #floor: Revision;
 
-  constructor(floor: Revision, bytesMax: number = limits.metadataHistoryBytesMax) {
+  constructor(floor: Revision, bytesMax: number = limits.maxMetadataHistoryBytes) {
     this.#floor = floor;
     this.#bytesMax = bytesMax;
   }

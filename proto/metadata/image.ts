@@ -128,7 +128,7 @@ export function topicNamed(image: MetadataImage, name: string): TopicImage | und
 /** The topic whose name is this one, or cannot be told from it in metrics. */
 export function topicLike(image: MetadataImage, name: string): TopicImage | undefined {
   // A name may fill a request, and folding and hashing it reads all of it (row F32).
-  if (name.length > limits.topicNameBytesMax) return undefined;
+  if (name.length > limits.maxTopicNameBytes) return undefined;
   const topicId = image.topicIds.get(topicNameFolded(name));
   return topicId === undefined ? undefined : image.topics.get(topicId);
 }

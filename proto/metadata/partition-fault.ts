@@ -89,8 +89,8 @@ function replicaFault(
   state: PartitionState,
 ): string | undefined {
   const { replicas, adding, removing } = state;
-  if (replicas.length === 0 || replicas.length > limits.replicationFactorMax) {
-    return `${replicas.length} replicas; expected 1 to ${limits.replicationFactorMax}`;
+  if (replicas.length === 0 || replicas.length > limits.maxReplicationFactor) {
+    return `${replicas.length} replicas; expected 1 to ${limits.maxReplicationFactor}`;
   }
   if (hasDoubles(replicas)) return `replicas ${text(replicas)} name a broker twice`;
   for (const node of replicas) {
@@ -144,8 +144,8 @@ function semiSyncFault(state: PartitionState): string | undefined {
   if ((semiSyncMembers.length === 0) !== (semiSyncReplicas === 0)) {
     return 'k is counted exactly while there are semi-sync members';
   }
-  return semiSyncReplicas > limits.replicationFactorMax
-    ? `k is ${semiSyncReplicas}; expected at most ${limits.replicationFactorMax}`
+  return semiSyncReplicas > limits.maxReplicationFactor
+    ? `k is ${semiSyncReplicas}; expected at most ${limits.maxReplicationFactor}`
     : undefined;
 }
 

@@ -26,7 +26,7 @@ export class RecentImages {
   readonly #kept = new Queue<Kept>();
   #bytes = 0;
 
-  constructor(bytesMax: number = limits.metadataHistoryBytesMax) {
+  constructor(bytesMax: number = limits.maxMetadataHistoryBytes) {
     this.#bytesMax = bytesMax;
   }
 

@@ -65,15 +65,16 @@ function allocated(draft: ImageDraft, { first, count }: ProducerIdsAllocated): s
 function remembered(draft: ImageDraft, value: RequestDone): string | undefined {
   const { requestId, answer } = value;
   const { owner, requests } = draft;
-  if (requestId === '' || requestId.length > limits.clientIdBytesMax)
+  if (requestId === '' || requestId.length > limits.maxClientIdBytes)
     return 'a request id is named';
-  if (answer.length > limits.requestAnswerBytesMax) return `an answer of ${answer.length} bytes`;
+  if (answer.length > limits.maxRememberedResponseBytes)
+    return `an answer of ${answer.length} bytes`;
   if (requests.byId.has(requestId)) return `request ${requestId} was done before`;
   const revision = value.revision === 0 ? draft.revision : value.revision;
   let byId = requests.byId.set(requestId, { answer: copyUnpooled(answer), revision }, owner);
   let order = requests.order.set(requests.next, requestId, owner);
   let { first } = requests;
-  for (; order.size > limits.requestsRememberedMax; first++) {
+  for (; order.size > limits.maxRememberedRequests; first++) {
     const oldest = order.get(first);
     order = order.delete(first, owner);
     if (oldest !== undefined) byId = byId.delete(oldest, owner);

@@ -76,8 +76,8 @@ function added(
   partitions: readonly PartitionState[],
 ): string | undefined {
   const count = topic.partitions.size + partitions.length;
-  if (partitions.length === 0 || count > limits.topicPartitionsMax) {
-    return `${count} partitions; expected 1 to ${limits.topicPartitionsMax}`;
+  if (partitions.length === 0 || count > limits.maxTopicPartitions) {
+    return `${count} partitions; expected 1 to ${limits.maxTopicPartitions}`;
   }
   let current = topic;
   for (const [i, state] of partitions.entries()) {

@@ -9,12 +9,12 @@ const dot = 0x2e;
 const underscore = 0x5f;
 
 /** What a topic name must be, in words. */
-export const topicNameExpected = `1 to ${limits.topicNameBytesMax} letters, digits, dots, underscores and dashes, and not . or ..`;
+export const topicNameExpected = `1 to ${limits.maxTopicNameBytes} letters, digits, dots, underscores and dashes, and not . or ..`;
 
 /** True if the text may name a topic. */
 export function isTopicName(name: string): boolean {
   return (
-    name.length <= limits.topicNameBytesMax && form.test(name) && name !== '.' && name !== '..'
+    name.length <= limits.maxTopicNameBytes && form.test(name) && name !== '.' && name !== '..'
   );
 }
 

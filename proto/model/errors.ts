@@ -237,7 +237,7 @@ export function isErrorCode(text: string): text is ErrorCode {
 }
 
 /** What a broker answers of a partition that is gone, and of one that it has not heard of yet: the metadata tells which. */
-export function isUnknownPlace({ code }: { readonly code: string }): boolean {
+export function isUnknownTopicOrPartition({ code }: { readonly code: string }): boolean {
   return code === 'UNKNOWN_TOPIC' || code === 'UNKNOWN_PARTITION';
 }
 

@@ -6,7 +6,7 @@ export interface Address {
 }
 
 /** An address as it is written, told and dialled: an IPv6 host stands in brackets, or the port would be a part of it. */
-export function hostPort({ host, port }: Address): string {
+export function formatHostPort({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
@@ -18,7 +18,7 @@ export function parseHostPort(text: string): Address | undefined {
 }
 
 /** An IP address and no name: TLS does not ask for one as a server name. */
-export function isAddress(host: string): boolean {
+export function isIpAddress(host: string): boolean {
   return host.includes(':') || /^\d+(\.\d+){3}$/.test(host);
 }
 
@@ -28,6 +28,6 @@ export function isLoopback(host: string): boolean {
 }
 
 /** Every address of a machine: one can listen there, but not be found. */
-export function isEveryAddress(host: string): boolean {
+export function isWildcardAddress(host: string): boolean {
   return /^[0:.]+$/.test(host);
 }

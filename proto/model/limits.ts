@@ -7,154 +7,154 @@ const MiB = 1024 * KiB;
 
 export const limits = {
   /** Largest record batch a topic may allow; below gRPC's message limit with room for the header. */
-  batchBytesMax: 8 * MiB,
+  maxBatchBytes: 8 * MiB,
   /** A message to a client that allows no more: below 4 MiB, the default limit of foreign gRPC clients. */
-  clientMessageBytesMax: 4 * MiB - 64 * KiB,
+  maxClientMessageBytes: 4 * MiB - 64 * KiB,
   /** Largest gRPC message a server takes; a larger one is MESSAGE_TOO_LARGE before it is buffered. */
-  rpcMessageBytesMax: 16 * MiB,
+  maxRpcMessageBytes: 16 * MiB,
   /** A message of this size waits for nothing more; smaller ones cost per message. */
-  rpcMessageBytesTarget: 512 * KiB,
+  targetRpcMessageBytes: 512 * KiB,
   /**
    * Batches that wait already fill a message or a frame up to this: those of many partitions then pay for as
    * few messages as full batches do. More would leave the processor's cache between copy and checksum.
    */
-  coalescedBytesMax: 1 * MiB,
+  maxCoalescedBytes: 1 * MiB,
   /** HTTP/2 windows. Above about 3 MiB in both directions of one connection Node's http2 dead-locks. */
   rpcWindowBytes: 1 * MiB,
   /** Concurrent streams on one gRPC connection; more are refused by HTTP/2 itself. */
-  rpcStreamsPerConnectionMax: 256,
+  maxRpcStreamsPerConnection: 256,
   /** Time that the messages of all callers take in a turn of the event loop; the rest waits for the next. */
-  rpcTurnMs: 25,
+  rpcTimeSliceMs: 25,
   /**
    * Memory of the unanswered unary requests of one connection; beyond it one that is not small is OVERLOADED. The
    * names of the topics that it watches may take as much again.
    */
-  rpcConnectionRequestBytesMax: 64 * MiB,
+  maxRpcConnectionRequestBytes: 64 * MiB,
   /** Updates of the metadata that one connection has not read; beyond it its streams wait, or are OVERLOADED. */
-  connectionUpdateBytesMax: 32 * MiB,
+  maxConnectionUpdateBytes: 32 * MiB,
   /** A request that is small: taken whatever its connection holds. */
-  rpcSmallRequestBytesMax: 1 * KiB,
+  maxRpcSmallRequestBytes: 1 * KiB,
   /** gRPC connections of one server; more are closed at once. */
-  rpcConnectionsMax: 4096,
+  maxRpcConnections: 4096,
   /** Unsent bytes of one gRPC stream before `send` says to wait. */
-  rpcStreamBufferBytesMax: 4 * MiB,
+  maxRpcStreamBufferBytes: 4 * MiB,
   /** Server-enforced deadline of a unary call that asked for none or for more. */
-  rpcUnaryDeadlineMsMax: 120_000,
+  maxRpcUnaryDeadlineMs: 120_000,
   /** How long a server may take to accept a stream before its caller gives up. */
-  rpcOpenMsMax: 10_000,
+  maxRpcOpenMs: 10_000,
   /** gRPC connections of one remote address; more are closed at once. */
-  rpcConnectionsPerAddressMax: 1024,
+  maxRpcConnectionsPerAddress: 1024,
   /** A TLS handshake that takes longer is ended: it holds one of the connections. */
-  rpcHandshakeMsMax: 10_000,
+  maxRpcHandshakeMs: 10_000,
   /** Silence on a gRPC connection after which it is probed, and how long the answer may take. */
   rpcKeepaliveMs: 10_000,
   rpcKeepaliveTimeoutMs: 5_000,
   /** A gRPC connection without a call is closed after so long. */
-  rpcConnectionIdleMsMax: 600_000,
+  maxRpcConnectionIdleMs: 600_000,
   /** Bytes of messages that a gRPC server has received in part or not yet handed over, all calls together. */
-  rpcReceiveBytesMax: 128 * MiB,
+  maxRpcReceiveBytes: 128 * MiB,
   /** Calls for health of callers that are not known; above the number of connections, so that each may have one. */
-  rpcStrangerCallsMax: 5120,
+  maxRpcUnauthenticatedCalls: 5120,
   /**
    * Calls that begin in one turn of the event loop on connections without a known caller. Beyond `all` of them
    * together, a connection that has begun more than `own` is closed: first who floods, then who does so from many.
    */
-  rpcStrangerTurnCallsMax: [
+  maxRpcUnauthenticatedCallsPerTick: [
     { all: 512, own: 8 },
     { all: 1024, own: 1 },
   ],
   /** Bytes that a stranger's call may send, and inflate to. */
-  rpcStrangerBytesMax: 1 * KiB,
+  maxRpcUnauthenticatedBytes: 1 * KiB,
   /** Bytes of answers that callers have not read, all calls together; beyond it who has left most of them is ended. */
-  rpcAnswerBytesMax: 128 * MiB,
+  maxRpcUnreadResponseBytes: 128 * MiB,
   /** Bytes read from the disks and not sent; beyond it a stream reads a message at a time, and a fetch waits no more. */
-  readUnsentBytesMax: 64 * MiB,
+  maxUnsentReadBytes: 64 * MiB,
   /**
    * Batches that wait for their acknowledgement, all producers together; beyond it streams of a connection that has
    * more than an equal share of this are not read.
    */
-  waitingWritesPauseFrom: 32_768,
+  pendingWritesPauseThreshold: 32_768,
   /** Beyond it, what such a connection still brings is OVERLOADED. Room for 200 messages to 1,000 partitions each. */
-  waitingWritesMax: 262_144,
+  maxPendingWrites: 262_144,
   /** Payload of one frame between nodes: a batch of the largest size and its neighbours. */
-  linkFrameBytesMax: 16 * MiB,
+  maxLinkFrameBytes: 16 * MiB,
   /** Header of one frame between nodes. */
-  linkHeaderBytesMax: 1 * MiB,
+  maxLinkHeaderBytes: 1 * MiB,
   /** Partitions that one replication frame tells of: its header holds twice as many. More go into the next. */
-  linkFrameEntriesMax: 5_000,
+  maxLinkFrameEntries: 5_000,
   /** Credit of one logical stream of a link: bytes in flight not yet consumed by the receiver. */
   linkStreamCreditBytes: 16 * MiB,
   /** Unsent bytes of one link over all streams; beyond it the link is closed as stuck. */
-  linkBufferBytesMax: 64 * MiB,
+  maxLinkBufferBytes: 64 * MiB,
   /** Logical streams on one link; more are refused by closing the link. */
-  linkStreamsMax: 64,
+  maxLinkStreams: 64,
   /** Calls that wait for an answer on one stream of a link, at each side; more are OVERLOADED. */
-  linkRequestsMax: 1024,
+  maxLinkRequests: 1024,
   /** Connections that one node accepts on its peer port; more are closed at once. */
-  linkConnectionsMax: 1024,
+  maxLinkConnections: 1024,
   /** Those of one remote address; more are closed at once. */
-  linkConnectionsPerAddressMax: 256,
+  maxLinkConnectionsPerAddress: 256,
   /** A connection that has not said hello by then is closed: port scanners and HTTP clients. */
-  linkHelloMsMax: 5_000,
+  maxLinkHelloMs: 5_000,
   /** Elements of one repeated field in a message from outside; more is INVALID_REQUEST. */
-  repeatedElementsMax: 20_000,
+  maxRepeatedElements: 20_000,
   /** Partitions that one stream of reads follows, and that a message about a group or a reader names. */
-  readPartitionsMax: 100_000,
+  maxReadPartitions: 100_000,
   /** Partitions that all streams of reads of one connection follow; the stream that asks for more is OVERLOADED. */
-  connectionReadPartitionsMax: 200_000,
+  maxConnectionReadPartitions: 200_000,
   /**
    * Groups of one partition of the internal topic, which has 16: its leader keeps them all in memory, and reads them
    * before it answers. One more is INVALID_REQUEST; those that the log has are read and go on, however many.
    */
-  shardGroupsMax: 5_000,
+  maxShardGroups: 5_000,
   /** Messages inside one message from outside, at all depths; more is INVALID_REQUEST. */
-  nestedMessagesMax: 400_000,
+  maxNestedMessages: 400_000,
   /**
    * Texts, byte strings and numbers in lists inside one such message; more is INVALID_REQUEST. A field may come again
    * and again, and the last counts. Five for each nested message, or for each replica of a cluster.
    */
-  messageValuesMax: 2_000_000,
+  maxMessageValues: 2_000_000,
   /** Texts in lists and keys of maps inside one such message that are too long to be hashed; more is INVALID_REQUEST. */
-  messageLongNamesMax: 16,
+  maxMessageLongNames: 16,
   /** The id of a node. */
-  nodeIdMax: 2_147_483_647,
+  maxNodeId: 2_147_483_647,
   /** Ids chosen by clients: group, member, client and request ids. */
-  clientIdBytesMax: 255,
+  maxClientIdBytes: 255,
   /** Topic names, as Kafka's. */
-  topicNameBytesMax: 249,
+  maxTopicNameBytes: 249,
   /** Replicas of a partition, while a reassignment runs the old and the new ones together. */
-  replicationFactorMax: 32,
+  maxReplicationFactor: 32,
   /** Partitions of one topic. */
-  topicPartitionsMax: 100_000,
+  maxTopicPartitions: 100_000,
   /**
    * Partitions and replicas of all topics together; more are refused. The registration of a broker may be one
    * change with a record for each of its partitions, which has to stay below `quorumPendingBytesMax`; the snapshot
    * of a quorum has a bound too.
    */
-  clusterPartitionsMax: 120_000,
-  clusterReplicasMax: 400_000,
+  maxClusterPartitions: 120_000,
+  maxClusterReplicas: 400_000,
   /** Partitions that one change may create: it is one entry of the quorum log. */
-  changePartitionsMax: 10_000,
+  maxChangePartitions: 10_000,
   /** Applied changes whose answers are remembered for a retry; the oldest is forgotten first. */
-  requestsRememberedMax: 10_000,
+  maxRememberedRequests: 10_000,
   /** Answer kept for one applied change. */
-  requestAnswerBytesMax: 1024,
+  maxRememberedResponseBytes: 1024,
   /** Committed changes kept in memory for metadata streams; a subscriber further behind gets a snapshot. */
-  metadataHistoryBytesMax: 16 * MiB,
+  maxMetadataHistoryBytes: 16 * MiB,
   /** Events kept by the flight recorder; the oldest is dropped first. */
-  journalBytesMax: 8 * MiB,
+  maxEventJournalBytes: 8 * MiB,
   /** Changes and reads of one controller that wait for the quorum; beyond it they are OVERLOADED. */
-  quorumPendingBytesMax: 16 * MiB,
+  maxQuorumPendingBytes: 16 * MiB,
   /** Memory of the clients' changes that a controller has not answered; beyond it a large one is OVERLOADED. */
-  forwardedBytesMax: 32 * MiB,
+  maxForwardedBytes: 32 * MiB,
   /** Records are decompressed to at most this many bytes per batch. */
-  decompressedBytesMax: 64 * MiB,
+  maxDecompressedBytes: 64 * MiB,
   /** And to at most this many times their compressed size. */
-  decompressionRatioMax: 1024,
+  maxDecompressionRatio: 1024,
   /** Batches of one producer in flight on one partition, as Kafka's (rule B6.5). */
-  producerInFlightMax: 5,
+  maxProducerInFlight: 5,
   /** Batches remembered per producer and partition to answer duplicates (rule B6.2). */
   producerBatchesRemembered: 5,
   /** How far ahead of the wall clock a record's timestamp may be. */
-  timestampAheadMsMax: 3_600_000,
+  maxTimestampAheadMs: 3_600_000,
 } as const;

@@ -93,7 +93,7 @@ export const nodeSettings: readonly SettingDefinition[] = [
   },
   {
     name: 'node-id',
-    type: { kind: 'integer', min: 1, max: limits.nodeIdMax },
+    type: { kind: 'integer', min: 1, max: limits.maxNodeId },
     default: '1',
     description: 'Identity of the node in its cluster; never changes for a directory.',
   },

@@ -5,7 +5,7 @@
  */
 import { Queue } from './queue.ts';
 
-export class Numbered<Item extends object> {
+export class SequenceMap<Item extends object> {
   /** From `#first` on; taken ones are empty until all before them are taken too. */
   readonly #items = new Queue<Item | undefined>();
   #first = 1;

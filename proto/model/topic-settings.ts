@@ -42,7 +42,7 @@ export const topicSettings: readonly SettingDefinition[] = [
   duration('segment.ms', 1000, 7 * dayMs, 'Age at which a segment file is sealed.'),
   {
     name: 'max.message.bytes',
-    type: { kind: 'integer', min: 1024, max: limits.batchBytesMax, unit: 'bytes' },
+    type: { kind: 'integer', min: 1024, max: limits.maxBatchBytes, unit: 'bytes' },
     default: String(MiB),
     description: 'Largest record batch, as it was sent.',
   },
@@ -55,7 +55,7 @@ export const topicSettings: readonly SettingDefinition[] = [
   },
   {
     name: 'min.insync.replicas',
-    type: { kind: 'integer', min: 1, max: limits.replicationFactorMax, unit: 'count' },
+    type: { kind: 'integer', min: 1, max: limits.maxReplicationFactor, unit: 'count' },
     default: '2',
     description:
       'Members that the in-sync set must have for acks=all; at most the replication factor, and 1 by default where there is one replica.',

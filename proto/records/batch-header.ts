@@ -61,7 +61,7 @@ export function readBatchHeader(
 ): BatchHeader | TornBatch | BatchError {
   if (end - at < layout.leaderEpoch) return { kind: 'torn', at, bytesNeeded: batchHeaderBytes };
   const byteLength = bytes.readInt32BE(at + layout.batchLength) + batchPrefixBytes;
-  if (byteLength < batchHeaderBytes || byteLength > limits.batchBytesMax) {
+  if (byteLength < batchHeaderBytes || byteLength > limits.maxBatchBytes) {
     return batchError('CORRUPT_BATCH', `a batch length of ${byteLength} bytes`);
   }
   // The magic comes first of all that is not a length: a foreign format has other fields behind it.

@@ -108,8 +108,8 @@ function timeFault(header: BatchHeader, rules: ProduceLimits): BatchError | unde
       `the largest timestamp of the batch is ${latest}, below its first, ${first}: expected that of its newest record`,
     );
   }
-  if (latest <= rules.nowMs + limits.timestampAheadMsMax) return undefined;
-  const [ahead, most] = [latest - rules.nowMs, limits.timestampAheadMsMax].map(secondsOf);
+  if (latest <= rules.nowMs + limits.maxTimestampAheadMs) return undefined;
+  const [ahead, most] = [latest - rules.nowMs, limits.maxTimestampAheadMs].map(secondsOf);
   return batchError(
     'INVALID_TIMESTAMP',
     `timestamp ${latest} is ${ahead} ahead of this broker's clock, ${most} at most: one of the two clocks may be wrong`,

@@ -67,7 +67,7 @@ const foreignCodes: ReadonlyMap<number, ErrorCode> = new Map<number, ErrorCode>(
 ]);
 
 /** The status of anything that a handler threw. */
-export function statusOf(thrown: unknown): RpcStatus {
+export function errorToStatus(thrown: unknown): RpcStatus {
   const error =
     thrown instanceof HighwaterError ? thrown : new HighwaterError('INTERNAL', 'internal error');
   const code = statusNumbers[errorTable[error.code].status];
@@ -85,7 +85,7 @@ export function statusOf(thrown: unknown): RpcStatus {
  * The error of a status that is not success. `wasSent` false: it is certain that no byte of the
  * request left this process, so nothing was written.
  */
-export function errorOf(status: RpcStatus, wasSent: boolean): HighwaterError {
+export function statusToError(status: RpcStatus, wasSent: boolean): HighwaterError {
   const info = status.details === undefined ? undefined : decodeErrorDetails(status.details);
   const code = foreignCodes.get(status.code) ?? 'INTERNAL';
   if (info !== undefined && info.domain === domain) {

@@ -46,7 +46,7 @@ export interface FileHandle {
    * The same within this call, where that is cheaper than waiting for it; 0 where it is not. It never fails:
    * a caller that gets fewer bytes than it has writes all of them with `write`, and is told there what is wrong.
    */
-  writeAtOnce?(buffers: readonly Uint8Array[], position: number): number;
+  tryWriteInline?(buffers: readonly Uint8Array[], position: number): number;
   /** fdatasync. After a failure the file's unsynced bytes are undefined: never call it again. */
   sync(): Promise<void>;
   /** Cuts or extends (with zeros) the file. */

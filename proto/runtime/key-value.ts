@@ -22,12 +22,12 @@ export interface KeyValueStore {
 }
 
 /** Largest key of any store, in bytes: LMDB's limit. */
-export const keyBytesMax = 1978;
+export const maxKeyBytes = 1978;
 
 /** Keys have from 1 to `keyBytesMax` bytes in every store. */
 export function checkKey(key: Uint8Array): void {
-  if (key.length >= 1 && key.length <= keyBytesMax) return;
-  invariant(false, `a key has from 1 to ${keyBytesMax} bytes, not ${key.length}`);
+  if (key.length >= 1 && key.length <= maxKeyBytes) return;
+  invariant(false, `a key has from 1 to ${maxKeyBytes} bytes, not ${key.length}`);
 }
 
 export interface KeyValueEntry {

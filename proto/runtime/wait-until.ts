@@ -1,4 +1,4 @@
-import { listenForAbort } from '../rpc/call/abort-listener.ts';
+import { listenForAbort } from './abort.ts';
 import type { Clock } from './clock.ts';
 
 export interface WaitOptions {

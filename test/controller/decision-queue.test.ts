@@ -45,9 +45,9 @@ it('large changes that come at once are not refused for their size together', as
   const propose = ground.propose.bind(ground);
   const overloaded = new HighwaterError('OVERLOADED', 'too many changes wait for the quorum');
   const asQuorum = (data: Uint8Array): Promise<number> =>
-    data.length > limits.quorumPendingBytesMax ? Promise.reject(overloaded) : propose(data);
+    data.length > limits.maxQuorumPendingBytes ? Promise.reject(overloaded) : propose(data);
   const queue = new DecisionQueue(Object.assign(ground, { propose: asQuorum }));
-  const host = 'x'.repeat(limits.quorumPendingBytesMax / 8);
+  const host = 'x'.repeat(limits.maxQuorumPendingBytes / 8);
   const voter = {
     nodeId: nodeId(1),
     storageId: storageId(uuid(1)),
@@ -97,7 +97,7 @@ it('slow decisions for clients leave the event loop to others, and a heartbeat p
   const order: string[] = [];
   // Virtual time stands still while code runs: here each decision takes a whole turn.
   const clock = {
-    now: () => order.length * limits.rpcTurnMs,
+    now: () => order.length * limits.rpcTimeSliceMs,
     soon: (callback: () => void) => time.clock.soon(callback),
   };
   const queue = new DecisionQueue(Object.assign(loneController().ground, { clock }));
@@ -118,7 +118,7 @@ it('the replay of a decision counts too: that of a deletion goes through every p
   const slowToReplay = (storageStamp: number) => () => ({
     ...decided('done'),
     get records() {
-      nowMs += limits.rpcTurnMs;
+      nowMs += limits.rpcTimeSliceMs;
       return [record('brokerStamped', { ...stamped, storageStamp })];
     },
   });

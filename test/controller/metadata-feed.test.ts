@@ -59,7 +59,7 @@ it('a snapshot of more than a link holds arrives, and then what was committed me
   // Few heavy topics in the place of a hundred thousand with long names and all settings.
   const weight = 2 * 1024 * 1024;
   const config = new Map([['weight', 'x'.repeat(weight)]]);
-  const topics = limits.linkBufferBytesMax / weight + 1;
+  const topics = limits.maxLinkBufferBytes / weight + 1;
   const partitions = [state([1], { leader: undefined, isr: [], roundPurpose: 'leader-lost' })];
   for (let i = 0; i < topics; i++) {
     const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };

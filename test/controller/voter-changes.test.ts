@@ -114,7 +114,7 @@ it('a voter change that is asked again under its id is not made again', async ()
 it('a voter change that is refused for its request id is not made', async () => {
   const active = leader();
   const other = members.find(({ member }) => member !== active)?.member;
-  const refused = remove(other, 'x'.repeat(limits.clientIdBytesMax + 1));
+  const refused = remove(other, 'x'.repeat(limits.maxClientIdBytes + 1));
   await expect(refused).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
   expect(active?.quorum.status.voters).toHaveLength(3);
 });

@@ -5,7 +5,7 @@ import { elsewhere, nodeOf, sizeOf } from '../broker/api/fetch-node.ts';
 
 it('a fetch of as many partitions as it may name, all elsewhere, is told a code for each below 4 MiB', async () => {
   const { channel, settle } = await nodeOf([]);
-  const partitions = elsewhere(limits.repeatedElementsMax);
+  const partitions = elsewhere(limits.maxRepeatedElements);
   const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 0, level: 'leader', partitions } as const;
   const asked = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
   await settle();
@@ -21,7 +21,7 @@ it('a fetch of as many partitions as it may name, all elsewhere, is told a code 
 it('so is a question about the offsets of as many', async () => {
   const { channel, settle } = await nodeOf([]);
   const at = { kind: 'latest', value: true } as const;
-  const partitions = elsewhere(limits.repeatedElementsMax).map((one) => ({ ...one, at }));
+  const partitions = elsewhere(limits.maxRepeatedElements).map((one) => ({ ...one, at }));
   const request = { level: 'leader', partitions } as const;
   const asked = channel.unary(fetchService.listOffsets, request, { deadlineMs: 60_000 });
   await settle();

@@ -10,7 +10,7 @@ it('a client has more producers than a connection takes streams, and none loses 
   await using hw = await connect({ brokers: [address] });
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   const codes = new Set<string>();
-  const producers = Array.from({ length: limits.rpcStreamsPerConnectionMax + 50 }, () =>
+  const producers = Array.from({ length: limits.maxRpcStreamsPerConnection + 50 }, () =>
     // A slow machine is no reason to give a connection up here.
     hw.producer({ silenceMs: 60_000, onRetry: ({ error }) => void codes.add(error.code) }),
   );

@@ -42,7 +42,7 @@ it.each([
 it('lets a stream go where those of its connection pile up too many partitions together (F31)', async () => {
   const { channel, settle } = await nodeOf([]);
   const closedWith: unknown[] = [];
-  const start = times(limits.readPartitionsMax * 0.9, atEnd);
+  const start = times(limits.maxReadPartitions * 0.9, atEnd);
   const unread = async () => {
     const stream = channel.stream(fetchService.fetchStream, {
       onMessage() {},

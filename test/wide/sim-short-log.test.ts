@@ -1,7 +1,7 @@
 /** The end of a log leaves the disk under a node that runs. */
 import { describe, expect, it } from 'vitest';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
-import { cutFile } from '../support/runtime/disk-damage.ts';
+import { truncateFile } from '../support/runtime/disk-damage.ts';
 
 /** Two full segments, and one with room for another. */
 const records = 8;
@@ -37,7 +37,7 @@ async function withRecords(role: 'leader' | 'follower') {
       await time.complete(node.disk.mount(time.clock).remove(path), 1_000);
   };
   const shorten = async (): Promise<void> =>
-    cutFile(node.disk, (await pathsAt()).at(-1) ?? '', 1.5 * valueBytes);
+    truncateFile(node.disk, (await pathsAt()).at(-1) ?? '', 1.5 * valueBytes);
   return { time, cluster, node, admin: client.admin, send, logAt, remove, shorten };
 }
 

@@ -42,7 +42,7 @@ function dial(settings = {}, at = port()): RawClient {
 
 it('a stranger is refused before its request is read', async () => {
   const call = dial().open(produceService.produce.path);
-  call.write(frame(Buffer.alloc(100), 0, limits.rpcMessageBytesMax));
+  call.write(frame(Buffer.alloc(100), 0, limits.maxRpcMessageBytes));
   expect((await endOf(call)).grpcStatus).toBe('16');
 });
 
@@ -79,7 +79,7 @@ async function dialled(count: number, at = port()): Promise<RawClient[]> {
   return more;
 }
 
-const [flooding, floodingFromMany] = limits.rpcStrangerTurnCallsMax;
+const [flooding, floodingFromMany] = limits.maxRpcUnauthenticatedCallsPerTick;
 
 it.each([healthCheck.path, produceService.produce.path, '/no.Such/Method'])(
   'strangers that flood %s lose their connections, and nobody else does (F35)',
@@ -111,7 +111,7 @@ it('strangers that flood by a few calls on each of many connections lose them; a
 
 it('a client with a wrong token is told so in each of all the calls that it begins at once', async () => {
   const client = dial();
-  const calls = times(limits.rpcStreamsPerConnectionMax, () =>
+  const calls = times(limits.maxRpcStreamsPerConnection, () =>
     client.call(produceService.produce.path, nothing, { authorization: 'Bearer wrong' }),
   );
   expect(new Set(await statusesOf(calls))).toEqual(new Set(['16']));
@@ -126,10 +126,10 @@ it('a node that asks for no token knows every caller, however many call at once'
 });
 
 it('strangers keep a bounded number of watches, also unread ones, and a probe still gets through', async () => {
-  const each = limits.rpcStreamsPerConnectionMax;
+  const each = limits.maxRpcStreamsPerConnection;
   const watches: ClientHttp2Stream[] = [];
   // One connection after the other: all at once would be a flood.
-  while (watches.length <= limits.rpcStrangerCallsMax) {
+  while (watches.length <= limits.maxRpcUnauthenticatedCalls) {
     const client = dial({ initialWindowSize: 0 });
     const more = Array.from({ length: each }, () => client.open(healthWatch.path).end(nothing));
     watches.push(...more);
@@ -140,7 +140,7 @@ it('strangers keep a bounded number of watches, also unread ones, and a probe st
     );
   }
   const open = () => watches.filter((watch) => !watch.closed).length;
-  await expect.poll(open).toBe(limits.rpcStrangerCallsMax);
+  await expect.poll(open).toBe(limits.maxRpcUnauthenticatedCalls);
   expect((await dial().call(healthCheck.path, nothing)).grpcStatus).toBe('0');
 });
 

@@ -4,7 +4,7 @@
  */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { hostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
@@ -90,7 +90,8 @@ export class GroupCoordinator {
       throw new HighwaterError('COORDINATOR_LOADING', 'the group log is being opened');
     const address = this.#addressOf(group);
     throw new HighwaterError('NOT_COORDINATOR', `this broker does not coordinate ${group}`, {
-      facts: address === undefined ? {} : { leader: address.nodeId, address: hostPort(address) },
+      facts:
+        address === undefined ? {} : { leader: address.nodeId, address: formatHostPort(address) },
     });
   }
 

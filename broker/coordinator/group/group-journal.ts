@@ -7,8 +7,7 @@
  */
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import type { ErrorCode } from '../../../proto/model/errors.ts';
-import { asMaybeWritten, HighwaterError } from '../../../proto/model/errors.ts';
+import { asMaybeWritten, type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -39,7 +38,7 @@ const recordOverhead = 64;
  * Bytes that wait for their commitment; beyond it decisions are OVERLOADED. With the decision that crosses it they
  * stay within what a log keeps unstored: an append that is refused would end the shard.
  */
-const pendingBytesMax = defaultLogLimits.maxUnstoredBytesPerLog - limits.batchBytesMax;
+const pendingBytesMax = defaultLogLimits.maxUnstoredBytesPerLog - limits.maxBatchBytes;
 /** About the members of a group of 3,000 partitions. */
 const busyBytesDefault = 256 * 1024;
 /** Members that come back while a batch waits for replicas, which may take days; more are OVERLOADED. */
@@ -158,13 +157,13 @@ export class GroupJournal {
   #flush(): void {
     const entries = this.#collected;
     this.#collected = [];
-    let builder = new BatchBuilder({ maxBytes: limits.batchBytesMax });
+    let builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes });
     let dones: Committed[] = [];
     for (const [at, { records, bytes, done }] of entries.entries()) {
       this.#pendingBytes -= bytes;
-      if (builder.recordCount > 0 && builder.byteLength + bytes > limits.batchBytesMax) {
+      if (builder.recordCount > 0 && builder.byteLength + bytes > limits.maxBatchBytes) {
         this.#send(builder, dones);
-        builder = new BatchBuilder({ maxBytes: limits.batchBytesMax });
+        builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes });
         dones = [];
       }
       dones.push(done);

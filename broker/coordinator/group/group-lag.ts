@@ -169,8 +169,8 @@ export function keysNamed(
 ): Set<PartitionKey> {
   // The decoder bounds each list, not all of them together.
   const count = places.reduce((sum, { partitions }) => sum + partitions.length, 0);
-  if (count > limits.readPartitionsMax) {
-    const text = `${count} partitions are named; expected at most ${limits.readPartitionsMax}`;
+  if (count > limits.maxReadPartitions) {
+    const text = `${count} partitions are named; expected at most ${limits.maxReadPartitions}`;
     throw new HighwaterError('INVALID_REQUEST', text);
   }
   return new Set(

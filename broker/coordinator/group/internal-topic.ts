@@ -19,7 +19,7 @@ const config: ReadonlyMap<string, string> = new Map([
   ['retention.ms', '-1'],
   ['retention.bytes', '-1'],
   ['segment.bytes', String(16 * 1024 * 1024)],
-  ['max.message.bytes', String(limits.batchBytesMax)],
+  ['max.message.bytes', String(limits.maxBatchBytes)],
 ]);
 
 /** The internal topic, once somebody has used a group. */

@@ -6,7 +6,7 @@ import type { Refusal } from './core/membership.ts';
 
 /** Throws if the group would be one too many. Not OVERLOADED: a member would try on and on, and tell nobody. */
 export function checkRoomFor(group: string, groups: Groups): void {
-  const { shardGroupsMax } = limits;
+  const { maxShardGroups: shardGroupsMax } = limits;
   if (groups.has(group) || groups.size < shardGroupsMax) return;
   throw new HighwaterError(
     'INVALID_REQUEST',

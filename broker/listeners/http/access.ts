@@ -8,7 +8,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { isAddress, isLoopback } from '../../../proto/model/host-port.ts';
+import { isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../../proto/model/node-settings.ts';
 import { hostAndPort } from '../../main/addresses.ts';
 import type { Authorizer, Credentials, Principal } from '../../security/authorizer.ts';
@@ -50,7 +50,7 @@ export function isKnownHost(host: string | undefined, settings: NodeSettings): b
     'advertised-peer-listen',
   ];
   const isGiven = name !== '' && own.some((setting) => nameIn(settings.get(setting)) === name);
-  return isOwnHost(host) || isGiven || isAddress(name);
+  return isOwnHost(host) || isGiven || isIpAddress(name);
 }
 
 /** Throws PERMISSION_DENIED for a request under a name that is not its own. */

@@ -9,10 +9,10 @@ import {
   type ServerResponse,
 } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { hostPort } from '../../../proto/model/host-port.ts';
-import type { RenewedTls } from '../../../proto/rpc/grpc/server-credentials.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
+import type { ReloadableTls } from '../../../proto/rpc/grpc/server-credentials.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { shareConnections } from '../../../proto/runtime/node/connection-shares.ts';
+import { limitConnections } from '../../../proto/runtime/node/connection-limits.ts';
 import { createHttpsServer } from './https.ts';
 import { requestTurns } from './request-turns.ts';
 
@@ -31,17 +31,17 @@ export interface HttpServer {
 }
 
 export interface HttpBounds {
-  readonly connectionsMax: number;
+  readonly maxConnections: number;
   /** Of one remote address. */
-  readonly addressMax: number;
+  readonly maxConnectionsPerAddress: number;
   /** Who reads nothing of an answer for so long is let go, at the second look. */
   readonly silentMsMax: number;
 }
 
 /** Health checks need a place as well: whoever watches a node that does not answer takes it for dead. */
 export const defaultHttpBounds: HttpBounds = {
-  connectionsMax: 512,
-  addressMax: 128,
+  maxConnections: 512,
+  maxConnectionsPerAddress: 128,
   silentMsMax: 30_000,
 };
 const patience = {
@@ -55,7 +55,7 @@ const patience = {
 export function createHttpServer(
   logger: Logger,
   bounds = defaultHttpBounds,
-  tls?: RenewedTls,
+  tls?: ReloadableTls,
 ): HttpServer {
   const routes = new Map<string, HttpHandler>();
   const inTurn = requestTurns();
@@ -71,13 +71,13 @@ export function createHttpServer(
   const server =
     tls === undefined ? createServer(options, take) : createHttpsServer(tls, options, take);
   server.timeout = bounds.silentMsMax;
-  const open = shareConnections(server, { ...bounds, name: 'http', logger });
+  const open = limitConnections(server, { ...bounds, name: 'http', logger });
   return {
     route: (path, handler) => void routes.set(path, handler),
     listen: (host, port) =>
       new Promise((resolve, reject) => {
         server.once('error', ({ message }) => {
-          const at = hostPort({ host, port });
+          const at = formatHostPort({ host, port });
           reject(new HighwaterError('INVALID_CONFIG', `cannot listen on ${at}: ${message}`));
         });
         server.listen(port, host, () => {

@@ -5,22 +5,22 @@
 import type { IncomingMessage, RequestListener, ServerOptions } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import { limits } from '../../../proto/model/limits.ts';
-import type { RenewedTls, ServerTls } from '../../../proto/rpc/grpc/server-credentials.ts';
+import type { ReloadableTls, ServerTls } from '../../../proto/rpc/grpc/server-credentials.ts';
 import {
-  type ShownCertificate,
-  subjectOf,
-  tlsRules,
-} from '../../../proto/runtime/node/tls-rules.ts';
+  formatSubject,
+  type PresentedCertificate,
+  tlsServerOptions,
+} from '../../../proto/runtime/node/tls.ts';
 
 /** What is used of a socket with TLS; a plain one has neither. */
 interface SecuredSocket {
   readonly authorized?: boolean;
-  getPeerCertificate?(): ShownCertificate;
+  getPeerCertificate?(): PresentedCertificate;
 }
 
 /** Connections made after a renewal use what was renewed. */
 export function createHttpsServer(
-  tls: RenewedTls,
+  tls: ReloadableTls,
   options: ServerOptions,
   listener: RequestListener,
 ): Server {
@@ -30,20 +30,20 @@ export function createHttpsServer(
       ...contextOf(tls.current),
       requestCert: tls.current.clientAuthority !== undefined,
       rejectUnauthorized: false,
-      handshakeTimeout: limits.rpcHandshakeMsMax,
+      handshakeTimeout: limits.maxRpcHandshakeMs,
     },
     listener,
   );
-  tls.use((renewed) => server.setSecureContext(contextOf(renewed)));
+  tls.onReload((renewed) => server.setSecureContext(contextOf(renewed)));
   return server;
 }
 
 /** Undefined unless the authority of the clients has signed what the caller showed. */
 export function certificateSubjectOf({ socket }: IncomingMessage): string | undefined {
   const secured = socket as SecuredSocket;
-  return secured.authorized === true ? subjectOf(secured.getPeerCertificate?.()) : undefined;
+  return secured.authorized === true ? formatSubject(secured.getPeerCertificate?.()) : undefined;
 }
 
 function contextOf({ certificate, key, clientAuthority }: ServerTls) {
-  return { ...tlsRules, cert: certificate, key, ca: clientAuthority };
+  return { ...tlsServerOptions, cert: certificate, key, ca: clientAuthority };
 }

@@ -2,7 +2,7 @@
 import type { NodeRow, NodeStats } from '../../../proto/console/messages.ts';
 import type { ReadTelemetryResponse } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { hostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';
 import type { ClusterMoment } from './cluster-rows.ts';
@@ -16,7 +16,7 @@ export function nodeRows(moment: ClusterMoment): NodeRow[] {
     const heard = moment.heard(id);
     return {
       id,
-      address: broker === undefined ? '' : hostPort(broker),
+      address: broker === undefined ? '' : formatHostPort(broker),
       rack: broker?.rack ?? '',
       state: broker?.state ?? 'controller',
       intent: broker?.intent ?? '',

@@ -62,7 +62,7 @@ export function* rewriteBatch(
     packed.length < kept.bytes.length &&
     kept.bytes.length <= decompressionLimit(packed.length);
   const records = isPacked ? packed : kept.bytes;
-  if (batchHeaderBytes + records.length > limits.batchBytesMax) return undefined;
+  if (batchHeaderBytes + records.length > limits.maxBatchBytes) return undefined;
 
   const bytes = Buffer.allocUnsafe(batchHeaderBytes + records.length);
   chunk.copy(bytes, 0, header.at, header.at + batchHeaderBytes);

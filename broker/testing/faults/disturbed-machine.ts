@@ -38,7 +38,7 @@ export function disturbedMachine(settings: NodeSettings): {
   const servers = new Set<ReturnType<NodeMachine['createRpcServer']>>();
   const isolate = (isIsolated: boolean): void => {
     network.isolate(isIsolated);
-    for (const server of servers) server.refuse(isIsolated);
+    for (const server of servers) server.setUnreachable(isIsolated);
   };
   const machine: Machine = {
     ...base,

@@ -37,8 +37,8 @@ export class EndingFiles {
     return {
       read: (target, position) => this.#run(() => handle.read(target, position)),
       write: (buffers, position) => this.#run(() => handle.write(buffers, position)),
-      writeAtOnce: (buffers, position) =>
-        this.#isEnded ? 0 : (handle.writeAtOnce?.(buffers, position) ?? 0),
+      tryWriteInline: (buffers, position) =>
+        this.#isEnded ? 0 : (handle.tryWriteInline?.(buffers, position) ?? 0),
       sync: () => this.#run(() => handle.sync()),
       truncate: (bytes) => this.#run(() => handle.truncate(bytes)),
       size: () => this.#run(() => handle.size()),

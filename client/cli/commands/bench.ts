@@ -161,7 +161,7 @@ function writerOf(input: CommandContext, client: Client): LoadWriter {
   const compression = choiceOption(input, 'compression', compressionNames) ?? 'none';
   // The payload is random, so that no topic takes more, whatever the codec.
   const size = input.option('record-bytes') ?? '';
-  const valueBytes = parseBoundedInteger(size, '--record-bytes', limits.batchBytesMax);
+  const valueBytes = parseBoundedInteger(size, '--record-bytes', limits.maxBatchBytes);
   const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
   input.signal.addEventListener('abort', () => void producer.close({ timeoutMs: interruptedMs }));
   return { producer, values: new LoadValues(valueBytes), valueBytes };

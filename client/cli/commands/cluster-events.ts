@@ -1,5 +1,5 @@
 /** `highwater cluster events`: what happened and why, by the flight recorder. */
-import { eventKinds } from '../../../proto/model/event-kinds.ts';
+import { eventKinds } from '../../../proto/model/events.ts';
 import { choiceOption, clusterOptions, integerOption, withClient } from '../cluster-option.ts';
 import { type Command, exitCodes } from '../command.ts';
 

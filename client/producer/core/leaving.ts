@@ -36,7 +36,7 @@ export function mayLeave(load: LeaderLoad): boolean {
   if (load.bytesGathered === 0) return false;
   if (load.areAllIdle && load.requestsInFlight === 0) return true;
   if (isWindowFull(load)) return false;
-  return load.bytesGathered >= limits.rpcMessageBytesTarget || load.gatheredMs >= gatherMsMax;
+  return load.bytesGathered >= limits.targetRpcMessageBytes || load.gatheredMs >= gatherMsMax;
 }
 
 /** Nothing leaves before the next answer, whatever has gathered. */
@@ -46,5 +46,5 @@ export function isWindowFull(
   if (load.requestsInFlight >= requestsInFlightMax) return true;
   // More than the stream buffers would only wait inside the transport, where nothing coalesces.
   const costInFlight = load.bytesInFlight + load.batchesInFlight * batchCostBytes;
-  return costInFlight >= 2 * limits.rpcStreamBufferBytesMax;
+  return costInFlight >= 2 * limits.maxRpcStreamBufferBytes;
 }

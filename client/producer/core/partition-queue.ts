@@ -53,7 +53,7 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
   get #room(): number {
     if (!this.#rules.limitsInFlight) return Number.POSITIVE_INFINITY;
     const taken = this.#inFlight + (this.#batches[0]?.overtakenBy ?? 0);
-    return (this.#isIdempotent ? limits.producerInFlightMax : 1) - taken;
+    return (this.#isIdempotent ? limits.maxProducerInFlight : 1) - taken;
   }
 
   get isEmpty(): boolean {

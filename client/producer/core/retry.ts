@@ -1,5 +1,5 @@
 /** What to do with a batch whose attempt failed, by the error table and its place in the sequence. */
-import { type HighwaterError, isUnknownPlace } from '../../../proto/model/errors.ts';
+import { type HighwaterError, isUnknownTopicOrPartition } from '../../../proto/model/errors.ts';
 import type { QueuedBatch } from './queued-batch.ts';
 
 /** `sequence-lost`: the log does not hold what came before; this sequence cannot go on. */
@@ -19,7 +19,7 @@ export function decideRetry(
   }
   // The metadata has the partition: this broker has not caught up yet. One that is deleted leaves the
   // metadata, and that ends its queue.
-  if (isUnknownPlace(failure)) return 'again';
+  if (isUnknownTopicOrPartition(failure)) return 'again';
   if (code === 'RECORD_TOO_LARGE' && batch.mayBeHalved) return 'halve';
   if (!failure.retriable) return 'fail';
   // Without a sequence a second copy of what was perhaps written would be another record.

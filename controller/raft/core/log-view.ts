@@ -67,7 +67,7 @@ export class LogView {
    * entries are small: a message that lists too many of them would be refused, and sent again for ever.
    */
   batchFrom(from: LogIndex, bytesMax: number): readonly LogEntry[] {
-    const end = from + limits.repeatedElementsMax;
+    const end = from + limits.maxRepeatedElements;
     let bytes = 0;
     let to = from - 1;
     for (let entry = this.entryAt(from); entry !== undefined && entry.index < end; ) {

@@ -9,7 +9,7 @@
  */
 import type { MetadataRecord } from '../../../proto/metadata/records.ts';
 import type { ErrorCode, ErrorFacts } from '../../../proto/model/errors.ts';
-import type { EventKind } from '../../../proto/model/event-kinds.ts';
+import type { EventKind } from '../../../proto/model/events.ts';
 
 /** Records to commit, perhaps none, and what to answer once they are committed. */
 export interface Decided<Response> {

@@ -10,7 +10,7 @@ import {
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { hostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
@@ -145,9 +145,9 @@ export function registeredBroker(
  * refused: a broker that has just died may have left its address to this one.
  */
 function sharedAddress(image: MetadataImage, broker: BrokerImage): EventDraft[] {
-  const address = hostPort(broker);
+  const address = formatHostPort(broker);
   const other = [...image.brokers.values()].find(
-    (one) => one.state === 'active' && hostPort(one) === address,
+    (one) => one.state === 'active' && formatHostPort(one) === address,
   );
   if (other === undefined) return [];
   return [

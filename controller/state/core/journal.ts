@@ -48,7 +48,7 @@ export class Journal {
   #bytes = 0;
   #next = 1;
 
-  constructor(bytesMax: number = limits.journalBytesMax) {
+  constructor(bytesMax: number = limits.maxEventJournalBytes) {
     this.#bytesMax = bytesMax;
   }
 

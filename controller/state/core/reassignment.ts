@@ -225,7 +225,7 @@ function targetFault(
   if (partition.adding.length > 0) return no('a reassignment is running; cancel it or wait');
   if (new Set(target).size < target.length)
     return no(`replicas ${target.join(',')} repeat a broker`);
-  const most = Math.floor(limits.replicationFactorMax / 2);
+  const most = Math.floor(limits.maxReplicationFactor / 2);
   if (target.length > most) return no(`${target.length} replicas; expected 1 to ${most}`);
   for (const node of target) {
     const broker = image.brokers.get(node);
@@ -237,7 +237,7 @@ function targetFault(
   const least = replicasAskedBy(topic);
   if (target.length < least) return no(`${target.length} replicas; the topic asks for ${least}`);
   const all = union(target, partition.replicas).length;
-  if (all > limits.replicationFactorMax)
+  if (all > limits.maxReplicationFactor)
     return no(`${all} replicas at once; wait for those that go`);
   const wanted = stayingReplicas(partition);
   const isSame = target.length === wanted.length && target.every((node, i) => node === wanted[i]);

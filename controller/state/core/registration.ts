@@ -11,7 +11,7 @@ import {
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { hostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type {
   IncarnationId,
   NodeId,
@@ -147,7 +147,7 @@ function suspicion(
   storage: StorageVerdict,
 ): (hosted: HostedPartition) => boolean {
   // A message names no more than that: any other may be damaged too.
-  const isCutShort = request.damaged.length >= limits.repeatedElementsMax;
+  const isCutShort = request.damaged.length >= limits.maxRepeatedElements;
   if (storage !== 'known' || isCutShort) return () => true;
   const damaged = new Set(request.damaged.map((one) => `${one.topicId}/${one.partition}`));
   const lostPageCache = request.kernelChanged && !request.cleanStop;
@@ -206,7 +206,7 @@ function duplicateFault(
   const isElsewhere = before.peerHost !== request.peerHost || before.peerPort !== request.peerPort;
   if (storage === 'known' && !(isElsewhere && presence === 'heard'))
     return lateFault(before, request);
-  const address = hostPort(before);
+  const address = formatHostPort(before);
   // Either may be the original: nobody is told to empty this one.
   const why =
     storage === 'new'

@@ -30,14 +30,14 @@ export function remembering<Response>(
   const refusal = requestIdRefusal(requestId);
   if (refusal !== undefined) return refusal;
   const isChange = wasDone || outcome.records.length > 0;
-  if (!isChange || answer.length > limits.requestAnswerBytesMax) return outcome;
+  if (!isChange || answer.length > limits.maxRememberedResponseBytes) return outcome;
   const done = record('requestDone', { requestId, answer, revision: revision(0) });
   return { ...outcome, records: [...outcome.records, done] };
 }
 
 /** Undefined for an id that can be remembered. */
 export function requestIdRefusal(requestId: string): Refused | undefined {
-  if (requestId.length <= limits.clientIdBytesMax) return undefined;
-  const expected = `expected up to ${limits.clientIdBytesMax}`;
+  if (requestId.length <= limits.maxClientIdBytes) return undefined;
+  const expected = `expected up to ${limits.maxClientIdBytes}`;
   return refused('INVALID_REQUEST', `a request id of ${requestId.length} characters; ${expected}`);
 }

@@ -23,7 +23,7 @@ export function nameFault(
   isInternal: boolean,
 ): Refused | undefined {
   if (!isTopicName(name)) {
-    const shown = JSON.stringify(name.slice(0, limits.topicNameBytesMax + 1));
+    const shown = JSON.stringify(name.slice(0, limits.maxTopicNameBytes + 1));
     return refused('INVALID_TOPIC', `topic name ${shown}; expected ${topicNameExpected}`);
   }
   if (!isInternal && name.startsWith(internalPrefix)) {
@@ -40,7 +40,7 @@ export function nameFault(
 
 /** A number of partitions that is not possible. `from`: the least. */
 export function countFault(count: number, from: number): Refused | undefined {
-  const to = Math.min(limits.topicPartitionsMax, from - 1 + limits.changePartitionsMax);
+  const to = Math.min(limits.maxTopicPartitions, from - 1 + limits.maxChangePartitions);
   if (Number.isInteger(count) && count >= from && count <= to) return undefined;
   return refused('INVALID_PARTITIONS', `${count} partitions; expected ${from} to ${to}`, {
     partitions: count,
@@ -61,12 +61,12 @@ export function roomFault(
       { [what]: count, to },
     );
   const partitions = image.partitionCount + more.partitions;
-  if (more.partitions > 0 && partitions > limits.clusterPartitionsMax)
-    return no('partitions', partitions, limits.clusterPartitionsMax);
+  if (more.partitions > 0 && partitions > limits.maxClusterPartitions)
+    return no('partitions', partitions, limits.maxClusterPartitions);
   let replicas = more.replicas;
   for (const hosting of image.hosting.values()) replicas += hosting.replicas;
-  if (more.replicas > 0 && replicas > limits.clusterReplicasMax)
-    return no('replicas', replicas, limits.clusterReplicasMax);
+  if (more.replicas > 0 && replicas > limits.maxClusterReplicas)
+    return no('replicas', replicas, limits.maxClusterReplicas);
   return undefined;
 }
 
@@ -74,7 +74,7 @@ export function roomFault(
 export function factorFault(image: MetadataImage, factor: number): Refused | undefined {
   const brokers = lastingBrokers(image);
   const serving = brokers.filter(({ state }) => state === 'active').length;
-  const to = Math.min(brokers.length, limits.replicationFactorMax / 2);
+  const to = Math.min(brokers.length, limits.maxReplicationFactor / 2);
   if (serving > 0 && Number.isInteger(factor) && factor >= 1 && factor <= to) return undefined;
   const facts = { replicationFactor: factor, from: 1, to, brokers: brokers.length, serving };
   // Soon after the start of a cluster this passes; who waits is not to be told that it asks for too much.
@@ -91,8 +91,8 @@ export function assignmentFault(
   for (const [partition, replicas] of assignment.entries()) {
     const no = (why: string): Refused =>
       refused('INVALID_REASSIGNMENT', `replicas of partition ${partition}: ${why}`, { partition });
-    if (replicas.length < 1 || replicas.length > limits.replicationFactorMax / 2) {
-      return no(`${replicas.length}; expected 1 to ${limits.replicationFactorMax / 2}`);
+    if (replicas.length < 1 || replicas.length > limits.maxReplicationFactor / 2) {
+      return no(`${replicas.length}; expected 1 to ${limits.maxReplicationFactor / 2}`);
     }
     if (replicas.length !== assignment[0]?.length)
       return no('as many as the other partitions have');

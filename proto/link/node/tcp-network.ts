@@ -10,14 +10,18 @@
 import net from 'node:net';
 import tls from 'node:tls';
 import { HighwaterError } from '../../model/errors.ts';
-import { hostPort, isAddress } from '../../model/host-port.ts';
+import { formatHostPort, isIpAddress } from '../../model/host-port.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { PeerAddress } from '../../runtime/link.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { type ConnectionBounds, shareConnections } from '../../runtime/node/connection-shares.ts';
-import { NameLookups } from '../../runtime/node/name-lookups.ts';
-import { certificateRefusal, remoteOf, tlsRules } from '../../runtime/node/tls-rules.ts';
+import { type ConnectionLimits, limitConnections } from '../../runtime/node/connection-limits.ts';
+import { DnsResolver } from '../../runtime/node/dns-resolver.ts';
+import {
+  describeCertificateError,
+  formatRemoteAddress,
+  tlsServerOptions,
+} from '../../runtime/node/tls.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 
@@ -38,7 +42,7 @@ export interface TcpNetworkOptions {
   /** The authority signs clients as well: only a certificate that names a server's use is a node's. */
   readonly isSharedWithClients?: boolean;
   /** Where they differ from proto/model/limits.ts. */
-  readonly connectionLimits?: Pick<ConnectionBounds, 'connectionsMax' | 'addressMax'>;
+  readonly connectionLimits?: Pick<ConnectionLimits, 'maxConnections' | 'maxConnectionsPerAddress'>;
 }
 
 export interface TcpNetwork extends WireNetwork {
@@ -49,7 +53,7 @@ export interface TcpNetwork extends WireNetwork {
 export function createTcpNetwork(given: TcpNetworkOptions): TcpNetwork {
   let options = given;
   const servers = new Set<tls.Server>();
-  const lookup = lookupBy(new NameLookups(given.clock, given.logger));
+  const lookup = lookupBy(new DnsResolver(given.clock, given.logger));
   return {
     listen: (host, port, accept) => {
       const server = createServer(options, accept);
@@ -76,9 +80,9 @@ function listen(
   { clock, logger, connectionLimits: bounds }: TcpNetworkOptions,
   at: { readonly host: string; readonly port: number },
 ): Promise<WireListener> {
-  shareConnections(server, {
-    connectionsMax: limits.linkConnectionsMax,
-    addressMax: limits.linkConnectionsPerAddressMax,
+  limitConnections(server, {
+    maxConnections: limits.maxLinkConnections,
+    maxConnectionsPerAddress: limits.maxLinkConnectionsPerAddress,
     ...bounds,
     name: 'link',
     logger,
@@ -86,7 +90,7 @@ function listen(
   const handshakes = unfinishedHandshakes(server);
   return new Promise((resolve, reject) => {
     server.once('error', (error) => {
-      const text = `cannot listen on ${hostPort(at)}: ${error.message}`;
+      const text = `cannot listen on ${formatHostPort(at)}: ${error.message}`;
       reject(new HighwaterError('INVALID_CONFIG', text, { cause: error }));
     });
     server.listen(at.port, at.host, () => {
@@ -115,7 +119,8 @@ function unfinishedHandshakes(server: net.Server): ReadonlyMap<string, net.Socke
   const unfinished = new Map<string, net.Socket>();
   if (!(server instanceof tls.Server)) return unfinished;
   // A secured socket is another object than the one that was accepted: only its ends are the same.
-  const endsOf = (socket: net.Socket): string => `${socket.localAddress} ${remoteOf(socket)}`;
+  const endsOf = (socket: net.Socket): string =>
+    `${socket.localAddress} ${formatRemoteAddress(socket)}`;
   server.on('connection', (socket: net.Socket) => {
     const ends = endsOf(socket);
     unfinished.set(ends, socket);
@@ -130,7 +135,7 @@ function unfinishedHandshakes(server: net.Server): ReadonlyMap<string, net.Socke
 function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
   const { clock, credentials, isSharedWithClients = false } = options;
   const take = (socket: net.Socket): TcpWire =>
-    new TcpWire(socket, clock, { remote: remoteOf(socket), isOpen: true });
+    new TcpWire(socket, clock, { remote: formatRemoteAddress(socket), isOpen: true });
   const onSocket = (socket: net.Socket): void => {
     const wire = take(socket);
     wire.handle(accept(wire));
@@ -147,7 +152,7 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
       ...secureOptions(credentials),
       noDelay: true,
       requestCert: true,
-      handshakeTimeout: limits.linkHelloMsMax,
+      handshakeTimeout: limits.maxLinkHelloMs,
     },
     (socket) => {
       if (mayServe(socket.getPeerCertificate()) ?? !isSharedWithClients) onSocket(socket);
@@ -156,7 +161,7 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
   );
   server.on('tlsClientError', (error, socket) => {
     // What ended with the listener was not refused.
-    if (server.listening) refuse(socket, certificateRefusal(socket) ?? error.message);
+    if (server.listening) refuse(socket, describeCertificateError(socket) ?? error.message);
     else socket.destroy();
   });
   return server;
@@ -178,7 +183,7 @@ function dial(
 ): Wire {
   const { clock, credentials } = options;
   const at = { host: to.host, port: to.port, lookup, autoSelectFamily: true };
-  const state = { remote: hostPort(to), isOpen: false };
+  const state = { remote: formatHostPort(to), isOpen: false };
   if (credentials === undefined) {
     let wire: TcpWire | undefined;
     const socket = net.connect({ ...at, noDelay: true, onread: readDirectly(() => wire) });
@@ -199,9 +204,9 @@ function dial(
 }
 
 /** For sockets that try every address of a name (`autoSelectFamily`). */
-function lookupBy(lookups: NameLookups): net.LookupFunction {
+function lookupBy(lookups: DnsResolver): net.LookupFunction {
   return (host, { hints }, callback) => {
-    lookups.addressesOf(host, hints).then(
+    lookups.resolve(host, hints).then(
       (addresses) => callback(null, addresses),
       (error: NodeJS.ErrnoException) => callback(error, []),
     );
@@ -212,11 +217,11 @@ function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions &
   readonly rejectUnauthorized: true;
 } {
   const { key, certificate, authority } = credentials;
-  return { key, cert: certificate, ca: authority, ...tlsRules, rejectUnauthorized: true };
+  return { key, cert: certificate, ca: authority, ...tlsServerOptions, rejectUnauthorized: true };
 }
 
 /** Server name indication takes no addresses; the name in the certificate is checked either way. */
 function nameOf(credentials: LinkCredentials, host: string): { readonly servername?: string } {
   const name = credentials.serverName ?? host;
-  return isAddress(name) ? {} : { servername: name };
+  return isIpAddress(name) ? {} : { servername: name };
 }

@@ -66,8 +66,8 @@ export function decompress(id: CompressionId, bytes: Buffer): Buffer | BatchErro
  * the ratio counts, and in the end the bytes.
  */
 export function decompressionLimit(compressedBytes: number): number {
-  const byRatio = Math.max(limits.batchBytesMax, compressedBytes * limits.decompressionRatioMax);
-  return Math.min(byRatio, limits.decompressedBytesMax);
+  const byRatio = Math.max(limits.maxBatchBytes, compressedBytes * limits.maxDecompressionRatio);
+  return Math.min(byRatio, limits.maxDecompressedBytes);
 }
 
 async function importCodec(name: 'snappy' | 'lz4' | 'zstd'): Promise<CompressionCodec> {

@@ -65,7 +65,7 @@ function zstdCodec(compress: (bytes: Buffer) => Buffer, decompress: Decompress):
       const frame = readZstdFrame(bytes);
       if ('kind' in frame) return frame;
       const expected = frame.contentBytes ?? 0;
-      if (expected > bytesMax || frame.windowBytes > limits.decompressedBytesMax) {
+      if (expected > bytesMax || frame.windowBytes > limits.maxDecompressedBytes) {
         return tooLarge(bytesMax);
       }
       return decompress(bytes, frame, bytesMax);

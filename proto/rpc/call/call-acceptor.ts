@@ -10,7 +10,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { RpcCallContext } from '../../runtime/rpc.ts';
 import { ConnectionLoad } from '../connection-load.ts';
 import type { HandlerTable } from '../handler-table.ts';
-import { statusOf } from '../status.ts';
+import { errorToStatus } from '../status.ts';
 import type { DefectSink } from './defects.ts';
 import { ServerStream } from './server-stream.ts';
 import { ServerUnary } from './server-unary.ts';
@@ -91,7 +91,7 @@ export class CallAcceptor {
   }
 
   /** Resolves when no call is open, or when the time is over. */
-  idleWithin(ms: number): Promise<void> {
+  waitForIdle(ms: number): Promise<void> {
     if (this.#open.size === 0) return Promise.resolve();
     return new Promise((resolve) => {
       const timer = this.#options.clock.after(ms, resolve);
@@ -103,7 +103,7 @@ export class CallAcceptor {
   }
 
   /** Ends what is still open with SHUTTING_DOWN; what was asked for may have been done. */
-  endAll(): void {
+  cancelAll(): void {
     const error = shuttingDown('maybe-written');
     for (const entry of this.#open.values()) entry.cancel(error);
   }
@@ -116,12 +116,12 @@ export class CallAcceptor {
   ): RpcCallContext {
     const { headers, remote, certificateSubject } = call;
     const soon = (callback: () => void): void =>
-      this.#options.clock.soon(() => transport.inTurn(callback));
+      this.#options.clock.soon(() => transport.schedule(callback));
     return { headers, remote, certificateSubject, signal, deadlineMs, soon };
   }
 
   #unaryDeadlineMs(call: IncomingCall): number {
-    const most = this.#options.unaryDeadlineMsMax ?? limits.rpcUnaryDeadlineMsMax;
+    const most = this.#options.unaryDeadlineMsMax ?? limits.maxRpcUnaryDeadlineMs;
     return Math.max(0, Math.min(most, call.deadlineMs ?? most));
   }
 
@@ -138,8 +138,8 @@ export class CallAcceptor {
 
 /** A call that never reaches a handler. */
 function refuse(transport: ServerTransport, error: HighwaterError): ServerTransportListener {
-  transport.close(statusOf(error));
-  return { onMessage() {}, onHalfClose() {}, onGone() {} };
+  transport.close(errorToStatus(error));
+  return { onMessage() {}, onHalfClose() {}, onClose() {} };
 }
 
 function shuttingDown(outcome: 'not-written' | 'maybe-written' = 'not-written'): HighwaterError {

@@ -78,7 +78,7 @@ export class CallChannel implements RpcChannel {
       clock: this.#options.clock,
       defects: this.#options.defects,
       headers: options.headers ?? {},
-      openMsMax: limits.rpcOpenMsMax,
+      openMsMax: limits.maxRpcOpenMs,
       onClosed: (one) => this.#forget(one),
     });
     this.#open.add(stream);

@@ -7,7 +7,7 @@
 import { HighwaterError } from '../../model/errors.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { RpcHeaders, RpcStream, RpcStreamHandlers, StreamMethod } from '../../runtime/rpc.ts';
-import { errorOf, type RpcStatus, statusOf } from '../status.ts';
+import { errorToStatus, type RpcStatus, statusToError } from '../status.ts';
 import { type DefectSink, guarded, isAnswer, reportDefect } from './defects.ts';
 import { IncomingMessages } from './incoming-messages.ts';
 import { measured, OutgoingMessages } from './outgoing-messages.ts';
@@ -94,7 +94,7 @@ export class ClientStream<Request, Response>
     this.#outgoing.stop();
     this.#incoming.stop();
     if (this.#hasStatus) queueMicrotask(() => this.#close(this.#cause));
-    else this.#transport.cancel(statusOf(this.#cause));
+    else this.#transport.cancel(errorToStatus(this.#cause));
   }
 
   onOpen(): void {
@@ -110,7 +110,7 @@ export class ClientStream<Request, Response>
     this.#outgoing.stop();
     if (this.#cause !== undefined) this.#close(this.#cause);
     else if (status.code === 0) this.#incoming.end(() => this.#close(undefined));
-    else this.#close(errorOf(status, wasSent));
+    else this.#close(statusToError(status, wasSent));
   }
 
   #isOver(): boolean {

@@ -3,10 +3,10 @@
  * end of the connection.
  */
 import { HighwaterError } from '../../model/errors.ts';
+import { listenForAbort } from '../../runtime/abort.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { CallOptions, RpcBytes, UnaryMethod } from '../../runtime/rpc.ts';
-import { errorOf, type RpcStatus, statusOf } from '../status.ts';
-import { listenForAbort } from './abort-listener.ts';
+import { errorToStatus, type RpcStatus, statusToError } from '../status.ts';
 import { malformed } from './incoming-messages.ts';
 import { measured } from './outgoing-messages.ts';
 import type { ClientTransport, ClientTransportListener, OpenCall } from './transport.ts';
@@ -67,7 +67,7 @@ export class ClientUnary<Request, Response> implements ClientTransportListener {
   cancel(error: HighwaterError): void {
     if (this.#isClosed || this.#cause !== undefined) return;
     this.#cause = error;
-    this.#transport.cancel(statusOf(error));
+    this.#transport.cancel(errorToStatus(error));
   }
 
   onOpen(): void {}
@@ -85,7 +85,7 @@ export class ClientUnary<Request, Response> implements ClientTransportListener {
     this.#timer.cancel();
     this.#options.call.signal?.removeEventListener('abort', this.#onAbort);
     if (this.#cause !== undefined) this.#reject(unsentIf(!wasSent, this.#cause));
-    else if (status.code !== 0) this.#reject(errorOf(status, wasSent));
+    else if (status.code !== 0) this.#reject(statusToError(status, wasSent));
     else this.#decode(this.#answer);
     this.#options.onClosed(this);
   }

@@ -29,7 +29,7 @@ const batchesInFlightMax = 16;
 const bytesInFlightMax = 2 * 1024 * 1024;
 
 export class OutgoingMessages {
-  readonly #transport: Pick<CallTransport, 'write' | 'canJoin'>;
+  readonly #transport: Pick<CallTransport, 'write' | 'canCoalesce'>;
   readonly #onDrain: () => void;
   #queue: Queued[] = [];
   /** Bytes queued or being written; bounded by the stream's limit and one message. */
@@ -44,7 +44,7 @@ export class OutgoingMessages {
   #onEnd: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(transport: Pick<CallTransport, 'write' | 'canJoin'>, onDrain: () => void) {
+  constructor(transport: Pick<CallTransport, 'write' | 'canCoalesce'>, onDrain: () => void) {
     this.#transport = transport;
     this.#onDrain = onDrain;
   }
@@ -54,7 +54,7 @@ export class OutgoingMessages {
     if (this.#isStopped || this.#onEnd !== undefined) return true;
     this.#queue.push({ parts, bytes, sent });
     this.#unsentBytes += bytes;
-    if (this.#unsentBytes >= limits.rpcStreamBufferBytesMax) this.#isFull = true;
+    if (this.#unsentBytes >= limits.maxRpcStreamBufferBytes) this.#isFull = true;
     this.#schedule();
     return !this.#isFull;
   }
@@ -121,7 +121,7 @@ export class OutgoingMessages {
     this.#batchesInFlight--;
     this.#bytesInFlight -= bytes;
     this.#unsentBytes -= bytes;
-    if (this.#isFull && this.#unsentBytes <= limits.rpcStreamBufferBytesMax / 2) {
+    if (this.#isFull && this.#unsentBytes <= limits.maxRpcStreamBufferBytes / 2) {
       this.#isFull = false;
       this.#onDrain();
     }
@@ -134,7 +134,7 @@ export class OutgoingMessages {
     let count = 0;
     for (const message of this.#queue) {
       if (count > 0 && bytes + message.bytes > batchBytesTarget) break;
-      if (count === (this.#transport.canJoin ? batchMessagesMax : 1)) break;
+      if (count === (this.#transport.canCoalesce ? batchMessagesMax : 1)) break;
       bytes += message.bytes;
       count++;
     }
@@ -145,9 +145,9 @@ export class OutgoingMessages {
 /** The length of an encoded message; throws if no server would take it. */
 export function measured(parts: RpcBytes, outcome: ErrorOutcome = 'not-written'): number {
   const bytes = totalLength(parts);
-  if (bytes > limits.rpcMessageBytesMax) {
+  if (bytes > limits.maxRpcMessageBytes) {
     throw new HighwaterError('MESSAGE_TOO_LARGE', `a message of ${bytes} bytes was not sent`, {
-      facts: { bytes, bytesMax: limits.rpcMessageBytesMax },
+      facts: { bytes, bytesMax: limits.maxRpcMessageBytes },
       outcome,
     });
   }

@@ -7,7 +7,7 @@ import type {
   StreamHandler,
   StreamMethod,
 } from '../../runtime/rpc.ts';
-import { okStatus, statusOf } from '../status.ts';
+import { errorToStatus, okStatus } from '../status.ts';
 import { type DefectSink, guarded, isAnswer, reportDefect } from './defects.ts';
 import { IncomingMessages } from './incoming-messages.ts';
 import { measured, OutgoingMessages } from './outgoing-messages.ts';
@@ -91,7 +91,7 @@ export class ServerStream<Request, Response>
   cancel(error?: HighwaterError): void {
     if (this.#isClosed) return;
     const cause = error ?? new HighwaterError('CANCELLED', 'the server cancelled the stream');
-    this.#transport.close(statusOf(cause));
+    this.#transport.close(errorToStatus(cause));
     this.#close(cause);
   }
 
@@ -110,7 +110,7 @@ export class ServerStream<Request, Response>
     });
   }
 
-  onGone(): void {
+  onClose(): void {
     if (this.#isEnding) this.#close(undefined);
     else this.#close(new HighwaterError('CANCELLED', 'the caller has gone'));
   }

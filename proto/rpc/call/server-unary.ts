@@ -7,11 +7,11 @@ import { limits } from '../../model/limits.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 import type { RpcCallContext, UnaryHandler, UnaryMethod } from '../../runtime/rpc.ts';
 import type { LoadShare } from '../connection-load.ts';
-import { okStatus, statusOf } from '../status.ts';
+import { estimateDecodedBytes } from '../decoded-size.ts';
+import { errorToStatus, okStatus } from '../status.ts';
 import { type DefectSink, isAnswer, reportDefect } from './defects.ts';
 import { malformed } from './incoming-messages.ts';
 import { measured } from './outgoing-messages.ts';
-import { weightOf } from './request-weight.ts';
 import type { ServerTransport, ServerTransportListener } from './transport.ts';
 
 export interface ServerUnaryOptions {
@@ -55,7 +55,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
 
   cancel(error: HighwaterError): void {
     if (this.#isClosed) return;
-    this.#transport.close(statusOf(error));
+    this.#transport.close(errorToStatus(error));
     this.#close(error);
   }
 
@@ -79,7 +79,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
     void serve(this.#awaiting);
   }
 
-  onGone(): void {
+  onClose(): void {
     this.#close(new HighwaterError('CANCELLED', 'the caller has gone'));
   }
 
@@ -103,9 +103,9 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
 
   /** Decodes the request, unless its connection has too much under way (row F30). */
   #admit(bytes: Buffer): Request {
-    if (bytes.length <= limits.rpcSmallRequestBytesMax) return this.#decode(bytes);
+    if (bytes.length <= limits.maxRpcSmallRequestBytes) return this.#decode(bytes);
     const { load } = this.#options;
-    const most = limits.rpcConnectionRequestBytesMax;
+    const most = limits.maxRpcConnectionRequestBytes;
     if (load.total() >= most) {
       throw new HighwaterError(
         'OVERLOADED',
@@ -114,7 +114,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
       );
     }
     const request = this.#decode(bytes);
-    load.set(bytes.length + weightOf(request));
+    load.set(bytes.length + estimateDecodedBytes(request));
     return request;
   }
 

@@ -12,7 +12,7 @@ import type { RpcStatus } from '../status.ts';
 /** The half that both sides share. */
 export interface CallTransport {
   /** False: a batch has one message only. */
-  readonly canJoin: boolean;
+  readonly canCoalesce: boolean;
   /**
    * Sends the messages of a batch in order; `done` is called when they have left, in the order of the
    * batches, and never after the call is over. Once the first is done, several may be under way.
@@ -48,7 +48,7 @@ export interface ServerTransport extends CallTransport {
   /** Ends the call with a status after what was written. `onGone` follows once it is delivered. */
   close(status: RpcStatus): void;
   /** Does work for this call, at once or when it is its turn. */
-  inTurn(work: () => void): void;
+  schedule(work: () => void): void;
 }
 
 export interface ServerTransportListener {
@@ -56,7 +56,7 @@ export interface ServerTransportListener {
   /** The caller sends no more; comes in answer to a `read`, after its last message. */
   onHalfClose(): void;
   /** The last event: the caller has the status, or it is gone. */
-  onGone(): void;
+  onClose(): void;
 }
 
 /** A call as its caller asks for it. */

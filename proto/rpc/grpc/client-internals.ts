@@ -9,9 +9,9 @@
  * Feature-detected: a grpc-js without these fields works as it does by itself.
  */
 import type { Channel, ChannelCredentials } from '@grpc/grpc-js';
-import { type Address, isAddress } from '../../model/host-port.ts';
+import { type Address, isIpAddress } from '../../model/host-port.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import type { NameLookups } from '../../runtime/node/name-lookups.ts';
+import type { DnsResolver } from '../../runtime/node/dns-resolver.ts';
 import { type ClosingSocket, linger } from './linger.ts';
 
 interface SecureConnector {
@@ -57,19 +57,19 @@ export function omitAddressNames(credentials: ChannelCredentials): void {
     const connector = create(...given);
     const { connectionOptions } = connector;
     // The certificate is compared with the host then, which is the same.
-    if (isAddress(connectionOptions?.servername ?? '')) delete connectionOptions?.servername;
+    if (isIpAddress(connectionOptions?.servername ?? '')) delete connectionOptions?.servername;
     return connector;
   };
 }
 
 /** Lets a channel that has had no call yet find the addresses of its name by these. */
-export function shareLookups(channel: Channel, lookups: NameLookups): void {
+export function shareLookups(channel: Channel, lookups: DnsResolver): void {
   const { internalChannel } = channel as unknown as ChannelInternals;
   const resolver = internalChannel?.resolvingLoadBalancer?.innerResolver;
   const port = resolver?.port;
   if (resolver?.lookup === undefined || port === undefined) return;
   resolver.lookup = async (host) =>
-    (await lookups.addressesOf(host)).map(({ address }) => ({ host: address, port }));
+    (await lookups.resolve(host)).map(({ address }) => ({ host: address, port }));
 }
 
 /** Follows the connections that a channel makes. The result ends them, and those that would begin. */

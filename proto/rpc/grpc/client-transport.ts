@@ -44,7 +44,7 @@ export class GrpcClientTransport implements ClientTransport {
   }
 
   /** Read at each batch, and a batch is written in the same turn. */
-  get canJoin(): boolean {
+  get canCoalesce(): boolean {
     return ropeSupport.isProven;
   }
 

@@ -95,7 +95,7 @@ class ConnectionTurns {
     const line = this.#lines.get(connection) ?? { works: [], hadMs: this.#levelMs + newcomerMs };
     this.#lines.set(connection, line);
     // Who has asked for little goes first, but saves up no more than a turn.
-    line.hadMs = Math.max(line.hadMs, this.#levelMs - limits.rpcTurnMs);
+    line.hadMs = Math.max(line.hadMs, this.#levelMs - limits.rpcTimeSliceMs);
     line.works.push({ run: work, ticket: this.#tickets++ });
     this.#waiting.add(line);
     this.#waitingCount++;
@@ -103,7 +103,7 @@ class ConnectionTurns {
 
   #takeTime(): boolean {
     const nowMs = this.#clock.now();
-    if (this.#begunMs !== undefined) return nowMs - this.#begunMs < limits.rpcTurnMs;
+    if (this.#begunMs !== undefined) return nowMs - this.#begunMs < limits.rpcTimeSliceMs;
     this.#begunMs = nowMs;
     this.#clock.soon(() => this.#endTurn());
     return true;
@@ -142,6 +142,6 @@ class ConnectionTurns {
     const { line, sinceMs } = this.#served;
     this.#served = undefined;
     const tookMs = this.#clock.now() - sinceMs;
-    line.hadMs = Math.min(line.hadMs + tookMs, this.#levelMs + limits.rpcTurnMs);
+    line.hadMs = Math.min(line.hadMs + tookMs, this.#levelMs + limits.rpcTimeSliceMs);
   }
 }

@@ -4,8 +4,8 @@ import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
-import { checkAuthority } from '../../runtime/node/authority-check.ts';
-import { NameLookups } from '../../runtime/node/name-lookups.ts';
+import { validateCaCertificate } from '../../runtime/node/authority-check.ts';
+import { DnsResolver } from '../../runtime/node/dns-resolver.ts';
 import type { RpcChannel, RpcConnector } from '../../runtime/rpc.ts';
 import { CallChannel } from '../call/call-channel.ts';
 import { followConnections, omitAddressNames, shareLookups } from './client-internals.ts';
@@ -44,12 +44,12 @@ interface Dialled {
 export class GrpcConnector implements RpcConnector {
   readonly #options: GrpcConnectorOptions;
   readonly #logger: Logger;
-  readonly #lookups: NameLookups;
+  readonly #lookups: DnsResolver;
 
   constructor(options: GrpcConnectorOptions) {
     this.#options = options;
     this.#logger = options.logger ?? silentLogger;
-    this.#lookups = new NameLookups(options.clock, this.#logger);
+    this.#lookups = new DnsResolver(options.clock, this.#logger);
     void proveRopeSupport(this.#logger);
   }
 
@@ -73,7 +73,7 @@ export class GrpcConnector implements RpcConnector {
 
   #dial(address: string, tls: ClientTls | undefined): Dialled {
     const credentials =
-      tls === undefined ? ChannelCredentials.createInsecure() : credentialsOf(tls);
+      tls === undefined ? ChannelCredentials.createInsecure() : createChannelCredentials(tls);
     omitAddressNames(credentials);
     const channel = new Channel(address, credentials, this.#channelOptions(tls));
     shareLookups(channel, this.#lookups);
@@ -100,8 +100,8 @@ export class GrpcConnector implements RpcConnector {
   #channelOptions(tls: ClientTls | undefined): ChannelOptions {
     return {
       'grpc-node.flow_control_window': this.#options.windowBytes ?? limits.rpcWindowBytes,
-      'grpc.max_receive_message_length': limits.rpcMessageBytesMax,
-      'grpc.max_send_message_length': limits.rpcMessageBytesMax + batchSlackBytes,
+      'grpc.max_receive_message_length': limits.maxRpcMessageBytes,
+      'grpc.max_send_message_length': limits.maxRpcMessageBytes + batchSlackBytes,
       // Without it two channels with equal options share one connection.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_channelz': 0,
@@ -134,11 +134,15 @@ export function isSameTls(one: ClientTls, other: ClientTls): boolean {
 }
 
 /** Throws INVALID_CONFIG for what is no PEM, and for the key of another certificate. */
-export function credentialsOf({ authority, key, certificate }: ClientTls): ChannelCredentials {
+export function createChannelCredentials({
+  authority,
+  key,
+  certificate,
+}: ClientTls): ChannelCredentials {
   const bytesOf = (pem: string | Buffer | undefined): Buffer | null =>
     typeof pem === 'string' ? Buffer.from(pem) : (pem ?? null);
   try {
-    if (authority !== undefined) checkAuthority(authority);
+    if (authority !== undefined) validateCaCertificate(authority);
     return ChannelCredentials.createSsl(bytesOf(authority), bytesOf(key), bytesOf(certificate));
   } catch (cause) {
     throw new HighwaterError('INVALID_CONFIG', `tls cannot be used: ${String(cause)}`, { cause });

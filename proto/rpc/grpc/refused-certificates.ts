@@ -1,7 +1,11 @@
 /** A client is not told why its certificate is refused, so the log says it: rarely, as strangers can cause it. */
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { certificateRefusal, type RemoteEnd, remoteOf } from '../../runtime/node/tls-rules.ts';
+import {
+  describeCertificateError,
+  formatRemoteAddress,
+  type RemoteEnd,
+} from '../../runtime/node/tls.ts';
 
 /** What is used of a server. One without TLS never tells of this. */
 export interface Handshakes {
@@ -17,13 +21,13 @@ const repeatMs = 10_000;
 export function logRefusedCertificates(server: Handshakes, clock: Clock, logger: Logger): void {
   const toldMs = new Map<string, number>();
   server.on('tlsClientError', (_error, socket) => {
-    const detail = certificateRefusal(socket);
+    const detail = describeCertificateError(socket);
     if (detail === undefined) return;
     if (clock.now() - (toldMs.get(detail) ?? Number.NEGATIVE_INFINITY) < repeatMs) return;
     toldMs.set(detail, clock.now());
     logger.warn('rpc-certificate-refused', 'The connection of a client was closed.', {
       detail,
-      remote: remoteOf(socket),
+      remote: formatRemoteAddress(socket),
     });
   });
 }

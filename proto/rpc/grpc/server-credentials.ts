@@ -1,7 +1,7 @@
 import { ServerCredentials } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import { tlsRules } from '../../runtime/node/tls-rules.ts';
+import { tlsServerOptions } from '../../runtime/node/tls.ts';
 
 /** What a server shows and whom it lets in. PEM bytes. */
 export interface ServerTls {
@@ -13,10 +13,10 @@ export interface ServerTls {
 }
 
 /** The same over time, for every server of a node. */
-export interface RenewedTls {
+export interface ReloadableTls {
   readonly current: ServerTls;
   /** Calls back with what was renewed. */
-  use(renewed: (tls: ServerTls) => void): void;
+  onReload(renewed: (tls: ServerTls) => void): void;
 }
 
 /**
@@ -35,7 +35,7 @@ export class ReloadableServerCredentials extends ServerCredentials {
       {
         requestCert: asksForCertificate,
         rejectUnauthorized: asksForCertificate,
-        handshakeTimeout: limits.rpcHandshakeMsMax,
+        handshakeTimeout: limits.maxRpcHandshakeMs,
       },
       contextOf(tls),
     );
@@ -60,7 +60,7 @@ export class ReloadableServerCredentials extends ServerCredentials {
 
 function contextOf(tls: ServerTls) {
   return {
-    ...tlsRules,
+    ...tlsServerOptions,
     cert: tls.certificate,
     key: tls.key,
     ...(tls.clientAuthority === undefined ? {} : { ca: tls.clientAuthority }),

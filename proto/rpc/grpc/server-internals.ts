@@ -12,7 +12,7 @@
  * and `missing` says what was not found. Tests assert that nothing is missing.
  */
 import type { Server } from '@grpc/grpc-js';
-import type { Listener } from '../../runtime/node/connection-shares.ts';
+import type { Listener } from '../../runtime/node/connection-limits.ts';
 import type { ClosingSocket } from './linger.ts';
 import type { Handshakes } from './refused-certificates.ts';
 import { dropFarTimeout } from './timeouts.ts';

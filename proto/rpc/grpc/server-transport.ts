@@ -6,7 +6,7 @@ import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { totalLength } from '../../model/buffer-retention.ts';
 import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
-import { subjectOf } from '../../runtime/node/tls-rules.ts';
+import { formatSubject } from '../../runtime/node/tls.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
 import type {
   AcceptCall,
@@ -14,7 +14,7 @@ import type {
   ServerTransport,
   ServerTransportListener,
 } from '../call/transport.ts';
-import { type RpcStatus, statusOf } from '../status.ts';
+import { errorToStatus, type RpcStatus } from '../status.ts';
 import { type InTurn, WaitingWork } from './connection-turns.ts';
 import { type DirectStream, isDirectStream, writeDirectly } from './direct-write.ts';
 import type { HeldBytes, HeldShare } from './held-bytes.ts';
@@ -106,7 +106,7 @@ export class GrpcServerTransport implements ServerTransport {
         if (!this.#isClosed && !this.#isHalfClosed) this.#reset(noErrorCode);
         this.#isClosed = true;
         this.#releaseReceived();
-        this.#listener?.onGone();
+        this.#listener?.onClose();
       },
     });
   }
@@ -118,7 +118,7 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   /** Read at each batch, and a batch is written in the same turn. */
-  get canJoin(): boolean {
+  get canCoalesce(): boolean {
     return ropeSupport.isProven;
   }
 
@@ -154,7 +154,7 @@ export class GrpcServerTransport implements ServerTransport {
     if (this.#isStream) this.#answer.hold(this.#options.http2Stream?.writableLength ?? 0);
   }
 
-  inTurn(work: () => void): void {
+  schedule(work: () => void): void {
     if (this.#options.inTurn === undefined) work();
     else this.#options.inTurn(work);
   }
@@ -169,7 +169,7 @@ export class GrpcServerTransport implements ServerTransport {
       if (place !== undefined) this.#stranger = { place, bytes: 0 };
       else if (http2Stream !== undefined) pace.vouchFor(http2Stream);
     } catch (refusal) {
-      return this.close(statusOf(refusal));
+      return this.close(errorToStatus(refusal));
     }
     this.#listener = this.#options.accept(call, this);
     if (http2Stream !== undefined) this.#stranger?.place.hold(1);
@@ -180,17 +180,17 @@ export class GrpcServerTransport implements ServerTransport {
     this.#received.hold(chunk.length);
     if (this.#stranger === undefined) return;
     this.#stranger.bytes += chunk.length;
-    if (this.#stranger.bytes > limits.rpcStrangerBytesMax) this.#cut();
+    if (this.#stranger.bytes > limits.maxRpcUnauthenticatedBytes) this.#cut();
   }
 
   #take(message: Buffer): void {
     const { inflate } = this.#options;
     if (inflate === undefined || !this.#flags.take()) return this.#hand(message, message.length);
     const bytesMax =
-      this.#stranger === undefined ? limits.rpcMessageBytesMax : limits.rpcStrangerBytesMax;
+      this.#stranger === undefined ? limits.maxRpcMessageBytes : limits.maxRpcUnauthenticatedBytes;
     inflate(message, bytesMax, () => !this.#isClosed).then(
       (inflated) => this.#hand(inflated, message.length),
-      (caught: unknown) => this.close(statusOf(caught)),
+      (caught: unknown) => this.close(errorToStatus(caught)),
     );
   }
 
@@ -215,7 +215,7 @@ export class GrpcServerTransport implements ServerTransport {
 
   #deliverInTurn(deliver: () => void): void {
     this.#waiting = new WaitingWork(deliver);
-    this.inTurn(this.#waiting.run);
+    this.schedule(this.#waiting.run);
   }
 
   /** What is not counted any more must not stay in line. */
@@ -270,9 +270,9 @@ export class GrpcServerTransport implements ServerTransport {
       // Earlier messages of a stream may be under way.
       { outcome: this.#isStream ? 'maybe-written' : 'not-written' },
     );
-    this.close(statusOf(error));
+    this.close(errorToStatus(error));
     this.#releaseReceived();
-    this.#listener?.onGone();
+    this.#listener?.onClose();
   }
 
   /** A status would wait behind what nobody reads: only a reset is sure to reach the caller. */
@@ -290,7 +290,7 @@ export class GrpcServerTransport implements ServerTransport {
       path: this.#options.path,
       headers: headersOf(metadata),
       remote: this.#call.getPeer(),
-      certificateSubject: subjectOf(this.#call.getAuthContext().sslPeerCertificate),
+      certificateSubject: formatSubject(this.#call.getAuthContext().sslPeerCertificate),
       deadlineMs: at === Number.POSITIVE_INFINITY ? undefined : Math.max(0, at - Date.now()),
     };
   }

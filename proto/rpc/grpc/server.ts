@@ -12,12 +12,12 @@ import {
   setLogVerbosity,
 } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
-import { hostPort } from '../../model/host-port.ts';
+import { formatHostPort } from '../../model/host-port.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
-import { type Connection, shareConnections } from '../../runtime/node/connection-shares.ts';
+import { type Connection, limitConnections } from '../../runtime/node/connection-limits.ts';
 import type {
   RpcServer,
   StreamHandler,
@@ -40,7 +40,7 @@ import { hookSessions, setStreamWindow } from './server-internals.ts';
 import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
 import { Sessions } from './sessions.ts';
 import { StrangerPace } from './stranger-pace.ts';
-import { type Admit, admission, type Identify } from './strangers.ts';
+import { type Admit, type AuthenticateCall, admission } from './strangers.ts';
 
 export interface GrpcServerOptions {
   readonly clock: Clock;
@@ -52,19 +52,19 @@ export interface GrpcServerOptions {
   /** What health tells; calls are taken either way. Absent: ready until it stops. */
   readonly isReady?: () => boolean;
   /** Absent: every caller is known. */
-  readonly identify?: Identify | undefined;
-  readonly bounds?: GrpcServerBounds;
+  readonly authenticate?: AuthenticateCall | undefined;
+  readonly limits?: GrpcServerLimits;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
 
 /** Bounds that differ from proto/model/limits.ts; chiefly for tests. */
-export interface GrpcServerBounds {
-  readonly connectionsMax?: number;
-  readonly connectionsPerAddressMax?: number;
-  readonly streamsPerConnectionMax?: number;
-  readonly receiveBytesMax?: number;
-  readonly answerBytesMax?: number;
-  readonly unaryDeadlineMsMax?: number;
+export interface GrpcServerLimits {
+  readonly maxConnections?: number;
+  readonly maxConnectionsPerAddress?: number;
+  readonly maxStreamsPerConnection?: number;
+  readonly maxReceiveBytes?: number;
+  readonly maxUnreadResponseBytes?: number;
+  readonly maxUnaryDeadlineMs?: number;
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
   readonly windowBytes?: number;
@@ -72,7 +72,7 @@ export interface GrpcServerBounds {
 
 export class GrpcServer implements RpcServer {
   readonly #options: GrpcServerOptions;
-  readonly #bounds: GrpcServerBounds;
+  readonly #bounds: GrpcServerLimits;
   readonly #logger: Logger;
   readonly #handlers = new HandlerTable();
   readonly #acceptor: CallAcceptor;
@@ -94,28 +94,30 @@ export class GrpcServer implements RpcServer {
 
   constructor(options: GrpcServerOptions) {
     this.#options = options;
-    this.#bounds = options.bounds ?? {};
+    this.#bounds = options.limits ?? {};
     this.#logger = options.logger ?? silentLogger;
     const { clock, onInvariantViolation, isReady = () => true } = options;
     this.#acceptor = new CallAcceptor({
       handlers: this.#handlers,
       clock,
       defects: { logger: this.#logger, onInvariantViolation },
-      unaryDeadlineMsMax: this.#bounds.unaryDeadlineMsMax ?? limits.rpcUnaryDeadlineMsMax,
+      unaryDeadlineMsMax: this.#bounds.maxUnaryDeadlineMs ?? limits.maxRpcUnaryDeadlineMs,
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new Sessions(options.clock);
     this.#pace = new StrangerPace(clock, this.#logger);
     this.#turnsOf = turnsByConnection(clock, () => this.#received.isHalfFull);
     this.#received = new HeldBytes(
-      this.#bounds.receiveBytesMax ?? limits.rpcReceiveBytesMax,
+      this.#bounds.maxReceiveBytes ?? limits.maxRpcReceiveBytes,
       (remote) => this.#tellOf('unfinished messages', remote),
     );
     this.#answers = new HeldBytes(
-      this.#bounds.answerBytesMax ?? limits.rpcAnswerBytesMax,
+      this.#bounds.maxUnreadResponseBytes ?? limits.maxRpcUnreadResponseBytes,
       (remote) => this.#tellOf('unread answers', remote),
     );
-    this.#admit = admission(options.identify, (remote) => this.#tellOf('calls for health', remote));
+    this.#admit = admission(options.authenticate, (remote) =>
+      this.#tellOf('calls for health', remote),
+    );
     this.#credentials =
       options.tls === undefined ? undefined : new ReloadableServerCredentials(options.tls);
     this.#server = new Server(this.#serverOptions());
@@ -150,9 +152,10 @@ export class GrpcServer implements RpcServer {
       ...hookSessions(this.#server, {
         windowBytes,
         onServer: (server) => {
-          const open = shareConnections(server, {
-            connectionsMax: this.#bounds.connectionsMax ?? limits.rpcConnectionsMax,
-            addressMax: this.#bounds.connectionsPerAddressMax ?? limits.rpcConnectionsPerAddressMax,
+          const open = limitConnections(server, {
+            maxConnections: this.#bounds.maxConnections ?? limits.maxRpcConnections,
+            maxConnectionsPerAddress:
+              this.#bounds.maxConnectionsPerAddress ?? limits.maxRpcConnectionsPerAddress,
             name: 'rpc',
             logger: this.#logger,
           });
@@ -185,7 +188,7 @@ export class GrpcServer implements RpcServer {
   }
 
   /** Destroys every connection and refuses others, until it is told false. */
-  refuse(isRefusing: boolean): void {
+  setUnreachable(isRefusing: boolean): void {
     this.#sessions.refuse(isRefusing);
   }
 
@@ -216,8 +219,8 @@ export class GrpcServer implements RpcServer {
     const closed = new Promise<void>((resolve) => {
       this.#server.tryShutdown(() => resolve());
     });
-    await this.#acceptor.idleWithin(graceMs);
-    this.#acceptor.endAll();
+    await this.#acceptor.waitForIdle(graceMs);
+    this.#acceptor.cancelAll();
     // What is still open gets a moment to deliver its last status, then the connections are cut.
     await this.#within(farewellMs, closed);
     this.#server.forceShutdown();
@@ -237,7 +240,7 @@ export class GrpcServer implements RpcServer {
   }
 
   #bind(host: string, port: number): Promise<number> {
-    const address = hostPort({ host, port });
+    const address = formatHostPort({ host, port });
     return new Promise((resolve, reject) => {
       this.#server.bindAsync(
         address,
@@ -261,13 +264,13 @@ export class GrpcServer implements RpcServer {
     return {
       interceptors: [(method, call) => this.#intercept(method.path, call)],
       'grpc.max_concurrent_streams':
-        this.#bounds.streamsPerConnectionMax ?? limits.rpcStreamsPerConnectionMax,
-      'grpc.max_receive_message_length': limits.rpcMessageBytesMax,
+        this.#bounds.maxStreamsPerConnection ?? limits.maxRpcStreamsPerConnection,
+      'grpc.max_receive_message_length': limits.maxRpcMessageBytes,
       'grpc.max_send_message_length': -1,
       'grpc.enable_channelz': 0,
       'grpc.keepalive_time_ms': this.#bounds.keepaliveMs ?? limits.rpcKeepaliveMs,
       'grpc.keepalive_timeout_ms': this.#bounds.keepaliveTimeoutMs ?? limits.rpcKeepaliveTimeoutMs,
-      'grpc.max_connection_idle_ms': limits.rpcConnectionIdleMsMax,
+      'grpc.max_connection_idle_ms': limits.maxRpcConnectionIdleMs,
     };
   }
 

@@ -46,7 +46,11 @@ export class StrangerPace {
     if (this.#calls++ === 0) this.#clock.soon(() => this.#endTurn());
     const calls = (this.#callers.get(session) ?? 0) + 1;
     this.#callers.set(session, calls);
-    if (!limits.rpcStrangerTurnCallsMax.some(({ all, own }) => this.#calls > all && calls > own))
+    if (
+      !limits.maxRpcUnauthenticatedCallsPerTick.some(
+        ({ all, own }) => this.#calls > all && calls > own,
+      )
+    )
       return;
     this.#tell();
     session.destroy();

@@ -8,15 +8,18 @@ import { healthCheck, healthWatch } from './health.ts';
 import { HeldBytes, type HeldShare, type Holder } from './held-bytes.ts';
 
 /** Throws what a caller is refused with that is not known and has to be. */
-export type Identify = (call: IncomingCall) => void;
+export type AuthenticateCall = (call: IncomingCall) => void;
 
 /** Undefined for a caller that is known; for a stranger that may ask, its place. Throws for any other. */
 export type Admit = (call: IncomingCall, holder: Holder) => HeldShare | undefined;
 
 /** For the calls of one server. `onFull` is told who loses a place first. */
-export function admission(identify: Identify | undefined, onFull: (remote: string) => void): Admit {
+export function admission(
+  identify: AuthenticateCall | undefined,
+  onFull: (remote: string) => void,
+): Admit {
   // Places are shared as bytes are: of the connection that has the most, the latest call is ended.
-  const places = new HeldBytes(limits.rpcStrangerCallsMax, onFull);
+  const places = new HeldBytes(limits.maxRpcUnauthenticatedCalls, onFull);
   return (call, holder) => {
     try {
       identify?.(call);

@@ -29,7 +29,7 @@ import { dataFile, openEnvironment, syncPath } from './lmdb-environment.ts';
 export interface LmdbOptions {
   readonly clock: Clock;
   /** A flush that takes longer has failed, as on a disk that hangs (rule B5.9). */
-  readonly flushMsMax?: number;
+  readonly flushTimeoutMs?: number;
 }
 
 type Table = Database<Buffer, Uint8Array>;
@@ -157,7 +157,7 @@ class LmdbKeyValueStore implements KeyValueStore {
 
   /** One transaction; returns why it failed, if it did. */
   async #flush(group: readonly Commit[]): Promise<HighwaterError | undefined> {
-    const flushMsMax = this.#options.flushMsMax ?? flushMsMaxDefault;
+    const flushMsMax = this.#options.flushTimeoutMs ?? flushMsMaxDefault;
     const flushed = this.#environment
       .batch(() => {
         this.#write(group.flatMap(({ changes }) => changes));

@@ -39,7 +39,7 @@ export class NodeFileHandle implements FileHandle {
     });
   }
 
-  writeAtOnce(buffers: readonly Uint8Array[], position: number): number {
+  tryWriteInline(buffers: readonly Uint8Array[], position: number): number {
     const descriptor = this.#descriptor;
     const number = this.#inline.next();
     const since = number - (this.#lastWrite ?? number);

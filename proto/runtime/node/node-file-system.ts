@@ -24,7 +24,7 @@ export interface NodeFileSystemOptions {
   /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
   readonly threadPoolSize?: number | undefined;
   /** Largest write that the event loop may make itself (`inline-writes.ts`); by default it makes none. */
-  readonly inlineBytesMax?: number;
+  readonly maxInlineBytes?: number;
 }
 
 const open = promisify(fs.open);
@@ -41,7 +41,7 @@ const threadPoolSizeDefault = 4;
  * pool for as long as the disk takes, so half of them stay free for reads, writes and DNS (rule B5.9).
  */
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
-  const { threadPoolSize = threadPoolSizeDefault, inlineBytesMax = 0 } = options;
+  const { threadPoolSize = threadPoolSizeDefault, maxInlineBytes: inlineBytesMax = 0 } = options;
   const gate = new Semaphore(Math.max(1, Math.floor(threadPoolSize / 2)));
   return new NodeFileSystem(gate, new InlineWrites(nodeClock, inlineBytesMax));
 }

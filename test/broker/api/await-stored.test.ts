@@ -15,7 +15,7 @@ import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcHeaders } from '../../../proto/runtime/rpc.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { leaderOfOne, report } from '../replication/one-leader.ts';
 import { scriptedLeader } from '../replication/scripted-leader.ts';
@@ -229,7 +229,7 @@ it('one that is asked for a replica of another node says so, and whoever asks go
 
 /** What a caller hears of a node that does not find the replica. */
 async function refusalOf(headers: RpcHeaders, code: ErrorCode): Promise<unknown> {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const failure = failureOf(code, { facts: { leader: 2 } });
   const partitions = { find: () => ({ kind: 'failed', failure }), leaderFacts: () => ({}) };
   registerProduce(bed.server, {

@@ -14,8 +14,8 @@ import { nodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.
 import { limits } from '../../../proto/model/limits.ts';
 import { offset, producerEpoch } from '../../../proto/model/offset.ts';
 import type { RpcChannel, RpcCodec, UnaryMethod } from '../../../proto/runtime/rpc.ts';
-import { failure } from '../../proto/rpc/rpc-bed.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { failure } from '../../proto/rpc/rpc-fixture.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 
 const deadlineMs = 5_000;
 const largest = Number.MAX_SAFE_INTEGER;
@@ -29,11 +29,11 @@ function times<Item>(count: number, item: Item): Item[] {
 }
 
 describe('a broker', () => {
-  let bed: MemoryBed;
+  let bed: MemoryRpcFixture;
   let channel: RpcChannel;
 
   beforeEach(async () => {
-    bed = new MemoryBed();
+    bed = new MemoryRpcFixture();
     const shared = {
       partitions: hostedPartitions(
         nodeId(1),
@@ -93,10 +93,10 @@ describe('a broker', () => {
 
   it('refuses more partitions than one message may name (F18)', async () => {
     const reads = { ...fetchRequest, level: 'leader' as const };
-    const partitions = times(limits.repeatedElementsMax + 1, read);
+    const partitions = times(limits.maxRepeatedElements + 1, read);
     const fetched = channel.unary(fetchService.fetch, { ...reads, partitions }, { deadlineMs });
     expect(await failure(bed, fetched)).toMatchObject({ code: 'INVALID_REQUEST' });
-    const writes = times(limits.repeatedElementsMax + 1, write);
+    const writes = times(limits.maxRepeatedElements + 1, write);
     const produced = channel.unary(
       produceService.produce,
       { requestId: 1, acks: 'all', timeoutMs: 0, partitions: writes, batches: [] },

@@ -15,10 +15,10 @@ import {
   state,
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
-let bed: MemoryBed;
+let bed: MemoryRpcFixture;
 afterEach(() => bed.close());
 
 it.each([
@@ -27,7 +27,7 @@ it.each([
 ])(
   'a topic with replicas on %j tells that min.insync.replicas is %s there',
   async (replicas, value) => {
-    bed = new MemoryBed();
+    bed = new MemoryRpcFixture();
     const source = new KnownMetadata();
     source.take(after(source.image, topicWith(state(replicas))));
     const elsewhere = { kind: 'failed', failure: undefined as never } as const;
@@ -63,7 +63,7 @@ it('a partition that moves from one broker to another lacks nothing for that', (
 });
 
 it('a broker that has just started denies no topic', async () => {
-  bed = new MemoryBed();
+  bed = new MemoryRpcFixture();
   const source = new KnownMetadata();
   const registered = { table: undefined as ReplicaManager | undefined };
   registerAdmin(bed.server, {
@@ -118,7 +118,7 @@ it('a move that has the minimum in sync, but not k, tells for whom it waits too'
 });
 
 async function waitOf(partition: PartitionState, cluster = clusterOf(1, 2)) {
-  bed = new MemoryBed();
+  bed = new MemoryRpcFixture();
   const source = new KnownMetadata();
   source.take(after(cluster, topicWith(partition)));
   registerAdmin(bed.server, {

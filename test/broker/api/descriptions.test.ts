@@ -6,7 +6,7 @@ import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { stall } from '../../proto/runtime/stall.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { imageWithTopics } from '../coordinator/group/group-builders.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { KnownMetadata } from './known-metadata.ts';
@@ -23,7 +23,7 @@ async function stalledGroup() {
 
 async function stalledTopic() {
   const { stalled, wait } = stall();
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   onTestFinished(() => bed.close());
   const source = new KnownMetadata();
   source.take(after(source.image, topicWith(state([1, 2]))));

@@ -10,9 +10,9 @@ import {
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import { revision, type Term, term } from '../../../proto/model/offset.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 
-let bed: MemoryBed;
+let bed: MemoryRpcFixture;
 let active: {
   journal: Journal;
   term: Term;
@@ -26,7 +26,7 @@ let closedWith: string[];
 let afterPage: (() => void) | undefined;
 
 beforeEach(() => {
-  bed = new MemoryBed();
+  bed = new MemoryRpcFixture();
   active = { journal: new Journal(), term: term(1), activeController: nodeId(1), isOver: false };
   changes = 0;
   told = [];

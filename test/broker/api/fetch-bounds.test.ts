@@ -54,7 +54,7 @@ it('one answer is read from the disk in parts that fit into it, until there is e
   const response = channel.unary(
     fetchService.fetch,
     {
-      ...{ maxWaitMs: 0, minBytes: 1e6, maxBytes: 3 * limits.rpcMessageBytesTarget },
+      ...{ maxWaitMs: 0, minBytes: 1e6, maxBytes: 3 * limits.targetRpcMessageBytes },
       ...{ level: 'leader', partitions: reads },
     },
     { deadlineMs: 60_000 },
@@ -145,7 +145,7 @@ it.each([2 ** 20, lowered])(
   },
 );
 
-const most = limits.clientMessageBytesMax - 1_000;
+const most = limits.maxClientMessageBytes - 1_000;
 
 it.each([most + 500, lowered])(
   'so does each message of a stream, where one batch nearly fills it; the topic takes %i',
@@ -177,10 +177,10 @@ it('so do messages that tell of very many partitions', async () => {
   };
   const stream = channel.stream(fetchService.fetchStream, { onMessage, onClose() {} });
   const asked = { creditBytes: 100e6, level: 'leader', maxMessageBytes: 0, stop: [] } as const;
-  const start = elsewhere(limits.repeatedElementsMax);
+  const start = elsewhere(limits.maxRepeatedElements);
   for (let at = 0; at < 2; at++) stream.send({ ...asked, start });
   for (let round = 0; round < 10; round++) await settle();
-  expect(told).toBe(2 * limits.repeatedElementsMax);
+  expect(told).toBe(2 * limits.maxRepeatedElements);
   expect(Math.max(...sizes)).toBeLessThan(4 * 2 ** 20);
 });
 

@@ -10,7 +10,7 @@ import { FetchResponse } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { noPeers } from '../../support/no-peers.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 
@@ -42,7 +42,7 @@ export async function nodeOf(
   taken: number | readonly number[] = [],
   proof?: Prover,
 ) {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const partitions: HostedPartitions = {
     find: ({ topicId: id }) => {
       const at = Number(id.slice(-2));

@@ -10,7 +10,7 @@ import { leaderOfOne } from '../replication/one-leader.ts';
 import { batch } from '../storage/batches.ts';
 import { nameOf, nodeOf, read, sizeOf } from './fetch-node.ts';
 
-const { clientMessageBytesMax: messageMax, rpcMessageBytesTarget: readMax } = limits;
+const { maxClientMessageBytes: messageMax, targetRpcMessageBytes: readMax } = limits;
 const sizes = [1, 1, 1_000, 1_000, 30_000, 100_000, 600_000, messageMax - 500];
 const bounds = [0, 1, 200, 2_500, 100_000, 2 ** 20, 2 ** 22];
 const sum = (all: readonly number[]): number => all.reduce((one, other) => one + other, 0);
@@ -26,7 +26,7 @@ async function logOf(random: SeededRandom, tailCacheBytes: number, kinds: number
   };
   for (let at = 0; at < 10; at++) await write(oneOf(random, sizes.slice(0, kinds)));
   // What a topic takes may have been lowered since.
-  const batchBytesMax = oneOf(random, [1_024, 2 ** 20, limits.batchBytesMax]);
+  const batchBytesMax = oneOf(random, [1_024, 2 ** 20, limits.maxBatchBytes]);
   return { ...leader, lengths, write, batchBytesMax };
 }
 
@@ -99,7 +99,7 @@ async function fetchOne(random: SeededRandom, logs: Log[], node: Node): Promise<
   // So a reader that asks again and again gets everything, whatever the others have.
   const first = takenUpTo([])[0]?.taken[1];
   // A batch that fills a message is not expected where the topic takes none so long any more.
-  const isForeseen = asked[0]?.log.batchBytesMax === limits.batchBytesMax;
+  const isForeseen = asked[0]?.log.batchBytesMax === limits.maxBatchBytes;
   if (writes === 0 && first !== undefined && (isForeseen || first < 2 ** 20))
     expect(got[0]?.taken.length, 'the first gets nothing').toBeGreaterThan(1);
 }

@@ -10,13 +10,13 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 
-let bed: MemoryBed;
+let bed: MemoryRpcFixture;
 
 beforeEach(() => {
-  bed = new MemoryBed();
+  bed = new MemoryRpcFixture();
 });
 
 afterEach(() => bed.close());

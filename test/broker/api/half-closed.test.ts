@@ -11,13 +11,13 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { StreamMethod } from '../../../proto/runtime/rpc.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 
-let bed: MemoryBed;
+let bed: MemoryRpcFixture;
 
 beforeEach(() => {
-  bed = new MemoryBed();
+  bed = new MemoryRpcFixture();
 });
 
 afterEach(() => bed.close());

@@ -10,7 +10,7 @@ import { metadataService } from '../../../proto/generated/highwater/v1/metadata.
 import { offset, revision } from '../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { GrpcBed } from '../../proto/rpc/grpc/grpc-bed.ts';
+import { GrpcFixture } from '../../proto/rpc/grpc/grpc-fixture.ts';
 import { SlowWork } from '../../proto/rpc/grpc/slow-work.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { filled } from './fetch-node.ts';
@@ -21,7 +21,7 @@ const patient = { timeout: 20_000 };
 const deadline = { deadlineMs: 100_000 };
 const unheard = { onMessage() {}, onClose() {} };
 
-async function herdOf(bed: GrpcBed): Promise<RpcChannel[]> {
+async function herdOf(bed: GrpcFixture): Promise<RpcChannel[]> {
   onTestFinished(() => bed.close());
   await bed.start();
   return Array.from({ length: callers }, () => bed.channel());
@@ -29,7 +29,7 @@ async function herdOf(bed: GrpcBed): Promise<RpcChannel[]> {
 
 async function metadataNode() {
   const work = new SlowWork();
-  const bed = new GrpcBed({ clock: work.clock });
+  const bed = new GrpcFixture({ clock: work.clock });
   const source = new KnownMetadata();
   // Each answer names it.
   Object.defineProperty(source, 'activeController', { get: () => work.do() });
@@ -51,7 +51,7 @@ async function metadataNode() {
 
 async function fetchNode() {
   const work = new SlowWork();
-  const bed = new GrpcBed({ clock: work.clock });
+  const bed = new GrpcFixture({ clock: work.clock });
   const { driver, produce, commit } = await leaderOfOne();
   const { topicId, partition } = driver;
   const topic = { topicId, name: 'orders', batchBytesMax: 2 ** 20 };
@@ -83,7 +83,7 @@ it('who wait for one revision are answered in turns', async () => {
   await expect.poll(() => seen.waiting, patient).toBe(callers);
   change();
   for (const answer of await Promise.all(answers)) expect(answer.topics).toHaveLength(1);
-  expect(work.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(work.maxPerTick).toBeLessThanOrEqual(2);
 });
 
 it('who give up while they wait for a revision are not kept', async () => {
@@ -121,7 +121,7 @@ it('who watch the metadata are told of a change in turns', async () => {
   await expect.poll(() => work.count, patient).toBe(callers);
   change();
   await expect.poll(() => work.count, patient).toBe(2 * callers);
-  expect(work.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(work.maxPerTick).toBeLessThanOrEqual(2);
 });
 
 it('fetches that one write wakes are answered in turns', async () => {
@@ -132,7 +132,7 @@ it('fetches that one write wakes are answered in turns', async () => {
   );
   await write();
   for (const answer of await Promise.all(answers)) expect(filled(answer)).toHaveLength(1);
-  expect(work.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(work.maxPerTick).toBeLessThanOrEqual(2);
 });
 
 it('streams that one write wakes are served in turns', async () => {
@@ -142,5 +142,5 @@ it('streams that one write wakes are served in turns', async () => {
     one.stream(fetchService.fetchStream, unheard).send({ ...request, level: 'leader' });
   await write();
   await expect.poll(() => work.count, patient).toBe(callers);
-  expect(work.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(work.maxPerTick).toBeLessThanOrEqual(2);
 });

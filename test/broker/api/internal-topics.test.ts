@@ -6,15 +6,15 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { KnownMetadata } from './known-metadata.ts';
 import { produceBed } from './produce-bed.ts';
 
-let bed: MemoryBed;
+let bed: MemoryRpcFixture;
 afterEach(() => bed.close());
 
 it('no client deletes what groups have committed', async () => {
-  bed = new MemoryBed();
+  bed = new MemoryRpcFixture();
   registerAdmin(bed.server, {
     source: new KnownMetadata(),
     partitions: {

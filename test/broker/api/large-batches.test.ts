@@ -20,7 +20,7 @@ it.each([
   ['on the disk', coldLeader],
 ])('a few bytes of one partition do not keep the others out of an answer, %s', async (_, made) => {
   const leaders = await Promise.all([made(), made(), made()]);
-  const { channel, settle } = await nodeOf(leaders, limits.batchBytesMax);
+  const { channel, settle } = await nodeOf(leaders, limits.maxBatchBytes);
   const request = { ...asked, partitions: reads.slice(0, 3) };
   const response = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });
   for (let round = 0; round < 5; round++) await settle();
@@ -29,10 +29,10 @@ it.each([
 
 it('no more is read in vain than one batch that does not fit', async () => {
   const [small, large, unread] = await Promise.all([warmLeader(), coldLeader(), coldLeader()]);
-  await large.produce(1, limits.clientMessageBytesMax - 500);
+  await large.produce(1, limits.maxClientMessageBytes - 500);
   await large.commit();
   const stuck = unread.world.disk.faults.add(onOperation('read'), hang);
-  const { channel, settle } = await nodeOf([small, large, unread], limits.batchBytesMax);
+  const { channel, settle } = await nodeOf([small, large, unread], limits.maxBatchBytes);
   const partitions = reads
     .slice(0, 3)
     .map((one, at) => ({ ...one, offset: offset(at === 1 ? 1 : 0), maxBytes: 1 }));
@@ -45,9 +45,9 @@ it('no more is read in vain than one batch that does not fit', async () => {
 
 it('a large batch on the disk that is asked for first does not lose its place to a busy topic', async () => {
   const [large, busy] = await Promise.all([coldLeader(), warmLeader()]);
-  await large.produce(1, limits.clientMessageBytesMax - 500);
+  await large.produce(1, limits.maxClientMessageBytes - 500);
   await large.commit();
-  const { channel, settle } = await nodeOf([large, busy], [limits.batchBytesMax]);
+  const { channel, settle } = await nodeOf([large, busy], [limits.maxBatchBytes]);
   const partitions = reads.slice(0, 2).map((one, at) => ({ ...one, offset: offset(1 - at) }));
   const request = { ...asked, partitions };
   const response = channel.unary(fetchService.fetch, request, { deadlineMs: 60_000 });

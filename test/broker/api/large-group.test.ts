@@ -30,7 +30,7 @@ function served(group: GroupState, image: MetadataImage) {
 }
 
 it('commits of topics that are gone do not keep a consumer from learning the others', async () => {
-  const group = groupWith({ a: 4, b: limits.readPartitionsMax });
+  const group = groupWith({ a: 4, b: limits.maxReadPartitions });
   const { bed, channel } = await served(group, imageWithTopics({ a: 4 }));
   const request = { group: 'g', generation: 0, partitions: [] };
   const { offsets } = await bed.settled(channel.unary(groupService.fetchOffsets, request, limit));
@@ -38,7 +38,7 @@ it('commits of topics that are gone do not keep a consumer from learning the oth
 });
 
 it('a group whose topics have grown to all that a cluster takes is described', async () => {
-  const half = limits.clusterPartitionsMax / 2;
+  const half = limits.maxClusterPartitions / 2;
   const image = imageWithTopics({ a: half, b: half });
   const { bed, channel } = await served(groupWith({ a: 1, b: 1 }), image);
   const described = channel.unary(groupService.describeGroup, { group: 'g' }, limit);

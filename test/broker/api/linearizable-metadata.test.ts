@@ -10,11 +10,11 @@ import {
 import { nodeId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import { after, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
 it('a linearizable question is answered once the broker knows what was committed before it', async () => {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const known = new KnownMetadata();
   const next = after(known.image, topicWith(state([1, 2])));
   const controller = new ActiveController({

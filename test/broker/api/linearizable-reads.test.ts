@@ -15,7 +15,7 @@ import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { after, state } from '../../proto/metadata/metadata-builders.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { topic } from '../storage/log-world.ts';
 import { KnownMetadata } from './known-metadata.ts';
@@ -27,7 +27,7 @@ const read = { ...place, offset: offset(0), maxBytes: 0, tag: 0 };
 async function deposedLeader() {
   const { driver, commit } = await leaderOfOne();
   await commit();
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const known = new KnownMetadata();
   const partitions = [state([2, 1], { leaderEpoch: leaderEpoch(2) })];
   const made = { topicId: topic, name: 'orders', isInternal: false, config: new Map(), partitions };

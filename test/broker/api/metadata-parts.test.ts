@@ -18,12 +18,12 @@ import {
   topicWith,
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
 describe('a client of a cluster that holds more than one message may', () => {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   afterEach(() => bed.close());
 
   it('learns all of it, and at once', async () => {
@@ -34,7 +34,7 @@ describe('a client of a cluster that holds more than one message may', () => {
     const port = await bed.server.listen('0.0.0.0', 0);
     // With a broker lost each has three lists: more than a message from outside may have in all.
     const shrunk = state([1, 2], { isr: nodes(1), elr: nodes(2) });
-    const partitions = Array.from({ length: limits.topicPartitionsMax }, (_, at) => ({
+    const partitions = Array.from({ length: limits.maxTopicPartitions }, (_, at) => ({
       ...shrunk,
       partition: partitionNumber(at),
     }));
@@ -52,7 +52,7 @@ describe('a client of a cluster that holds more than one message may', () => {
       seen.push(held?.filter(({ partition }, at) => partition === at).length);
     });
     await bed.time.advance(10);
-    expect(seen).toEqual([limits.topicPartitionsMax]);
+    expect(seen).toEqual([limits.maxTopicPartitions]);
     watch.close();
   });
 });
@@ -66,13 +66,13 @@ describe('the parts of an update', () => {
   });
 
   it('are each within what any client takes, and leave nothing out', () => {
-    const name = 'n'.repeat(limits.topicNameBytesMax);
+    const name = 'n'.repeat(limits.maxTopicNameBytes);
     const ids = Array.from({ length: 25_000 }, (_, at) => topicId(uuid(at)));
     const topics = ids.flatMap((id) => small.topics.map((one) => ({ ...one, topicId: id, name })));
     const parts = [...partsOf({ ...small, topics, deletedTopics: ids })];
     for (const part of parts)
       expect(Buffer.concat(MetadataUpdate.encode(part)).length).toBeLessThan(
-        limits.clientMessageBytesMax,
+        limits.maxClientMessageBytes,
       );
     expect(parts.flatMap((part) => part.topics.map((one) => one.topicId))).toEqual(ids);
     expect(parts.flatMap((part) => part.deletedTopics)).toEqual(ids);

@@ -12,16 +12,16 @@ import { topicId } from '../../../proto/model/ids.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import type { RpcChannel, RpcStream } from '../../../proto/runtime/rpc.ts';
 import { after, state, theTopic, topicWith, uuid } from '../../proto/metadata/metadata-builders.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { KnownMetadata } from './known-metadata.ts';
 
 describe('a stream of metadata', () => {
-  let bed: MemoryBed;
+  let bed: MemoryRpcFixture;
   let channel: RpcChannel;
   let known: KnownMetadata;
 
   beforeEach(async () => {
-    bed = new MemoryBed();
+    bed = new MemoryRpcFixture();
     known = new KnownMetadata();
     registerMetadata(bed.server, {
       source: known,

@@ -6,7 +6,7 @@ import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { metadata } from '../replication/core/builders.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { batch } from '../storage/batches.ts';
@@ -15,7 +15,7 @@ import { topic } from '../storage/log-world.ts';
 /** A leader with one record; a client sends batches of 5 kB to it. */
 async function sending() {
   const { world, driver } = await leaderOfOne();
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const traffic = new TrafficStats();
   let batchBytesMax = 10_000;
   registerProduce(bed.server, {

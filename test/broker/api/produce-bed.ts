@@ -5,15 +5,15 @@ import type { WaitingBounds } from '../../../broker/api/waiting-writes.ts';
 import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { topic } from '../storage/log-world.ts';
 
 export function produceBed(
   replica: PartitionDriver,
   name = 'orders',
   bounds?: WaitingBounds,
-): MemoryBed {
-  const bed = new MemoryBed();
+): MemoryRpcFixture {
+  const bed = new MemoryRpcFixture();
   const hosted = { topicId: topic, name, batchBytesMax: 2 ** 20 };
   registerProduce(bed.server, {
     partitions: {

@@ -5,10 +5,10 @@ import { TrafficStats } from '../../../broker/observability/metrics/traffic.ts';
 import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 
 it('a stream of plain records that nobody acknowledges is not read beyond the bound', async () => {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   let taken = 0;
   const topic = { topicId: '' as TopicId, name: 'orders', batchBytesMax: 2 ** 21 };
   // A replica without enough others: it takes the batch and waits.

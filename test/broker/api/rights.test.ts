@@ -15,7 +15,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { RpcChannel, RpcHeaders, UnaryMethod } from '../../../proto/runtime/rpc.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
@@ -117,7 +117,7 @@ function options(headers: RpcHeaders) {
 it.each(calls)('%s is refused to who has every other role', async (_, wrongRole, ask) => {
   const { driver, commit } = await leaderOfOne();
   await commit();
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const hosted = { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 };
   const services = {
     partitions: {

@@ -4,10 +4,10 @@ import { registerGroups } from '../../../broker/api/group-service.ts';
 import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
 import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 
 export async function servedGroups(shard: object, image: MetadataImage) {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   onTestFinished(() => bed.close());
   registerGroups(bed.server, {
     coordinator: { shardOf: () => shard } as unknown as GroupCoordinator,

@@ -9,7 +9,7 @@ import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { hang, onOperation } from '../../support/runtime/disk-faults.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
@@ -18,7 +18,7 @@ import { coldLeader } from './fetch-node.ts';
 
 /** Asks a broker with this replica where a time lies, in so many partitions. */
 async function asking(driver: PartitionDriver) {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const hosted = { topicId: topic, name: 'orders', batchBytesMax: 2 ** 20 };
   const partitions: HostedPartitions = {
     find: () => ({ kind: 'hosted', topic: hosted, replica: driver }),

@@ -12,7 +12,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { ConnectionLoad } from '../../../proto/rpc/connection-load.ts';
 import { liveBufferBytes } from '../../support/live-heap.ts';
 import { noPeers } from '../../support/no-peers.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { coldLeader, filled, read as fromStart, nameOf, nodeOf, reads } from './fetch-node.ts';
 
@@ -25,7 +25,7 @@ it('streams that nobody reads hold little more than the bound together, and go o
   const { driver, world, produce, commit } = await leaderOfOne({}, noPeers, { tailCacheBytes: 0 });
   for (let at = 1; at < batchCount; at++) await produce(1, batchBytes);
   await commit();
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const id = topicId('00000000-0000-4000-8000-000000000001');
   const topic = { topicId: id, name: 'orders', batchBytesMax: 2 ** 20 };
   const traffic = new TrafficStats();
@@ -95,7 +95,7 @@ it('fetches that wait for their minimum hold no more than the bound: the others 
     for (let round = 0; round < 3; round++) await settle();
     return waiting;
   };
-  const fitting = limits.readUnsentBytesMax / 2 ** 20;
+  const fitting = limits.maxUnsentReadBytes / 2 ** 20;
   expect(await waitingOf(fitting + 16)).toBeLessThanOrEqual(fitting);
   // Those that waited are answered, and leave their room to others.
   await settle(asked.maxWaitMs);
@@ -141,7 +141,7 @@ it('a stream that nobody reads does not keep the message of each small batch, an
   const [small, message] = [1_000, 500_000];
   for (let at = 0; at < 40; at++) await write(small, message);
   const kept = ((traffic.fetchedBytes - before) / small) * message;
-  expect(kept).toBeLessThan(2 * limits.rpcStreamBufferBytesMax);
+  expect(kept).toBeLessThan(2 * limits.maxRpcStreamBufferBytes);
   stream.resume();
   await settle();
   expect(end).toBe(43);
@@ -188,7 +188,7 @@ it('what was read for streams whose credit is used up counts, and each goes on w
     streams.push(stream);
     for (let round = 0; round < 2; round++) await settle();
   }
-  expect(Math.abs(traffic.unsentBytes / limits.readUnsentBytesMax - 1)).toBeLessThan(0.1);
+  expect(Math.abs(traffic.unsentBytes / limits.maxUnsentReadBytes - 1)).toBeLessThan(0.1);
   const [last] = streams.splice(-1);
   last?.send({ ...asked, start: [], creditBytes: 100e6 });
   for (let round = 0; round < 3 * diskReadsMax; round++) await settle();

@@ -16,13 +16,13 @@ import { ServerStream } from '../../../proto/rpc/call/server-stream.ts';
 import { ServerUnary } from '../../../proto/rpc/call/server-unary.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
 import { liveBufferBytes, liveCount, liveHeapBytes } from '../../support/live-heap.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { leaderOfOne } from '../replication/one-leader.ts';
 import { batch } from '../storage/batches.ts';
 import { topic } from '../storage/log-world.ts';
 import { produceBed } from './produce-bed.ts';
 
-const bounds = { waitingWritesPauseFrom: 512, waitingWritesMax: 2048 };
+const bounds = { pendingWritesPauseThreshold: 512, maxPendingWrites: 2048 };
 
 const times = <Item>(length: number, item: Item): Item[] => Array.from({ length }, () => item);
 
@@ -121,7 +121,7 @@ it('keeps no call and no stream for a write whose caller has gone', async () => 
 });
 
 it('counts questions for semi-sync whose callers have gone until they are decided', async () => {
-  const few = { waitingWritesPauseFrom: 5, waitingWritesMax: 10 };
+  const few = { pendingWritesPauseThreshold: 5, maxPendingWrites: 10 };
   const { driver, world, question, settle, dial } = await stalledNode(few);
   const askAndGo = async (channel: RpcChannel): Promise<string> => {
     const patience = new AbortController();
@@ -148,7 +148,7 @@ it('counts questions for semi-sync whose callers have gone until they are decide
 
 it('stops reading who has most of what waits, reads the others, and goes on once it is decided', async () => {
   const { driver, commit, settle, request, dial } = await stalledNode();
-  const each = bounds.waitingWritesPauseFrom / 2;
+  const each = bounds.pendingWritesPauseThreshold / 2;
   const heard: string[] = [];
   const greedy = streamOf(dial('greedy'), heard);
   for (let sent = 0; sent < 4; sent++) greedy.send(request(times(each, one)));
@@ -169,7 +169,7 @@ it('refuses who has filled the node by streams that are gone; no write is lost o
   const heard: string[] = [];
   const producer = streamOf(greedy, heard);
   producer.send(sequenced(0));
-  const each = bounds.waitingWritesMax / 16;
+  const each = bounds.maxPendingWrites / 16;
   for (let opened = 0; opened < 16; opened++) {
     const stream = streamOf(greedy);
     // With the producer's they are as many as may wait.
@@ -177,7 +177,7 @@ it('refuses who has filled the node by streams that are gone; no write is lost o
     await settle();
     stream.cancel();
   }
-  const full = 1 + bounds.waitingWritesMax;
+  const full = 1 + bounds.maxPendingWrites;
   const ask = async (channel: RpcChannel, asked: ProduceRequest): Promise<string[]> => {
     const answer = channel.unary(produceService.produce, asked, { deadlineMs: 1_000 });
     await settle();
@@ -219,7 +219,7 @@ it('stops reading a stream of which too many bytes wait, and goes on once they a
 });
 
 it('stops reading who does not read its answers, and goes on once it does', async () => {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   const place = { topicId: topic, partition: partitionNumber(0) };
   const value = failureOf('INVALID_REQUEST', { message: 'x'.repeat(1e6) });
   let taken = 0;

@@ -28,7 +28,7 @@ it('however many clients wait for the controller, a heartbeat reaches it', async
   const { links } = loneMember(own, controller, { clock, logger });
   const at = controller.address.nodeId;
   const refusals = new Set<string>();
-  for (let asked = 0; asked < 2 * limits.linkRequestsMax; asked++) {
+  for (let asked = 0; asked < 2 * limits.maxLinkRequests; asked++) {
     const read = links.call(at, controlMethods.readCommitted, {}, 5_000);
     read.catch(({ code }: HighwaterError) => refusals.add(code));
   }

@@ -8,7 +8,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { fourBrokers } from '../../controller/state/decision-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 
-it.each([limits.repeatedElementsMax + 1, limits.topicPartitionsMax])(
+it.each([limits.maxRepeatedElements + 1, limits.maxTopicPartitions])(
   'a broker with %i damaged logs is registered, and the last of them is suspect too',
   (count) => {
     const world = fourBrokers();
@@ -25,7 +25,7 @@ it.each([limits.repeatedElementsMax + 1, limits.topicPartitionsMax])(
       { clients: address, peers: address },
     );
     const bytes = Buffer.concat(RegisterBrokerRequest.encode(request));
-    expect(bytes.length).toBeLessThan(limits.linkHeaderBytesMax - envelopeBytes);
+    expect(bytes.length).toBeLessThan(limits.maxLinkHeaderBytes - envelopeBytes);
     world.commit(world.register(2, 2, RegisterBrokerRequest.decode(bytes)));
     expect(world.partition('orders').suspects).toEqual([2]);
   },

@@ -2,10 +2,10 @@ import { expect, it } from 'vitest';
 import { gatedRpcServer } from '../../../broker/testing/faults/gated-rpc-server.ts';
 import { InputGate } from '../../../broker/testing/faults/input-gate.ts';
 import { chat } from '../../proto/rpc/raw-methods.ts';
-import { MemoryBed } from '../../support/rpc/memory-bed.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 
 it('a stream behind the gate hears that its message has left: readers of the disk wait for that', async () => {
-  const bed = new MemoryBed();
+  const bed = new MemoryRpcFixture();
   let sentCount = 0;
   gatedRpcServer(bed.server, new InputGate(bed.serverClock)).stream(chat, (stream) => ({
     onMessage: (message) => stream.send(message, () => sentCount++),

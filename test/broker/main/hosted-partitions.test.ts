@@ -12,7 +12,7 @@ it('repeats no more of an unknown name than a topic may have (F32)', () => {
     // Nothing is looked up in it for a topic that does not exist.
     () => ({}) as never,
   );
-  const longest = 'x'.repeat(limits.topicNameBytesMax);
+  const longest = 'x'.repeat(limits.maxTopicNameBytes);
   const name = { topicId: noTopicId, topic: longest.repeat(2), partition: partitionNumber(0) };
   expect(partitions.find(name)).toMatchObject({
     failure: { code: 'UNKNOWN_TOPIC', message: `no topic "${longest}"…` },

@@ -1,7 +1,7 @@
 /** A replica that a write has stopped at the missing end of its log, and whose repair cannot begin at once. */
 import { expect, it } from 'vitest';
 import { logName } from '../../../broker/storage/log-key.ts';
-import { cutFile } from '../../support/runtime/disk-damage.ts';
+import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
 import { batch } from '../storage/batches.ts';
 import { created, electedWith, opened } from './election-images.ts';
@@ -16,7 +16,7 @@ async function stopped() {
   if (driver === undefined) throw new Error('the replica is hosted');
   driver.log.append([batch({ baseOffset: 0 })]);
   await world.settle(20_000); // The log rests.
-  cutFile(world.disk, `/data/logs/${logName(driver)}/00000000000000000000.log`, 0);
+  truncateFile(world.disk, `/data/logs/${logName(driver)}/00000000000000000000.log`, 0);
   driver.log.append([batch({ baseOffset: 1 })]);
   await world.settle();
   expect(driver.state.role.kind).toBe('stopped');

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { type LogKey, logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
-import { cutFile } from '../../support/runtime/disk-damage.ts';
+import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { failWith } from '../../support/runtime/disk-faults.ts';
 import { batch } from '../storage/batches.ts';
 import type { LogWorld } from '../storage/log-world.ts';
@@ -20,7 +20,7 @@ function makeUnreadable({ disk }: LogWorld): void {
 
 async function shorten(world: LogWorld, key: LogKey): Promise<void> {
   await world.settle(20_000); // The log rests.
-  cutFile(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, badByte);
+  truncateFile(world.disk, `/data/logs/${logName(key)}/00000000000000000000.log`, badByte);
 }
 
 it.each([

@@ -14,7 +14,7 @@ import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 
 /** As many replicas as there may be; with five of them the same takes 5,000 partitions. */
-const isr = Array.from({ length: limits.replicationFactorMax }, (_, at) => nodeId(101 + at));
+const isr = Array.from({ length: limits.maxReplicationFactor }, (_, at) => nodeId(101 + at));
 const count = 1_000;
 const incarnation = brokerEpoch(12_345_678);
 

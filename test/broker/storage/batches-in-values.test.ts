@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
-import { cutFile, flipBit } from '../../support/runtime/disk-damage.ts';
+import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 
@@ -37,7 +37,7 @@ test.each([
   ['a batch of a later offset', 'damaged', batch({ baseOffset: 2 })],
 ])('a torn batch that holds %s counts as %s', async (_, verdict, value) => {
   const world = await killedWith(value);
-  cutFile(world.disk, file, payload);
+  truncateFile(world.disk, file, payload);
   await world.start();
   expect(world.directory.recovered).toMatchObject([{ verdict, logEndOffset: 1 }]);
 });

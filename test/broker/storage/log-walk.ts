@@ -44,7 +44,7 @@ export class LogWalk {
     const latency = random.fork('latency');
     const scale = random.below(4);
     world.disk.latency = () => latency.below(10) * scale * 0.1;
-    if (seed % 4 === 0) world.disk.writesAtOnce = () => latency.below(4) > 0;
+    if (seed % 4 === 0) world.disk.allowsInlineWrite = () => latency.below(4) > 0;
     world.stores.flushMs = scale * random.below(20) * 0.3;
   }
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { cutFile } from '../../support/runtime/disk-damage.ts';
+import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -17,7 +17,7 @@ async function shortLog() {
   await world.start();
   await world.appendSingly(await world.create(), 5, payload);
   await world.stop();
-  cutFile(world.disk, path, 3 * batchBytes + 100);
+  truncateFile(world.disk, path, 3 * batchBytes + 100);
   await world.start();
   return { world, log: world.log() };
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { logName } from '../../../broker/storage/log-key.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
-import { cutFile } from '../../support/runtime/disk-damage.ts';
+import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { failWith, onOperation, slowBy } from '../../support/runtime/disk-faults.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
@@ -169,7 +169,7 @@ test('one within a batch that is cut short does not keep the node from starting'
   await world.appendSingly(await world.create(), 4, 6_000);
   world.kill();
   const file = `/data/logs/${logName(keyOf(0))}/${'0'.repeat(20)}.log`;
-  cutFile(world.disk, file, 23_000);
+  truncateFile(world.disk, file, 23_000);
   loseByte(world, file, 22_900);
   await world.start();
   expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 3 }]);

@@ -9,9 +9,9 @@ import { FakeCluster } from '../support/fake-cluster.ts';
 
 it('lists more groups than one message holds, each once and in order', async () => {
   const cluster = new FakeCluster(2);
-  const count = Math.ceil(limits.rpcMessageBytesMax / limits.clientIdBytesMax);
+  const count = Math.ceil(limits.maxRpcMessageBytes / limits.maxClientIdBytes);
   const names = Array.from({ length: count }, (_, at) =>
-    String(100_000 + at).padEnd(limits.clientIdBytesMax, 'x'),
+    String(100_000 + at).padEnd(limits.maxClientIdBytes, 'x'),
   );
   cluster.listed.set(
     1,

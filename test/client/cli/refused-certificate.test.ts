@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { runCommand } from '../../../client/cli/run-command.ts';
-import { GrpcBed } from '../../proto/rpc/grpc/grpc-bed.ts';
+import { GrpcFixture } from '../../proto/rpc/grpc/grpc-fixture.ts';
 
 const path = (name: string): string =>
   fileURLToPath(new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
@@ -12,7 +12,7 @@ const pem = (name: string): Buffer => readFileSync(path(name));
 /** What a verb says that trusts this authority and shows this certificate to a server that asks for one. */
 async function toldWith(authority: string, certificate?: string): Promise<string> {
   const own = { certificate: pem('server'), key: pem('server.key') };
-  const bed = new GrpcBed({ tls: { ...own, clientAuthority: pem('authority') } });
+  const bed = new GrpcFixture({ tls: { ...own, clientAuthority: pem('authority') } });
   await bed.start();
   let told = '';
   const sink = {

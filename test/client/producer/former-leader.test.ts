@@ -20,7 +20,7 @@ it('a record that gathered for the former leader does not leave with a message t
   const sends = [send(0, 'stays'), send(1, 'moves')];
   cluster.elect(topic, 1, 2);
   await cluster.time.advance(1);
-  sends.push(send(0, 'x'.repeat(limits.rpcMessageBytesTarget)));
+  sends.push(send(0, 'x'.repeat(limits.targetRpcMessageBytes)));
   await cluster.run(Promise.all(sends));
   await cluster.time.advance(10);
   expect(topic.partitions[1]?.values()).toEqual(['moves']);

@@ -179,8 +179,8 @@ describe('when the leader', () => {
     const producer = hw.producer();
     await cluster.run(producer.send({ topic: 'orders', value: 'first' }));
     cluster.hang(1);
-    const value = Buffer.alloc(limits.rpcMessageBytesTarget);
-    const count = (2 * limits.rpcStreamBufferBytesMax) / value.length;
+    const value = Buffer.alloc(limits.targetRpcMessageBytes);
+    const count = (2 * limits.maxRpcStreamBufferBytes) / value.length;
     const sends = Array.from({ length: count }, (_, n) =>
       producer.send({ topic: 'orders', partition: n % 4, value }),
     );

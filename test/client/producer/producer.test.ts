@@ -54,7 +54,7 @@ describe('a producer', () => {
     const hw = await cluster.connect();
     const producer = hw.producer();
     const answered: number[] = [];
-    const large = 'v'.repeat(limits.coalescedBytesMax * 0.6);
+    const large = 'v'.repeat(limits.maxCoalescedBytes * 0.6);
     const sends = [large, large, 'small'].map((value, partition) =>
       producer.send({ topic: 'orders', partition, value }).then(() => answered.push(partition)),
     );
@@ -66,7 +66,7 @@ describe('a producer', () => {
     cluster = new FakeCluster(1);
     cluster.createTopic('orders', 1);
     const hw = await cluster.connect();
-    const batchBytesTarget = limits.rpcMessageBytesTarget / 2;
+    const batchBytesTarget = limits.targetRpcMessageBytes / 2;
     const producer = hw.producer({ batchBytesTarget });
     await cluster.run(producer.send({ topic: 'orders', value: 'first' }));
     const beganMs = cluster.clientClock.now();

@@ -42,7 +42,7 @@ describe('a session', () => {
 
   it('goes on elsewhere however many partitions it has read', () => {
     const session = new Session();
-    const last = partitionNumber(limits.readPartitionsMax - 1);
+    const last = partitionNumber(limits.maxReadPartitions - 1);
     for (let number = 0; number <= last; number++)
       session.advance(topic, partitionNumber(number), at(Number.MAX_SAFE_INTEGER, 2 ** 31));
     expect(new Session(session.token()).positionOf(topic, last)?.leaderEpoch).toBe(2 ** 31);

@@ -214,7 +214,7 @@ export class FakeBroker {
         const refusal = partition.refusals.shift();
         if (refusal !== undefined) throw new HighwaterError(refusal, refusal);
         if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
-        const batchBytesMax = Number(topic.config.get('max.message.bytes') ?? limits.batchBytesMax);
+        const batchBytesMax = Number(topic.config.get('max.message.bytes') ?? limits.maxBatchBytes);
         const rules = { maxBatchBytes: batchBytesMax, nowMs: this.clock.wall() };
         const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
         if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);

@@ -115,7 +115,7 @@ describe('the driver of a quorum member', () => {
 
   it('reads again once there is room, after a read that was refused for want of it', async () => {
     const { time, quorum } = await singleVoter();
-    const write = quorum.propose(Buffer.alloc(limits.quorumPendingBytesMax));
+    const write = quorum.propose(Buffer.alloc(limits.maxQuorumPendingBytes));
     expect(await codeOf(quorum.readIndex())).toBe('OVERLOADED');
     await time.complete(write, 1_000);
     expect(await time.complete(codeOf(quorum.readIndex()), 1_000)).toBe('resolved');

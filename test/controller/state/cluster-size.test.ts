@@ -11,7 +11,8 @@ import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { nodes, state, theTopic } from '../../proto/metadata/metadata-builders.ts';
 import { DecisionWorld, refusal } from './decision-world.ts';
 
-const { clusterPartitionsMax, clusterReplicasMax } = limits;
+const { maxClusterPartitions: clusterPartitionsMax, maxClusterReplicas: clusterReplicasMax } =
+  limits;
 
 it('partitions beyond those of a cluster are refused, but not those of the system', () => {
   const world = new DecisionWorld();
@@ -46,7 +47,7 @@ function stepsBytes(): number {
   const bytesWith = (count: number): number => {
     const ids = Array.from({ length: count }, (_, i) => 2 ** 31 - 1 - i);
     const longest = state(ids, {
-      partition: partitionNumber(limits.topicPartitionsMax - 1),
+      partition: partitionNumber(limits.maxTopicPartitions - 1),
       leaderEpoch: leaderEpoch(2 ** 27),
       partitionEpoch: partitionEpoch(2 ** 27),
       semiSyncMembers: nodes(...ids),
@@ -60,21 +61,21 @@ function stepsBytes(): number {
 }
 
 it('the fence of a broker that has a replica of every partition is a change that the quorum takes', () => {
-  expect(stepsBytes()).toBeLessThan(limits.quorumPendingBytesMax);
+  expect(stepsBytes()).toBeLessThan(limits.maxQuorumPendingBytes);
 });
 
 it('the snapshot of the largest cluster is one that a controller takes', () => {
   const config = new Map(topicSettings.map(({ name }) => [name, '9'.repeat(17)]));
-  const name = 'n'.repeat(limits.topicNameBytesMax);
+  const name = 'n'.repeat(limits.maxTopicNameBytes);
   const topic = { topicId: theTopic, name, isInternal: false, config, partitions: [] };
   const request = {
-    requestId: '€'.repeat(limits.clientIdBytesMax),
-    answer: Buffer.alloc(limits.requestAnswerBytesMax),
+    requestId: '€'.repeat(limits.maxClientIdBytes),
+    answer: Buffer.alloc(limits.maxRememberedResponseBytes),
     revision: revision(2 ** 40),
   };
   const bytes =
     clusterPartitionsMax * encodeRecords([record('topicCreated', topic)]).length +
-    limits.requestsRememberedMax * encodeRecords([record('requestDone', request)]).length +
+    limits.maxRememberedRequests * encodeRecords([record('requestDone', request)]).length +
     // While all replicas move, their lists are several times as long.
     4 * stepsBytes();
   expect(bytes).toBeLessThan(raftTiming(1_000).snapshotBytesMax);

@@ -98,9 +98,9 @@ describe('a message from outside', () => {
 
   it('with more elements than a list may have is refused before they are made (F13)', () => {
     const write = field(tag.partitions, Buffer.alloc(0));
-    const many = Buffer.concat(Array.from({ length: limits.repeatedElementsMax + 1 }, () => write));
+    const many = Buffer.concat(Array.from({ length: limits.maxRepeatedElements + 1 }, () => write));
     expect(ProduceRequest.decode(many.subarray(write.length)).partitions).toHaveLength(
-      limits.repeatedElementsMax,
+      limits.maxRepeatedElements,
     );
     expect(caughtFrom(() => ProduceRequest.decode(many))).toMatchObject(refusal);
   });
@@ -116,13 +116,13 @@ describe('a message from outside', () => {
     ['a text', CreateTopicRequest, Buffer.of(18, 0)],
     ['a text, asking for health,', healthCheck.request, Buffer.of(10, 0)],
   ])('that has %s millions of times is refused (F13)', (_what, codec, once) => {
-    const many = Buffer.alloc(once.length * (limits.messageValuesMax + 1), once);
+    const many = Buffer.alloc(once.length * (limits.maxMessageValues + 1), once);
     expect(() => codec.decode(many.subarray(once.length))).not.toThrow();
     expect(caughtFrom(() => codec.decode(many))).toMatchObject(refusal);
   });
 
   it('with millions of numbers in many lists is refused (F13)', () => {
-    const assignment = field(50, field(10, Buffer.alloc(limits.repeatedElementsMax, 1)));
+    const assignment = field(50, field(10, Buffer.alloc(limits.maxRepeatedElements, 1)));
     const many = Buffer.alloc(assignment.length * 101, assignment);
     expect(caughtFrom(() => CreateTopicRequest.decode(many))).toMatchObject(refusal);
   });
@@ -131,7 +131,7 @@ describe('a message from outside', () => {
     const record = field(tag.records, Buffer.alloc(0));
     const list = Buffer.concat(Array.from({ length: 19_000 }, () => record));
     const partition = field(tag.partitions, list);
-    const fits = Math.floor(limits.nestedMessagesMax / 19_001);
+    const fits = Math.floor(limits.maxNestedMessages / 19_001);
     const some = Buffer.concat(Array.from({ length: fits }, () => partition));
     expect(ProduceRequest.decode(some).partitions).toHaveLength(fits);
     const before = process.memoryUsage().heapUsed;

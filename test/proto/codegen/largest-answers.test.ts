@@ -11,7 +11,7 @@ it('the largest topic on three brokers is described', () => {
   const replicas = [1, 2, 3].map(nodeId);
   const ends = { logEnd: offset(9), storedEnd: offset(9), highWatermark: offset(9) };
   const rows = replicas.map((node) => ({ nodeId: node, ...ends, lagBytes: 0, lagMs: 0 }));
-  const partitions = Array.from({ length: limits.topicPartitionsMax }, (_, at) => ({
+  const partitions = Array.from({ length: limits.maxTopicPartitions }, (_, at) => ({
     partition: partitionNumber(at),
     leader: replicas[at % 3],
     leaderEpoch: leaderEpoch(1),
@@ -26,6 +26,6 @@ it('the largest topic on three brokers is described', () => {
   }));
   const answer = { topicId: id, name: 'orders', partitions, settings: [] };
   const bytes = Buffer.concat(DescribeTopicResponse.encode(answer));
-  expect(bytes.length).toBeLessThan(limits.rpcMessageBytesMax);
+  expect(bytes.length).toBeLessThan(limits.maxRpcMessageBytes);
   expect(DescribeTopicResponse.decode(bytes).partitions).toHaveLength(partitions.length);
 });

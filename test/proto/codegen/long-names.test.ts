@@ -28,5 +28,5 @@ it.each<[string, { decode(bytes: Uint8Array): unknown }, Write]>([
   };
   expect(decoding(100, 16_384)).toThrow(expect.objectContaining({ code: 'INVALID_REQUEST' }));
   expect(decoding(100, 16_383)).not.toThrow();
-  expect(decoding(limits.messageLongNamesMax, 16_384)).not.toThrow();
+  expect(decoding(limits.maxMessageLongNames, 16_384)).not.toThrow();
 });

@@ -25,7 +25,7 @@ describe('streams', () => {
       ...seen,
       onDrain: () => a.endpoint.open(b.address, 'control', recorder()).send(Buffer.from('new')),
     });
-    while (stream.send(Buffer.alloc(limits.linkHeaderBytesMax / 4)));
+    while (stream.send(Buffer.alloc(limits.maxLinkHeaderBytes / 4)));
     await world.settle();
     expect(seen.closed).toEqual([]);
     expect(accepted[0]?.seen.frames.map((frame) => frame.header)).toEqual(['new']);
@@ -122,7 +122,7 @@ describe('requests', () => {
   test('calls whose caller has given up count at the peer until they are answered', async () => {
     const { open, answers } = await slowPeer();
     const requests = open();
-    const calls = Array.from({ length: limits.linkRequestsMax }, () =>
+    const calls = Array.from({ length: limits.maxLinkRequests }, () =>
       requests.call(1, { header }, 100),
     );
     await fateOf(Promise.allSettled(calls));

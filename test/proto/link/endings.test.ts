@@ -37,7 +37,7 @@ test('a user that sends too much when it is told of room loses the link, and the
       for (let count = 0; count < 5; count++) stream.send(Buffer.of(1), wholeCredit);
     },
   });
-  while (stream.send(Buffer.alloc(limits.linkHeaderBytesMax)));
+  while (stream.send(Buffer.alloc(limits.maxLinkHeaderBytes)));
   await world.until(() => seen.closed.length === 1);
   expect(seen.closed).toEqual(['local']);
 });
@@ -48,7 +48,7 @@ test('streams that come and go faster than their frames leave do not cost the ot
   acceptAll(b, 'control');
   const seen = recorder();
   const lasting = a.endpoint.open(b.address, 'raft', seen);
-  for (let count = 0; count < limits.linkStreamsMax; count++)
+  for (let count = 0; count < limits.maxLinkStreams; count++)
     a.endpoint.open(b.address, 'control', recorder()).close();
   await world.settle();
   expect(seen.closed).toEqual([]);

@@ -132,12 +132,12 @@ describe('the frame decoder', () => {
 
   test('takes a frame of exactly the largest header and payload', () => {
     const { frames, decoder } = collector();
-    const header = Buffer.alloc(limits.linkHeaderBytesMax, 1);
-    const head = encodeFrameHead(frameType.data, 7, header, limits.linkFrameBytesMax);
+    const header = Buffer.alloc(limits.maxLinkHeaderBytes, 1);
+    const head = encodeFrameHead(frameType.data, 7, header, limits.maxLinkFrameBytes);
     expect(decoder.push(head)).toBeUndefined();
-    expect(decoder.push(Buffer.alloc(limits.linkFrameBytesMax, 2))).toBeUndefined();
-    expect(frames.map(({ payload }) => payload.length)).toEqual([limits.linkFrameBytesMax]);
-    expect(head.length).toBe(frameHeadBytes + limits.linkHeaderBytesMax);
+    expect(decoder.push(Buffer.alloc(limits.maxLinkFrameBytes, 2))).toBeUndefined();
+    expect(frames.map(({ payload }) => payload.length)).toEqual([limits.maxLinkFrameBytes]);
+    expect(head.length).toBe(frameHeadBytes + limits.maxLinkHeaderBytes);
   });
 
   test('hands out nothing after it was stopped, not even from the same chunk', () => {

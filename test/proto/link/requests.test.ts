@@ -119,7 +119,7 @@ describe('requests over a stream of the link', () => {
   });
 
   test('a call or an answer that no frame takes fails alone, and says so', async () => {
-    const large = { header: Buffer.alloc(limits.linkHeaderBytesMax) };
+    const large = { header: Buffer.alloc(limits.maxLinkHeaderBytes) };
     const requests = await pair({ calls: new Map([[1, async () => large]]) });
     const [asked, answered] = [requests.call(1, large, 1_000), requests.call(1, text(''), 1_000)];
     const expected = { code: 'MESSAGE_TOO_LARGE' };
@@ -128,7 +128,7 @@ describe('requests over a stream of the link', () => {
   });
 
   test('an error arrives with its code, however long its facts are', async () => {
-    const facts = { name: 'x'.repeat(limits.linkHeaderBytesMax) };
+    const facts = { name: 'x'.repeat(limits.maxLinkHeaderBytes) };
     const refuse = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
     const requests = await pair({ calls: new Map([[1, refuse]]) });
     expect((await failure(requests.call(1, text(''), 1_000))).code).toBe('INVALID_CONFIG');
@@ -225,7 +225,7 @@ describe('requests over a stream of the link', () => {
 
   test('more calls than may wait are refused at once', async () => {
     const requests = await pair({ calls: new Map([[1, () => new Promise(() => {})]]) });
-    const calls = Array.from({ length: limits.linkRequestsMax }, () =>
+    const calls = Array.from({ length: limits.maxLinkRequests }, () =>
       requests.call(1, text(''), 5_000).catch((error: unknown) => error),
     );
     expect((await failure(requests.call(1, text(''), 5_000))).code).toBe('OVERLOADED');
@@ -236,7 +236,7 @@ describe('requests over a stream of the link', () => {
     ['calls', 'not-written'],
     ['answers', 'maybe-written'],
   ])('more large %s at once than a link holds are refused, and it stays', async (what, outcome) => {
-    const large = { header: Buffer.alloc(limits.linkHeaderBytesMax / 2) };
+    const large = { header: Buffer.alloc(limits.maxLinkHeaderBytes / 2) };
     const [asked, answer] = what === 'calls' ? [large, text('')] : [text(''), large];
     const requests = await pair({
       calls: new Map([
@@ -244,7 +244,7 @@ describe('requests over a stream of the link', () => {
         [2, async () => text('heard')],
       ]),
     });
-    const count = limits.linkBufferBytesMax / large.header.length + 1;
+    const count = limits.maxLinkBufferBytes / large.header.length + 1;
     const calls = Array.from({ length: count }, () => requests.call(1, asked, 5_000));
     const small = requests.call(2, text(''), 5_000);
     const ends = await world.time.complete(Promise.allSettled([...calls, small]), 10_000);

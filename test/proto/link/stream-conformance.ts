@@ -221,7 +221,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
     test('more streams than a link carries are not opened, the others are unharmed', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'control');
-      const many = Array.from({ length: limits.linkStreamsMax }, () => recorder());
+      const many = Array.from({ length: limits.maxLinkStreams }, () => recorder());
       const streams = many.map((seen) => a.endpoint.open(b.address, 'control', seen));
       const extra = recorder();
       a.endpoint.open(b.address, 'control', extra);

@@ -164,9 +164,9 @@ describe('replay', () => {
     const image = after(three, done(1));
     expect(image.requests.byId.get('r1')).toMatchObject({ revision: image.revision });
     expect(refusalOf(image, registered(4), done(1))).toContain('done before');
-    const many = Array.from({ length: limits.requestsRememberedMax }, (_, i) => done(i + 2));
+    const many = Array.from({ length: limits.maxRememberedRequests }, (_, i) => done(i + 2));
     const full = after(image, ...many);
-    expect(full.requests.byId.size).toBe(limits.requestsRememberedMax);
+    expect(full.requests.byId.size).toBe(limits.maxRememberedRequests);
     expect(full.requests.byId.has('r1')).toBe(false);
     expect(full.requests.byId.has('r2')).toBe(true);
   });

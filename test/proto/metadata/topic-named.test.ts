@@ -13,9 +13,9 @@ it('a name that is longer than any is not looked for, which would read all of it
       return emptyImage.topicIds;
     },
   };
-  expect(topicNamed(image, '.'.repeat(limits.topicNameBytesMax + 1))).toBeUndefined();
+  expect(topicNamed(image, '.'.repeat(limits.maxTopicNameBytes + 1))).toBeUndefined();
   expect(looks).toBe(0);
-  topicNamed(image, '.'.repeat(limits.topicNameBytesMax));
+  topicNamed(image, '.'.repeat(limits.maxTopicNameBytes));
   expect(looks).toBe(1);
 });
 

@@ -1,5 +1,9 @@
 import { expect, it } from 'vitest';
-import { hostPort, isEveryAddress, parseHostPort } from '../../../proto/model/host-port.ts';
+import {
+  formatHostPort,
+  isWildcardAddress,
+  parseHostPort,
+} from '../../../proto/model/host-port.ts';
 
 it.each([
   ['broker-1.example:9092', { host: 'broker-1.example', port: 9092 }],
@@ -7,7 +11,7 @@ it.each([
   ['0.0.0.0:0', { host: '0.0.0.0', port: 0 }],
 ])('%s is read as it is written', (text, address) => {
   expect(parseHostPort(text)).toEqual(address);
-  expect(hostPort(address)).toBe(text);
+  expect(formatHostPort(address)).toBe(text);
 });
 
 it.each(['broker', 'broker:', 'broker:65536', 'broker:-1', 'broker:1e3', 'broker:0x10', '[::1]'])(
@@ -16,6 +20,6 @@ it.each(['broker', 'broker:', 'broker:65536', 'broker:-1', 'broker:1e3', 'broker
 );
 
 it('knows every address of a machine however it is spelled', () => {
-  expect(['0.0.0.0', '::', '::0', '0'].every(isEveryAddress)).toBe(true);
-  expect(['', '::1', '10.0.0.0', 'localhost'].some(isEveryAddress)).toBe(false);
+  expect(['0.0.0.0', '::', '::0', '0'].every(isWildcardAddress)).toBe(true);
+  expect(['', '::1', '10.0.0.0', 'localhost'].some(isWildcardAddress)).toBe(false);
 });

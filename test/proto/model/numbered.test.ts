@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Numbered } from '../../../proto/model/numbered.ts';
+import { SequenceMap } from '../../../proto/model/numbered.ts';
 
 const step = fc.oneof(
   { weight: 5, arbitrary: fc.record({ do: fc.constant('add'), back: fc.constant(0) }) },
@@ -11,7 +11,7 @@ const step = fc.oneof(
 it('an item is there under its number until it is taken, once', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-      const numbered = new Numbered<{ readonly number: number }>();
+      const numbered = new SequenceMap<{ readonly number: number }>();
       const model = new Map<number, { readonly number: number }>();
       let last = 0;
       for (const { do: what, back } of steps) {

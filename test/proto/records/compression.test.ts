@@ -75,7 +75,7 @@ describe.each(names)('%s', (name) => {
   });
 
   it('takes everything up to the largest batch, however well it compresses', () => {
-    const bytes = Buffer.alloc(limits.batchBytesMax);
+    const bytes = Buffer.alloc(limits.maxBatchBytes);
     expectBytes(decompress(id, compressed(name, bytes)), bytes);
   });
 
@@ -99,9 +99,9 @@ describe.each(names)('%s', (name) => {
 });
 
 it('the bound is a whole batch, then the ratio, then the bytes', () => {
-  expect(decompressionLimit(1)).toBe(limits.batchBytesMax);
-  expect(decompressionLimit(20_000)).toBe(20_000 * limits.decompressionRatioMax);
-  expect(decompressionLimit(MiB)).toBe(limits.decompressedBytesMax);
+  expect(decompressionLimit(1)).toBe(limits.maxBatchBytes);
+  expect(decompressionLimit(20_000)).toBe(20_000 * limits.maxDecompressionRatio);
+  expect(decompressionLimit(MiB)).toBe(limits.maxDecompressedBytes);
 });
 
 it.each(goldenFrames)('reads a frame of the command line tool, %s (%s)', (_what, name, hex) => {

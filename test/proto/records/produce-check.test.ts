@@ -105,7 +105,7 @@ describe('a produced batch', () => {
         int32(layout.recordCount, count)(batch);
         int32(layout.lastOffsetDelta, count - 1)(batch);
       });
-    const most = Math.floor(limits.batchBytesMax / minRecordBytes);
+    const most = Math.floor(limits.maxBatchBytes / minRecordBytes);
     expect(check(claiming(most))).toMatchObject({ kind: 'batch' });
     for (const count of [most + 1, 2 ** 31 - 1])
       expect(check(claiming(count))).toMatchObject({ kind: 'error', code: 'CORRUPT_BATCH' });

@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { chat, echo } from './raw-methods.ts';
-import { deadlineMs, failure, openChat, type RpcBed, rejection, text } from './rpc-bed.ts';
+import { deadlineMs, failure, openChat, type RpcFixture, rejection, text } from './rpc-fixture.ts';
 import { deferred, StreamProbe } from './stream-probe.ts';
 
 /** What every implementation of the RPC port does with channels and servers that close. */
-export function describeClosing(name: string, makeBed: () => RpcBed): void {
+export function describeClosing(name: string, makeBed: () => RpcFixture): void {
   describe(`${name}: closing`, () => {
-    let bed: RpcBed;
+    let bed: RpcFixture;
     afterEach(() => bed.close());
 
     it('a channel that closes fails everything open with CLOSED, and always returns', async () => {

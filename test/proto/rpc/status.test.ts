@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import { decodeErrorDetails, encodeErrorDetails } from '../../../proto/rpc/error-details.ts';
-import { errorOf, statusOf } from '../../../proto/rpc/status.ts';
+import { errorToStatus, statusToError } from '../../../proto/rpc/status.ts';
 
 const codes = Object.keys(errorTable) as ErrorCode[];
 
@@ -22,7 +22,7 @@ describe('the status of an error', () => {
         fc.constantFrom('not-written' as const, 'maybe-written' as const),
         (code, message, facts, outcome) => {
           const error = new HighwaterError(code, message, { facts, outcome });
-          const received = errorOf(statusOf(error), true);
+          const received = statusToError(errorToStatus(error), true);
           expect([received.code, received.message, received.outcome]).toEqual([
             code,
             message,
@@ -45,11 +45,11 @@ describe('the status of an error', () => {
       [99, 'INTERNAL'],
     ];
     for (const [code, expected] of cases) {
-      expect(errorOf({ code, message: '' }, true).code).toBe(expected);
-      expect(errorOf({ code, message: '' }, false).outcome).toBe('not-written');
+      expect(statusToError({ code, message: '' }, true).code).toBe(expected);
+      expect(statusToError({ code, message: '' }, false).outcome).toBe('not-written');
     }
-    expect(errorOf({ code: 14, message: '' }, true).outcome).toBe('maybe-written');
-    expect(errorOf({ code: 8, message: '' }, true).outcome).toBe('maybe-written');
+    expect(statusToError({ code: 14, message: '' }, true).outcome).toBe('maybe-written');
+    expect(statusToError({ code: 8, message: '' }, true).outcome).toBe('maybe-written');
   });
 
   it.each([
@@ -64,7 +64,7 @@ describe('the status of an error', () => {
         domain: 'highwater',
         metadata,
       });
-      expect(errorOf({ code, message: 'm', details }, true)).toMatchObject({
+      expect(statusToError({ code, message: 'm', details }, true)).toMatchObject({
         code: known,
         outcome,
         facts: { code: 'LATER', quota: '7' },
@@ -74,7 +74,7 @@ describe('the status of an error', () => {
 
   it('fits into the 8 KiB of headers that clients in other languages take, whatever the letters', () => {
     const text = '日'.repeat(2_000);
-    const { message, details } = statusOf(
+    const { message, details } = errorToStatus(
       new HighwaterError('INVALID_CONFIG', text, { facts: { value: text } }),
     );
     expect(message.startsWith('日'.repeat(300))).toBe(true);
@@ -84,7 +84,9 @@ describe('the status of an error', () => {
   });
 
   it('reads details that are damaged as no details, never as an exception', () => {
-    const whole = statusOf(new HighwaterError('NOT_LEADER', 'm', { facts: { leader: 3 } })).details;
+    const whole = errorToStatus(
+      new HighwaterError('NOT_LEADER', 'm', { facts: { leader: 3 } }),
+    ).details;
     fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 60 }),
@@ -92,7 +94,10 @@ describe('the status of an error', () => {
         (garbage, length) => {
           decodeErrorDetails(garbage);
           decodeErrorDetails(Buffer.concat([whole?.subarray(0, length) ?? garbage, garbage]));
-          const error = errorOf({ code: 9, message: 'm', details: Buffer.from(garbage) }, true);
+          const error = statusToError(
+            { code: 9, message: 'm', details: Buffer.from(garbage) },
+            true,
+          );
           expect(error).toBeInstanceOf(HighwaterError);
         },
       ),

@@ -2,13 +2,13 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { chat } from './raw-methods.ts';
-import { openChat, type RpcBed, text } from './rpc-bed.ts';
+import { openChat, type RpcFixture, text } from './rpc-fixture.ts';
 import { StreamProbe } from './stream-probe.ts';
 
 /** What every implementation of the RPC port does with streams. */
-export function describeStreams(name: string, makeBed: () => RpcBed): void {
+export function describeStreams(name: string, makeBed: () => RpcFixture): void {
   describe(`${name}: streams`, () => {
-    let bed: RpcBed;
+    let bed: RpcFixture;
     afterEach(() => bed.close());
 
     it('carry messages both ways in order and end in order', async () => {
@@ -132,7 +132,7 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
       async (who) => {
         const { client, stream, probe, server } = await openChat((bed = makeBed()));
         (who === 'caller' ? stream : server.stream).send(
-          Buffer.alloc(limits.rpcMessageBytesMax + 1),
+          Buffer.alloc(limits.maxRpcMessageBytes + 1),
         );
         const error = await bed.settled(client.closed);
         // It is said of the whole stream, whose earlier messages may have been applied.
@@ -173,7 +173,7 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
 
     it('end with CONNECTION_LOST where nobody listens', async () => {
       bed = makeBed();
-      const channel = bed.nowhere();
+      const channel = bed.unreachableChannel();
       const client = new StreamProbe();
       channel.stream(chat, client);
       expect(await bed.settled(client.closed)).toMatchObject({
@@ -190,9 +190,9 @@ export function describeStreams(name: string, makeBed: () => RpcBed): void {
       let sent = 0;
       while (stream.send(message)) sent++;
       sent++;
-      expect(sent * message.length).toBeGreaterThanOrEqual(limits.rpcStreamBufferBytesMax);
+      expect(sent * message.length).toBeGreaterThanOrEqual(limits.maxRpcStreamBufferBytes);
       expect(sent * message.length).toBeLessThanOrEqual(
-        limits.rpcStreamBufferBytesMax + message.length,
+        limits.maxRpcStreamBufferBytes + message.length,
       );
       // Another round: whatever left for the peer's window, the bound holds again.
       for (let round = 0; round < 20 && client.drainCount === 0; round++) {

@@ -3,13 +3,13 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
 import { echo, unknownMethod } from './raw-methods.ts';
-import { deadlineMs, failure, type RpcBed, rejection, text } from './rpc-bed.ts';
+import { deadlineMs, failure, type RpcFixture, rejection, text } from './rpc-fixture.ts';
 import { deferred } from './stream-probe.ts';
 
 /** What every implementation of the RPC port does with unary calls. */
-export function describeUnary(name: string, makeBed: () => RpcBed): void {
+export function describeUnary(name: string, makeBed: () => RpcFixture): void {
   describe(`${name}: unary calls`, () => {
-    let bed: RpcBed;
+    let bed: RpcFixture;
     afterEach(() => bed.close());
 
     it('answers a request, with its headers and its bytes as they were', async () => {
@@ -85,7 +85,7 @@ export function describeUnary(name: string, makeBed: () => RpcBed): void {
       [
         'is above the limit',
         'MESSAGE_TOO_LARGE',
-        () => Buffer.alloc(limits.rpcMessageBytesMax + 1),
+        () => Buffer.alloc(limits.maxRpcMessageBytes + 1),
       ],
     ])('may have been applied when its answer %s', async (_what, code, answer) => {
       bed = makeBed();
@@ -151,7 +151,7 @@ export function describeUnary(name: string, makeBed: () => RpcBed): void {
 
     it('is certain that nothing was written when nobody listens', async () => {
       bed = makeBed();
-      const channel = bed.nowhere();
+      const channel = bed.unreachableChannel();
       const error = await failure(bed, channel.unary(echo, text('x'), { deadlineMs }));
       expect(error).toMatchObject({ code: 'CONNECTION_LOST', outcome: 'not-written' });
       await bed.settled(channel.close());
@@ -178,7 +178,7 @@ export function describeUnary(name: string, makeBed: () => RpcBed): void {
       bed = makeBed();
       bed.server.unary(echo, async (request) => request);
       const channel = await bed.start();
-      const huge = Buffer.alloc(limits.rpcMessageBytesMax + 1);
+      const huge = Buffer.alloc(limits.maxRpcMessageBytes + 1);
       const error = await failure(bed, channel.unary(echo, huge, { deadlineMs }));
       expect(error).toMatchObject({ code: 'MESSAGE_TOO_LARGE', outcome: 'not-written' });
     });

@@ -44,7 +44,7 @@ it('a line is worked off in turns, and a stalled source holds up no other', asyn
   void twenty('stalled', wait);
   await twenty('quick', async () => work.do());
   expect(work.count).toBe(20);
-  expect(work.mostInOneTurn).toBeLessThanOrEqual(4);
+  expect(work.maxPerTick).toBeLessThanOrEqual(4);
 });
 
 it('who gives up behind a stalled source leaves the line, and takes no place with it', async () => {

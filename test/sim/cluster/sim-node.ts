@@ -206,7 +206,7 @@ export class SimNode {
     this.#disks++;
     this.disk = disk;
     this.storage = storage;
-    this.disk.writesAtOnce = () => this.id % 2 === 0;
+    this.disk.allowsInlineWrite = () => this.id % 2 === 0;
     this.disk.latency = ({ kind, path }) => {
       if (path.includes('journal')) this.#reachJournal(kind);
       if (kind === 'read' && path.endsWith('.log') && this.running !== undefined)

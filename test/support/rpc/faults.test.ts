@@ -1,16 +1,16 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { limits } from '../../../proto/model/limits.ts';
 import { chat, echo } from '../../proto/rpc/raw-methods.ts';
-import { failure, openChat, rejection, text } from '../../proto/rpc/rpc-bed.ts';
+import { failure, openChat, rejection, text } from '../../proto/rpc/rpc-fixture.ts';
 import { StreamProbe } from '../../proto/rpc/stream-probe.ts';
-import { MemoryBed } from './memory-bed.ts';
+import { MemoryRpcFixture } from './memory-rpc-fixture.ts';
 
 const silenceMs = limits.rpcKeepaliveMs + limits.rpcKeepaliveTimeoutMs + 100;
 
 describe('the in-memory network', () => {
-  let bed: MemoryBed;
+  let bed: MemoryRpcFixture;
   beforeEach(() => {
-    bed = new MemoryBed();
+    bed = new MemoryRpcFixture();
   });
   afterEach(() => bed.close());
 
@@ -61,7 +61,7 @@ describe('the in-memory network', () => {
     bed.network.hold('c', 's');
     const probe = new StreamProbe();
     channel.stream(chat, probe);
-    await bed.time.advance(limits.rpcOpenMsMax + 1);
+    await bed.time.advance(limits.maxRpcOpenMs + 1);
     expect(await probe.closed).toMatchObject({ code: 'CONNECTION_LOST', outcome: 'maybe-written' });
   });
 
@@ -72,7 +72,7 @@ describe('the in-memory network', () => {
     await bed.time.advance(1);
     expect(client.closeCount).toBe(1);
 
-    bed = new MemoryBed();
+    bed = new MemoryRpcFixture();
     const second = await openChat(bed);
     bed.serverClock.stop();
     bed.network.crash('s', false);
@@ -93,7 +93,7 @@ describe('the in-memory network', () => {
 
   it('the same calls give the same trace', async () => {
     const run = async () => {
-      const one = new MemoryBed();
+      const one = new MemoryRpcFixture();
       one.server.unary(echo, async (request) => request);
       const channel = await one.start();
       for (const word of ['a', 'b']) {

@@ -20,7 +20,7 @@ const unavailable = 14;
 
 /** The caller's end of a call in memory. It makes the server's end when the call arrives there. */
 export class MemoryClientCall implements ClientTransport, CallOnConnection {
-  readonly canJoin = true;
+  readonly canCoalesce = true;
   readonly #end: ConnectionEnd;
   readonly #listener: ClientTransportListener;
   readonly #requests: MessageLane;
@@ -127,7 +127,7 @@ interface Lanes {
 
 /** The server's end of a call in memory. */
 class MemoryServerCall implements ServerTransport, CallOnConnection {
-  readonly canJoin = true;
+  readonly canCoalesce = true;
   readonly #end: ConnectionEnd;
   readonly #caller: Caller;
   #lanes: Lanes | undefined;
@@ -149,7 +149,7 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
   }
 
   /** Work takes no virtual time, so nobody has to wait. */
-  inTurn(work: () => void): void {
+  schedule(work: () => void): void {
     work();
   }
 
@@ -189,6 +189,6 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
     this.#isGone = true;
     this.#isClosed = true;
     this.#end.remove(this);
-    this.#listener?.onGone();
+    this.#listener?.onClose();
   }
 }

@@ -183,4 +183,4 @@ export class MemoryRpcNetwork {
   }
 }
 
-const unaccepted: AcceptCall = () => ({ onMessage() {}, onHalfClose() {}, onGone() {} });
+const unaccepted: AcceptCall = () => ({ onMessage() {}, onHalfClose() {}, onClose() {} });

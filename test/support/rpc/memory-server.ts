@@ -63,9 +63,9 @@ export class MemoryServer implements RpcServer {
   async #stop(graceMs: number): Promise<void> {
     this.#acceptor.drain();
     this.#network.unlisten(this.#listener);
-    await this.#acceptor.idleWithin(graceMs);
-    this.#acceptor.endAll();
-    await this.#acceptor.idleWithin(graceMs);
+    await this.#acceptor.waitForIdle(graceMs);
+    this.#acceptor.cancelAll();
+    await this.#acceptor.waitForIdle(graceMs);
     this.#network.closeConnectionsOf(this.#listener);
   }
 }

@@ -1,4 +1,4 @@
 import { describeRpc } from '../../proto/rpc/rpc.conformance.ts';
-import { MemoryBed } from './memory-bed.ts';
+import { MemoryRpcFixture } from './memory-rpc-fixture.ts';
 
-describeRpc('in memory', () => new MemoryBed());
+describeRpc('in memory', () => new MemoryRpcFixture());

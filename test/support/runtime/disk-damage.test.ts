@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { contentOf, put } from '../../proto/runtime/file-system.conformance.ts';
-import { cutFile, flipBit, rememberRange, zeroRange } from './disk-damage.ts';
+import { flipBit, rememberRange, truncateFile, zeroRange } from './disk-damage.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { SeededRandom } from './seeded-random.ts';
 
@@ -13,7 +13,7 @@ test('damage is seen by open handles and survives a power loss', async () => {
   flipBit(disk, '/a', 0);
   expect(await contentOf(fs, '/a')).toBe('`bcdefgh');
   zeroRange(disk, '/a', 1, 3);
-  cutFile(disk, '/a', 5);
+  truncateFile(disk, '/a', 5);
   expect(await contentOf(fs, '/a')).toBe('`\0\0de');
   restore();
   disk.crash(new SeededRandom(1), 'drop');

@@ -15,7 +15,7 @@ export function flipBit(disk: MemoryDisk, path: string, bit: number): void {
 }
 
 /** Cuts the file. */
-export function cutFile(disk: MemoryDisk, path: string, bytes: number): void {
+export function truncateFile(disk: MemoryDisk, path: string, bytes: number): void {
   disk.replaceContent(path, disk.file(path).content().subarray(0, bytes));
 }
 

@@ -30,7 +30,7 @@ export class MemoryDisk {
   capacityBytes = 2 ** 40;
   latency: DiskLatency | undefined;
   /** Whether a write that may be made at once is; asked while there are no faults. */
-  writesAtOnce: (() => boolean) | undefined;
+  allowsInlineWrite: (() => boolean) | undefined;
   /** Bytes of all visible files. Kept by the mounts. */
   usedBytes = 0;
   /** Paths of held locks, each with a token of its holder. */

@@ -49,11 +49,11 @@ export class MemoryFileHandle implements FileHandle {
     }
   }
 
-  writeAtOnce(buffers: readonly Uint8Array[], position: number): number {
+  tryWriteInline(buffers: readonly Uint8Array[], position: number): number {
     const { file, isWritable } = this.#opened;
     const disk = this.#disk;
     if (this.#isClosed || !isWritable || this.#fileSystem.isEnded) return 0;
-    if (!disk.faults.isEmpty || disk.writesAtOnce?.() !== true) return 0;
+    if (!disk.faults.isEmpty || disk.allowsInlineWrite?.() !== true) return 0;
     const room = Math.max(0, file.size + disk.freeBytes - position);
     const bytes = Buffer.concat(buffers).subarray(0, room);
     disk.count('write');

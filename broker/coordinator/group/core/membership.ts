@@ -201,8 +201,8 @@ function faultOf(group: GroupState, joining: Joining): string | undefined {
     return 'a member subscribes to topics or to a pattern';
   if (subscription.topics.length > subscribedMax)
     return `${subscription.topics.length} topics; expected at most ${subscribedMax}`;
-  if (subscription.topics.some((topic) => topic.length > limits.topicNameBytesMax))
-    return `a topic name of more than ${limits.topicNameBytesMax} bytes`;
+  if (subscription.topics.some((topic) => topic.length > limits.maxTopicNameBytes))
+    return `a topic name of more than ${limits.maxTopicNameBytes} bytes`;
   if (assignor !== '' && !isAssignor(assignor))
     return `assignor ${JSON.stringify(assignor)}; expected uniform or range`;
   if (sessionTimeoutMs < sessionMs.min || sessionTimeoutMs > sessionMs.max)

@@ -41,7 +41,7 @@ async function fullOfGroups() {
     full.log.acknowledge();
     return asked;
   };
-  const names = Array.from({ length: limits.shardGroupsMax }, (_, at) => `g${at}`);
+  const names = Array.from({ length: limits.maxShardGroups }, (_, at) => `g${at}`);
   await settled(Promise.all(names.map((name) => full.shard.commit(name, commitOf('', 0, 1)))));
   return { ...full, settled };
 }
@@ -49,7 +49,7 @@ async function fullOfGroups() {
 it('one group too many is refused, by a member and by a commit, until another is deleted', async () => {
   const { shard, settled } = await fullOfGroups();
   const join = (): void => shard.join('more', joining('m1', ['a']), new Line());
-  expect(join).toThrow(`expected at most ${limits.shardGroupsMax}`);
+  expect(join).toThrow(`expected at most ${limits.maxShardGroups}`);
   await expect(shard.commit('more', commitOf('', 0, 1))).rejects.toMatchObject({
     code: 'INVALID_REQUEST',
   });
@@ -62,7 +62,7 @@ it('a log with more groups than are taken is read whole, and they go on', async 
   other.shard.join('more', joining('m1', ['a']), new Line());
   await other.time.advance(1);
   const { time, log: read, shard } = await world([...log.batches, ...other.log.batches]);
-  expect(await shard.readAll(({ group }) => group)).toHaveLength(limits.shardGroupsMax + 1);
+  expect(await shard.readAll(({ group }) => group)).toHaveLength(limits.maxShardGroups + 1);
   shard.join('more', joining('m2', ['a']), new Line());
   const committed = shard.commit('g0', commitOf('', 0, 2));
   await time.advance(1);

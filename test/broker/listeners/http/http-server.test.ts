@@ -22,8 +22,11 @@ afterEach(async () => {
   await server.close();
 });
 
-async function start(bounds: { addressMax: number; silentMsMax: number }): Promise<number> {
-  server = createHttpServer(recordingLogger(lines), { connectionsMax: 10, ...bounds });
+async function start(bounds: {
+  maxConnectionsPerAddress: number;
+  silentMsMax: number;
+}): Promise<number> {
+  server = createHttpServer(recordingLogger(lines), { maxConnections: 10, ...bounds });
   server.route('/large', (_request, response) => {
     asked++;
     response.end(large);
@@ -49,7 +52,7 @@ function isServed(port: number): Promise<boolean> {
 }
 
 it('lets go who asks and does not read, so that others find a place', async () => {
-  const port = await start({ addressMax: 3, silentMsMax: 1_000 });
+  const port = await start({ maxConnectionsPerAddress: 3, silentMsMax: 1_000 });
   for (let index = 0; index < 3; index++)
     dial(port).write('GET /large HTTP/1.1\r\nhost: a\r\n\r\n');
   await expect.poll(() => asked, { timeout: 10_000 }).toBe(3);
@@ -58,7 +61,7 @@ it('lets go who asks and does not read, so that others find a place', async () =
 });
 
 it('closes connections of an address above its share, and names it once in the log', async () => {
-  const port = await start({ addressMax: 2, silentMsMax: 10_000 });
+  const port = await start({ maxConnectionsPerAddress: 2, silentMsMax: 10_000 });
   for (let index = 0; index < 2; index++) await once(dial(port), 'connect');
   for (let index = 0; index < 3; index++) await once(dial(port).resume(), 'close');
   const told = lines.filter(({ event }) => event === 'http-connection-refused');
@@ -67,7 +70,7 @@ it('closes connections of an address above its share, and names it once in the l
 
 // A look-up for each slash took a fifth of a second for such a path: these would outlast the test.
 it('finds the route of a path of thousands of slashes as it finds any other', async () => {
-  const port = await start({ addressMax: 3, silentMsMax: 10_000 });
+  const port = await start({ maxConnectionsPerAddress: 3, silentMsMax: 10_000 });
   server.route('/files/', (_request, response) => end(response, 200, 'a file'));
   server.route('/files/own/', (_request, response) => end(response, 200, 'an own file'));
   server.route('/', (_request, response) => end(response, 200, 'the page'));

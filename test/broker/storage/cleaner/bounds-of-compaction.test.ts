@@ -11,7 +11,7 @@ import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { cutFile, flipBit } from '../../../support/runtime/disk-damage.ts';
+import { flipBit, truncateFile } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,
   failWith,
@@ -128,8 +128,8 @@ describe('a deleted key', () => {
         ...Array.from({ length: 20 }, (_, at) => ({ key: `m${at}`, value: null })),
         { key: 'long', value: 'v'.repeat(bytes) },
       ]);
-    const half = limits.batchBytesMax / 2;
-    log.append([withValueOf(half + limits.batchBytesMax - withValueOf(half).length)]);
+    const half = limits.maxBatchBytes / 2;
+    log.append([withValueOf(half + limits.maxBatchBytes - withValueOf(half).length)]);
     await deleteOne();
     expect(await recordsOf('gone')).toEqual([]);
   });
@@ -138,7 +138,7 @@ describe('a deleted key', () => {
     const noise = Array.from({ length: 500 }, (_, at) => at ** 5).join();
     const records = [
       { key: 'gone', value: noise },
-      { key: 'long', value: 'v'.repeat(2 * limits.batchBytesMax) },
+      { key: 'long', value: 'v'.repeat(2 * limits.maxBatchBytes) },
     ];
     log.append([keyedBatch({ baseOffset: 0, seal: { codec: gzipCodec } }, records)]);
     await deleteOne();
@@ -247,7 +247,7 @@ describe('a pass that cannot go on', () => {
 
   test.each([
     ['a flipped bit', () => flipBit(world.disk, first, 8 * 40)],
-    ['a file that has lost its batches', () => cutFile(world.disk, first, 0)],
+    ['a file that has lost its batches', () => truncateFile(world.disk, first, 0)],
     [
       'what the disk cannot read',
       () =>

@@ -24,7 +24,7 @@ export interface KeyedWish {
 }
 
 export function keyedBatch(wish: KeyedWish, records: readonly KeyedRecord[]): Buffer {
-  const builder = new BatchBuilder({ maxBytes: limits.decompressedBytesMax, expectedBytes: 256 });
+  const builder = new BatchBuilder({ maxBytes: limits.maxDecompressedBytes, expectedBytes: 256 });
   for (const { key, value, timestamp } of records) {
     builder.append(timestamp ?? 1, key, value, { trace: 'x' });
   }

@@ -23,7 +23,7 @@ describe('a message', () => {
     ['this leader, sent this turn', { ...idle, requestsInFlight: 1, bytesInFlight: 100 }],
   ])('gathers while one is on its way to %s, until full or long enough', (_, busy) => {
     expect(mayLeave(busy)).toBe(false);
-    expect(mayLeave({ ...busy, bytesGathered: limits.rpcMessageBytesTarget })).toBe(true);
+    expect(mayLeave({ ...busy, bytesGathered: limits.targetRpcMessageBytes })).toBe(true);
     expect(mayLeave({ ...busy, gatheredMs: gatherMsMax })).toBe(true);
   });
 
@@ -31,11 +31,11 @@ describe('a message', () => {
     const full = {
       ...idle,
       areAllIdle: false,
-      bytesGathered: 10 * limits.rpcMessageBytesTarget,
+      bytesGathered: 10 * limits.targetRpcMessageBytes,
       gatheredMs: 1e6,
     };
     expect(mayLeave({ ...full, requestsInFlight: 1_000 })).toBe(false);
-    const bytesInFlight = 100 * limits.rpcStreamBufferBytesMax;
+    const bytesInFlight = 100 * limits.maxRpcStreamBufferBytes;
     expect(mayLeave({ ...full, requestsInFlight: 1, bytesInFlight })).toBe(false);
   });
 
@@ -43,9 +43,9 @@ describe('a message', () => {
     const busy = {
       ...idle,
       areAllIdle: false,
-      bytesGathered: 10 * limits.rpcMessageBytesTarget,
+      bytesGathered: 10 * limits.targetRpcMessageBytes,
       requestsInFlight: 4,
-      bytesInFlight: limits.rpcMessageBytesTarget,
+      bytesInFlight: limits.targetRpcMessageBytes,
     };
     expect(mayLeave({ ...busy, batchesInFlight: 4 })).toBe(true);
     expect(mayLeave({ ...busy, batchesInFlight: 400 })).toBe(false);

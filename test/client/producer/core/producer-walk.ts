@@ -27,7 +27,7 @@ export function walkProducer(
   for (let taken = 0; taken < options.steps; taken++) {
     act(world, random, loses);
     const unanswered = world.requests.length + world.answers.length;
-    if (unanswered > limits.producerInFlightMax) {
+    if (unanswered > limits.maxProducerInFlight) {
       throw new Violation(`B6.5 ${unanswered} batches are on their way, and fewer are remembered`);
     }
   }

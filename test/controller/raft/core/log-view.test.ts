@@ -78,7 +78,7 @@ describe('a log view', () => {
   });
 
   it('gives no more entries at once than a message may list, however small they are', () => {
-    const most = limits.repeatedElementsMax;
+    const most = limits.maxRepeatedElements;
     const entries = Array.from({ length: most + 2 }, (_, at) => entry(at + 1, 1));
     const log = LogView.from(start, entries);
     expect(log.batchFrom(logIndex(2), Number.POSITIVE_INFINITY)).toHaveLength(most);

@@ -123,13 +123,13 @@ describe('bad input on the peer port', () => {
   });
 
   test('a flood of streams is cut off at the limit', async () => {
-    const opens = Array.from({ length: limits.linkStreamsMax + 1 }, (_, index) =>
+    const opens = Array.from({ length: limits.maxLinkStreams + 1 }, (_, index) =>
       encodeOpen(index + 1, 'control'),
     );
     await attack([hello, ...opens]);
     expect(lastLine()?.fields['detail']).toContain('too many streams');
     await until(() => accepted.slice(1).every(({ seen }) => seen.closed.length === 1));
-    expect(accepted.length).toBe(1 + limits.linkStreamsMax);
+    expect(accepted.length).toBe(1 + limits.maxLinkStreams);
     await expectUnharmed();
   });
 
@@ -161,7 +161,7 @@ describe('bad input on the peer port', () => {
 
   test('one address cannot take every place of the listener, and the log names it once', async () => {
     const patient = await world.node(3);
-    for (let index = 0; index < limits.linkConnectionsPerAddressMax + 20; index++)
+    for (let index = 0; index < limits.maxLinkConnectionsPerAddress + 20; index++)
       sockets.push(net.connect(patient.address.port, '127.0.0.1').on('error', () => {}));
     const refused = () => patient.lines.filter(({ event }) => event === 'link-connection-refused');
     await until(() => sockets.filter((socket) => socket.resume().closed).length === 20);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { listenForAbort } from '../../../../proto/rpc/call/abort-listener.ts';
+import { listenForAbort } from '../../../../proto/runtime/abort.ts';
 
 test('a hundred calls may wait on one signal without a warning, and all of them hear it', async () => {
   const warnings: string[] = [];

@@ -5,17 +5,17 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-bed.ts';
+import { deadlineMs, text } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 
 describe('a gRPC server', () => {
-  let bed: GrpcBed;
+  let bed: GrpcFixture;
   let raw: RawClient;
 
   beforeEach(async () => {
-    bed = new GrpcBed({ bounds: { unaryDeadlineMsMax: 300 } });
+    bed = new GrpcFixture({ limits: { maxUnaryDeadlineMs: 300 } });
     bed.server.unary(echo, async (request) => request);
     bed.server.stream(chat, (stream) => ({
       onMessage: (message) => stream.send(message),
@@ -42,7 +42,7 @@ describe('a gRPC server', () => {
 
   it('stops inflating a compressed message at the limit (F2)', async () => {
     // With the deadline of the others a busy machine may not come as far as the limit.
-    const patient = new GrpcBed();
+    const patient = new GrpcFixture();
     patient.server.unary(echo, async (request) => request);
     await patient.start();
     const sender = new RawClient(patient.port);

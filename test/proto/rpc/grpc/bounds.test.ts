@@ -4,13 +4,13 @@ import { connect, type Socket } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
 import { limits } from '../../../../proto/model/limits.ts';
-import type { GrpcServerBounds } from '../../../../proto/rpc/grpc/server.ts';
+import type { GrpcServerLimits } from '../../../../proto/rpc/grpc/server.ts';
 import type { RpcStream } from '../../../../proto/runtime/rpc.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, openChat, text } from '../rpc-bed.ts';
+import { deadlineMs, openChat, text } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 
 const MiB = 1024 * 1024;
@@ -18,11 +18,11 @@ const MiB = 1024 * 1024;
 const keepaliveMs = 600_000;
 
 describe('the bounds of a gRPC server', () => {
-  let bed: GrpcBed;
+  let bed: GrpcFixture;
   afterEach(() => bed.close());
 
-  async function start(bounds: GrpcServerBounds): Promise<void> {
-    bed = new GrpcBed({ bounds });
+  async function start(bounds: GrpcServerLimits): Promise<void> {
+    bed = new GrpcFixture({ limits: bounds });
     bed.server.unary(echo, async (request) => request);
     bed.server.stream(chat, (stream) => {
       stream.pause();
@@ -32,7 +32,7 @@ describe('the bounds of a gRPC server', () => {
   }
 
   it('closes connections above the number that it takes, and goes on with the others (F7)', async () => {
-    await start({ connectionsMax: 2 });
+    await start({ maxConnections: 2 });
     const channel = bed.channel();
     await channel.unary(echo, text('first'), { deadlineMs });
     const second = await dial(bed.port);
@@ -43,7 +43,7 @@ describe('the bounds of a gRPC server', () => {
   });
 
   it('closes connections of an address above its share (F7)', async () => {
-    await start({ connectionsPerAddressMax: 1 });
+    await start({ maxConnectionsPerAddress: 1 });
     await bed.channel().unary(echo, text('first'), { deadlineMs });
     const other = new RawClient(bed.port);
     await once(other.session, 'close');
@@ -52,7 +52,10 @@ describe('the bounds of a gRPC server', () => {
 
   it('tells once in the log of an address that goes on dialling (F7)', async () => {
     const lines: LogLine[] = [];
-    bed = new GrpcBed({ bounds: { connectionsPerAddressMax: 2 }, logger: recordingLogger(lines) });
+    bed = new GrpcFixture({
+      limits: { maxConnectionsPerAddress: 2 },
+      logger: recordingLogger(lines),
+    });
     await bed.start();
     const kept = await Promise.all([dial(bed.port), dial(bed.port)]);
     for (let index = 0; index < 30; index++) await once(await dial(bed.port), 'close');
@@ -61,7 +64,7 @@ describe('the bounds of a gRPC server', () => {
   });
 
   it('tells clients how many streams a connection may have and refuses more (F7)', async () => {
-    await start({ streamsPerConnectionMax: 3 });
+    await start({ maxStreamsPerConnection: 3 });
     const raw = new RawClient(bed.port);
     const [settings] = (await once(raw.session, 'remoteSettings')) as [
       { maxConcurrentStreams: number },
@@ -74,7 +77,7 @@ describe('the bounds of a gRPC server', () => {
   });
 
   it('ends a call where all unfinished messages pass their bound, and frees them (F1, F6)', async () => {
-    await start({ receiveBytesMax: 2 * MiB, keepaliveMs });
+    await start({ maxReceiveBytes: 2 * MiB, keepaliveMs });
     const raw = new RawClient(bed.port);
     const streams = [1, 2, 3, 4].map(() => raw.open(echo.path));
     const ends = streams.map((stream) => endOf(stream));
@@ -88,7 +91,7 @@ describe('the bounds of a gRPC server', () => {
 
   it('serves others while one leaves messages unfinished, and tells once who that is (F1, F6)', async () => {
     const lines: LogLine[] = [];
-    bed = new GrpcBed({ bounds: { receiveBytesMax: 1 * MiB }, logger: recordingLogger(lines) });
+    bed = new GrpcFixture({ limits: { maxReceiveBytes: 1 * MiB }, logger: recordingLogger(lines) });
     bed.server.unary(echo, async (request) => request);
     await bed.start();
     const raw = new RawClient(bed.port);
@@ -105,7 +108,7 @@ describe('the bounds of a gRPC server', () => {
   });
 
   it('holds nothing of the messages that were taken, however they were compressed (F1)', async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     let taken = 0;
     bed.server.stream(chat, () => ({ onMessage: () => void taken++, onClose() {} }));
     await bed.start();
@@ -145,7 +148,7 @@ describe('the bounds of a gRPC server', () => {
 
 describe('a caller that does not read', () => {
   it('is ended where its answers pass what is kept for all, and holds up nobody else (F6)', async () => {
-    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB, keepaliveMs } });
+    const bed = new GrpcFixture({ limits: { maxUnreadResponseBytes: 2 * MiB, keepaliveMs } });
     bed.server.unary(echo, async () => Buffer.alloc(500_000));
     await bed.start();
     const raw = new RawClient(bed.port, { initialWindowSize: 0 });
@@ -162,7 +165,7 @@ describe('a caller that does not read', () => {
   });
 
   it('is ended as well where it has streams refused that keep messages before their status (F6)', async () => {
-    const bed = new GrpcBed({ bounds: { answerBytesMax: 2 * MiB, keepaliveMs } });
+    const bed = new GrpcFixture({ limits: { maxUnreadResponseBytes: 2 * MiB, keepaliveMs } });
     bed.server.stream(chat, (stream) => {
       stream.send(Buffer.alloc(500_000));
       return { onMessage() {}, onEnd: () => stream.cancel(), onClose() {} };
@@ -179,7 +182,7 @@ describe('a caller that does not read', () => {
   });
 
   it('makes the server wait at the bound of unsent bytes, and holds up nobody else (F6)', async () => {
-    const bed = new GrpcBed();
+    const bed = new GrpcFixture();
     const message = Buffer.alloc(64 * 1024, 1);
     let sentBytes = 0;
     bed.server.unary(echo, async (request) => request);
@@ -200,7 +203,7 @@ describe('a caller that does not read', () => {
       await bed.channel().unary(echo, text('served'), { deadlineMs });
     }
     // What a foreign client takes before it must read is its window, 64 KiB at default.
-    expect(sentBytes).toBeLessThanOrEqual(limits.rpcStreamBufferBytesMax + 1 * MiB);
+    expect(sentBytes).toBeLessThanOrEqual(limits.maxRpcStreamBufferBytes + 1 * MiB);
     await raw.close();
     await bed.close();
   });
@@ -208,7 +211,7 @@ describe('a caller that does not read', () => {
 
 describe('a connection that is flooded both ways', () => {
   it('carries 16 MiB in flight each way to the end', async () => {
-    const bed = new GrpcBed();
+    const bed = new GrpcFixture();
     const { client, stream, probe, server } = await openChat(bed);
     const message = Buffer.alloc(256 * 1024, 3);
     const total = 64 * MiB;
@@ -237,9 +240,9 @@ describe('a connection that is flooded both ways', () => {
 
 describe('a connection both of whose ends have stopped reading', () => {
   it('has taken 16 MiB each way from its senders, and carries all of it once they read', async () => {
-    const bed = new GrpcBed();
+    const bed = new GrpcFixture();
     const message = Buffer.alloc(256 * 1024, 5);
-    const streams = Math.ceil((16 * MiB) / limits.rpcStreamBufferBytesMax) + 1;
+    const streams = Math.ceil((16 * MiB) / limits.maxRpcStreamBufferBytes) + 1;
     const far: Ends[] = [];
     bed.server.stream(chat, (stream) => {
       const probe = new StreamProbe();

@@ -4,14 +4,14 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs } from '../rpc-bed.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { deadlineMs } from '../rpc-fixture.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
-let bed: GrpcBed;
+let bed: GrpcFixture;
 afterEach(() => bed.close());
 
 it('leaves no socket behind that would keep its process', async () => {
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   await bed.start();
   const begun = firstSocket();
   const channel = bed.connector.connect(`127.0.0.1:${bed.port}`, 'test');
@@ -24,7 +24,7 @@ it('leaves no socket behind that would keep its process', async () => {
 });
 
 it('does not keep its socket for a server that never hears of the end', async () => {
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   bed.server.unary(echo, (request) => Promise.resolve(request));
   const channel = await bed.start();
   const begun = firstSocket();

@@ -3,27 +3,27 @@ import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { afterEach, expect, it } from 'vitest';
 import { turnsByConnection } from '../../../../proto/rpc/grpc/connection-turns.ts';
-import type { GrpcServerBounds } from '../../../../proto/rpc/grpc/server.ts';
+import type { GrpcServerLimits } from '../../../../proto/rpc/grpc/server.ts';
 import type { ServerHttp2Stream } from '../../../../proto/rpc/grpc/server-internals.ts';
 import { liveBufferBytes } from '../../../support/live-heap.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { GrpcBed, realClock } from './grpc-bed.ts';
+import { GrpcFixture, realClock } from './grpc-fixture.ts';
 import { frame, RawClient } from './raw-client.ts';
 import { SlowWork } from './slow-work.ts';
 
 const numbers = Array.from({ length: 40 }, (_, at) => at);
 const frames = numbers.map((at) => frame(Buffer.of(at)));
-let bed: GrpcBed;
+let bed: GrpcFixture;
 afterEach(() => bed.close());
 
 /** A server on whose clock each message takes a second. */
-async function slowServer(bounds: GrpcServerBounds = {}) {
+async function slowServer(bounds: GrpcServerLimits = {}) {
   const seen = Object.assign(new SlowWork(), { taken: [] as number[] });
   const work = (message: Buffer): void => {
     seen.taken.push(message.readUInt8());
     seen.do();
   };
-  bed = new GrpcBed({ clock: seen.clock, bounds });
+  bed = new GrpcFixture({ clock: seen.clock, limits: bounds });
   bed.server.unary(echo, async (request) => {
     work(request);
     return request;
@@ -37,7 +37,7 @@ it('leaves the loop to others between the slow calls of one connection (F29)', a
   const { seen, raw } = await slowServer();
   const ends = await Promise.all(frames.map((body) => raw.call(echo.path, body)));
   expect(ends.map((end) => end.bytes)).toEqual(frames);
-  expect(seen.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(seen.maxPerTick).toBeLessThanOrEqual(2);
   await raw.close();
 });
 
@@ -45,7 +45,7 @@ it('takes the slow messages of one write in turns, all of them and in order (F29
   const { seen, raw } = await slowServer();
   expect((await raw.call(chat.path, Buffer.concat(frames))).grpcStatus).toBe('0');
   expect(seen.taken).toEqual(numbers);
-  expect(seen.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(seen.maxPerTick).toBeLessThanOrEqual(2);
   await raw.close();
 });
 
@@ -61,7 +61,7 @@ it('leaves the loop to others between the slow calls of many connections (F29)',
   const herd = await connected(frames.length);
   const ends = await Promise.all(herd.map((one, at) => one.call(echo.path, frame(Buffer.of(at)))));
   expect(ends.map((end) => end.bytes)).toEqual(frames);
-  expect(seen.mostInOneTurn).toBeLessThanOrEqual(2);
+  expect(seen.maxPerTick).toBeLessThanOrEqual(2);
   await Promise.all([raw, ...herd].map((one) => one.close()));
 });
 
@@ -153,7 +153,7 @@ it('serves a connection while ever new ones come (F29)', () => {
 });
 
 it('refuses nobody for the memory of messages that others made wait (F29)', async () => {
-  const { raw } = await slowServer({ receiveBytesMax: 50_000 });
+  const { raw } = await slowServer({ maxReceiveBytes: 50_000 });
   const herd = await connected(frames.length);
   const ends = await Promise.all(
     herd.map((one) => one.call(echo.path, frame(Buffer.alloc(5_000)))),
@@ -168,7 +168,7 @@ it.each([
 ])('keeps no %s that was given up while it waited (F29)', async (_, { path }) => {
   const work = new SlowWork();
   // The turn of the slow call never ends.
-  bed = new GrpcBed({ clock: { ...work.clock, soon() {} } });
+  bed = new GrpcFixture({ clock: { ...work.clock, soon() {} } });
   bed.server.unary(echo, async (request) => {
     work.do();
     return request;

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import { GrpcServer } from '../../../../proto/rpc/grpc/server.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { realClock } from './grpc-bed.ts';
+import { realClock } from './grpc-fixture.ts';
 import { endHeaders, frameTypes, h2Frame, headerBlock, preface } from './raw-frames.ts';
 
 const endStream = 0x1;
@@ -16,7 +16,7 @@ const open = (stream: number, path: string, flags = 0) =>
   h2Frame({ type: frameTypes.headers, flags: endHeaders | flags, stream }, headerBlock(path));
 
 // The end of the chat answers the other call, with more than the server keeps.
-const server = new GrpcServer({ clock: realClock, bounds: { answerBytesMax: 100 } });
+const server = new GrpcServer({ clock: realClock, limits: { maxUnreadResponseBytes: 100 } });
 let answer: (bytes: Buffer) => void;
 const answered = new Promise<Buffer>((resolve) => (answer = resolve));
 server.unary(echo, () => answered);

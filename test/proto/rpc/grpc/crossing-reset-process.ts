@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { chat } from '../raw-methods.ts';
-import { text } from '../rpc-bed.ts';
+import { text } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
-import { realClock } from './grpc-bed.ts';
+import { realClock } from './grpc-fixture.ts';
 import { frameTypes, h2Frame } from './raw-frames.ts';
 
 const server = createServer({ noDelay: true }).listen(0, '127.0.0.1');

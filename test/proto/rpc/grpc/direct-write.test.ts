@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { http2StreamOf, writeDirectly } from '../../../../proto/rpc/grpc/direct-write.ts';
 import { Rope } from '../../../../proto/rpc/grpc/rope.ts';
 import { chat } from '../raw-methods.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { frame } from './raw-client.ts';
 
 const part = fc.oneof(
@@ -73,7 +73,7 @@ describe('the framing of a batch', () => {
   });
 
   it('this grpc-js lets a client have the stream of a call once its first message has left', async () => {
-    const bed = new GrpcBed();
+    const bed = new GrpcFixture();
     bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
     await bed.start();
     const credentials = ChannelCredentials.createInsecure();

@@ -2,12 +2,12 @@
 import dns from 'node:dns';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs } from '../rpc-bed.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { deadlineMs } from '../rpc-fixture.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
-let bed: GrpcBed;
+let bed: GrpcFixture;
 beforeEach(async () => {
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   bed.server.unary(echo, async (request) => request);
   await bed.start();
 });

@@ -11,13 +11,13 @@ import { limits } from '../../../../proto/model/limits.ts';
 import { testIdentity } from '../../link/link-world.ts';
 import { createTcpWorld } from '../../link/tcp-world.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-bed.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { deadlineMs, text } from '../rpc-fixture.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 import { frameTypes, h2Frame, headerBlock, sendFrames } from './raw-frames.ts';
 
-const bed = new GrpcBed({
-  bounds: { unaryDeadlineMsMax: 200, keepaliveMs: 200, keepaliveTimeoutMs: 200 },
+const bed = new GrpcFixture({
+  limits: { maxUnaryDeadlineMs: 200, keepaliveMs: 200, keepaliveTimeoutMs: 200 },
 });
 bed.server.unary(echo, async (request) => request);
 bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, rejection, text } from '../rpc-bed.ts';
+import { deadlineMs, rejection, text } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
 describe('a call that is given up in the turn in which it began', () => {
-  let bed: GrpcBed;
+  let bed: GrpcFixture;
   let channel: RpcChannel;
   let handled: string[];
 
@@ -14,7 +14,7 @@ describe('a call that is given up in the turn in which it began', () => {
   const ask = (word: string) => channel.unary(echo, text(word), { deadlineMs });
 
   beforeEach(async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     handled = [];
     bed.server.unary(echo, async (request) => {
       handled.push(request.toString());

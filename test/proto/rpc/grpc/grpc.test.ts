@@ -1,4 +1,4 @@
 import { describeRpc } from '../rpc.conformance.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
-describeRpc('gRPC', () => new GrpcBed());
+describeRpc('gRPC', () => new GrpcFixture());

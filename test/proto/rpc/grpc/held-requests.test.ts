@@ -2,18 +2,18 @@
 import { deflateSync, gzipSync } from 'node:zlib';
 import { afterEach, expect, it } from 'vitest';
 import { chat, echo } from '../raw-methods.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 
 const MiB = 1024 * 1024;
-let bed: GrpcBed;
+let bed: GrpcFixture;
 afterEach(() => bed.close());
 
 it('inflates few messages at a time, however many come at once (F2)', async () => {
   const body = frame(gzipSync(Buffer.alloc(4 * MiB)), 1);
   const before = process.memoryUsage().arrayBuffers;
   let atFirst: number | undefined;
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   bed.server.unary(echo, async () => {
     atFirst ??= process.memoryUsage().arrayBuffers;
     return Buffer.alloc(0);
@@ -33,7 +33,7 @@ it.each([
   ['gzip', frame(gzipSync(Buffer.alloc(MiB)), 1)],
   ['deflate', frame(deflateSync(Buffer.alloc(MiB)), 1)],
 ])('counts a whole request in %s until its caller ends it (F1, F6)', async (encoding, body) => {
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   bed.server.unary(echo, async (request) => request);
   await bed.start();
   const raw = new RawClient(bed.port);
@@ -52,7 +52,7 @@ it.each([
 it.each([echo.path, chat.path])(
   'keeps nothing of half a message to %s once the deadline of its caller is over (F6)',
   async (path) => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     bed.server.unary(echo, async (request) => request);
     bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
     await bed.start();

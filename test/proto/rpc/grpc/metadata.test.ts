@@ -5,7 +5,7 @@ import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { healthCheck } from '../../../../proto/rpc/grpc/health.ts';
 import { metadataOf } from '../../../../proto/rpc/grpc/metadata.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { RawClient } from './raw-client.ts';
 
 it('a header that HTTP does not allow is named, and its value, which may be a token, is not repeated', () => {
@@ -23,7 +23,7 @@ it('a header that HTTP does not allow is named, and its value, which may be a to
 it('a server does not print such a value when it comes from a client', async () => {
   const printed = vi.spyOn(console, 'error').mockImplementation(() => undefined);
   onTestFinished(() => printed.mockRestore());
-  const { server } = new GrpcBed();
+  const { server } = new GrpcFixture();
   const client = new RawClient(await server.listen('127.0.0.1', 0));
   const pasted = { authorization: 'Bearer s3cret\u00a0' };
   expect((await client.call(healthCheck.path, Buffer.alloc(5), pasted)).grpcStatus).toBe('0');
@@ -43,7 +43,7 @@ it.each([
   });
   await new Promise<void>((resolve) => proxy.listen(port, '127.0.0.1', resolve));
   onTestFinished(() => void proxy.close());
-  const channel = new GrpcBed().channel(port);
+  const channel = new GrpcFixture().channel(port);
   onTestFinished(() => channel.close());
   const call = channel.unary(healthCheck, { service: '' }, { deadlineMs: 20_000 });
   await expect(call).rejects.toMatchObject({ code });

@@ -2,17 +2,17 @@
 import dns from 'node:dns';
 import { afterEach, expect, it, vi } from 'vitest';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs } from '../rpc-bed.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { deadlineMs } from '../rpc-fixture.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
-let bed: GrpcBed;
+let bed: GrpcFixture;
 afterEach(async () => {
   vi.restoreAllMocks();
   await bed.close();
 });
 
 it('is found there by the channel that lost it, within seconds', { timeout: 15_000 }, async () => {
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   bed.server.unary(echo, async (request) => request);
   await bed.start();
   const lookup = vi.spyOn(dns.promises, 'lookup');

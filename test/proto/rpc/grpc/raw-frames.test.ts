@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { seededRandom } from '../../../fuzz/random.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-bed.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { deadlineMs, text } from '../rpc-fixture.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 import { endHeaders, frameTypes, h2Frame, headerBlock, sendFrames } from './raw-frames.ts';
 
 const none = Buffer.alloc(0);
@@ -25,12 +25,12 @@ const largeWindow = h2Frame({ type: frameTypes.windowUpdate }, number(2 ** 31 - 
 const literal = Buffer.concat([Buffer.of(0, 1), Buffer.from('a'), Buffer.of(1), Buffer.from('b')]);
 
 describe('a gRPC server under frames that break HTTP/2 (F9)', () => {
-  let bed: GrpcBed;
+  let bed: GrpcFixture;
   let witness: RpcChannel;
 
   beforeEach(async () => {
     // After some errors nghttp2 says goodbye and reads no more; the keepalive then ends the connection.
-    bed = new GrpcBed({ bounds: { keepaliveMs: 100, keepaliveTimeoutMs: 100 } });
+    bed = new GrpcFixture({ limits: { keepaliveMs: 100, keepaliveTimeoutMs: 100 } });
     bed.server.unary(echo, async (message) => message);
     bed.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
     await bed.start();

@@ -6,9 +6,9 @@ import { proveRopeSupport, ropeSupport } from '../../../../proto/rpc/grpc/rope-s
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import type { RpcCodec, RpcStreamHandlers, StreamMethod } from '../../../../proto/runtime/rpc.ts';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs, failure } from '../rpc-bed.ts';
+import { deadlineMs, failure } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
 const schema = {
   files: ['highwater/v1/produce.proto', 'highwater/v1/fetch.proto'],
@@ -30,11 +30,11 @@ function reflection(version: string): StreamMethod<Buffer, Buffer> {
 }
 
 describe('the standard services of a gRPC server', () => {
-  let bed: GrpcBed;
+  let bed: GrpcFixture;
   afterEach(() => bed.close());
 
   it('health says SERVING for the server and its services, and NOT_FOUND for others', async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     bed.server.unary(echo, async (request) => request);
     const channel = await bed.start();
     for (const service of ['', 'test.v1.Raw']) {
@@ -46,7 +46,7 @@ describe('the standard services of a gRPC server', () => {
 
   it('health says NOT_SERVING while its node is not ready, and tells a watcher of each change', async () => {
     let isReady = false;
-    bed = new GrpcBed({ isReady: () => isReady });
+    bed = new GrpcFixture({ isReady: () => isReady });
     bed.server.unary(echo, async (request) => request);
     const channel = await bed.start();
     for (const service of ['', 'test.v1.Raw']) {
@@ -68,7 +68,7 @@ describe('the standard services of a gRPC server', () => {
   });
 
   it('health tells a watcher NOT_SERVING before the server stops, and does not hold it up', async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     const channel = await bed.start();
     const seen: number[] = [];
     let onMessage = () => {};
@@ -92,7 +92,7 @@ describe('the standard services of a gRPC server', () => {
   });
 
   it('reflection lists the services and has the file of a symbol, in both versions', async () => {
-    bed = new GrpcBed({ schema });
+    bed = new GrpcFixture({ schema });
     bed.server.unary(echo, async (request) => request);
     const channel = await bed.start();
     for (const version of ['v1', 'v1alpha']) {
@@ -120,7 +120,7 @@ describe('the standard services of a gRPC server', () => {
   });
 
   it('reflection stops reading a caller that does not read its answers (F6)', async () => {
-    bed = new GrpcBed({ schema });
+    bed = new GrpcFixture({ schema });
     bed.server.unary(echo, async (request) => request);
     const channel = await bed.start();
     let takenBytes = 0;
@@ -140,7 +140,7 @@ describe('the standard services of a gRPC server', () => {
   });
 
   it('health refuses a second question of a watcher, which could pile up answers (F6)', async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     const channel = await bed.start();
     const closed = new Promise<unknown>((resolve) => {
       const stream = channel.stream(healthWatch, { onMessage() {}, onClose: resolve });
@@ -151,13 +151,13 @@ describe('the standard services of a gRPC server', () => {
   });
 
   it('this grpc-js frames ropes, on both sides', async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     await proveRopeSupport(silentLogger);
     expect(ropeSupport.isProven).toBe(true);
   });
 
   it('without ropes messages travel all the same', async () => {
-    bed = new GrpcBed();
+    bed = new GrpcFixture();
     bed.server.unary(echo, async (request) => request);
     const channel = await bed.start();
     ropeSupport.isProven = false;

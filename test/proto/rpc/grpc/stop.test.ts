@@ -2,10 +2,10 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { GrpcBed } from './grpc-bed.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
 it('a client that never closes its side does not keep the process of a stopped server alive', async () => {
-  const { server } = new GrpcBed();
+  const { server } = new GrpcFixture();
   const port = await server.listen('127.0.0.1', 0);
   const accepted: Socket[] = [];
   const note = (message: unknown): void => {

@@ -8,8 +8,8 @@ import { type ClientTls, GrpcConnector } from '../../../../proto/rpc/grpc/connec
 import type { ServerTls } from '../../../../proto/rpc/grpc/server-credentials.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-bed.ts';
-import { GrpcBed, realClock } from './grpc-bed.ts';
+import { deadlineMs, text } from '../rpc-fixture.ts';
+import { GrpcFixture, realClock } from './grpc-fixture.ts';
 
 const pem = (name: string) => readFileSync(new URL(`./certificates/${name}.pem`, import.meta.url));
 const serverTls: ServerTls = { certificate: pem('server'), key: pem('server.key') };
@@ -27,11 +27,11 @@ const warnings: Error[] = [];
 process.on('warning', (warning) => warnings.push(warning));
 
 describe('TLS', () => {
-  let bed: GrpcBed;
+  let bed: GrpcFixture;
   afterEach(() => bed.close());
 
   async function start(tls?: ServerTls): Promise<void> {
-    bed = new GrpcBed(tls === undefined ? {} : { tls });
+    bed = new GrpcFixture(tls === undefined ? {} : { tls });
     bed.server.unary(echo, async (_request, context) => text(context.certificateSubject ?? '-'));
     await bed.start();
   }
@@ -69,15 +69,15 @@ describe('TLS', () => {
   });
 
   it('leaves room for others where one address begins handshakes and never ends them (F7)', async () => {
-    const bounds = { connectionsMax: 8, connectionsPerAddressMax: 4 };
-    bed = new GrpcBed({ tls: serverTls, bounds });
+    const bounds = { maxConnections: 8, maxConnectionsPerAddress: 4 };
+    bed = new GrpcFixture({ tls: serverTls, limits: bounds });
     bed.server.unary(echo, async (request) => request);
     await bed.start();
     const silent = Array.from({ length: 8 }, () => connectTcp(bed.port, '127.0.0.1').resume());
     await expect.poll(() => silent.filter((socket) => socket.closed)).toHaveLength(4);
     for (const socket of silent) socket.destroy();
     // At their limit the handshakes would lose their places anyway.
-    await expect.poll(() => ask(trusting), { timeout: limits.rpcHandshakeMsMax / 2 }).toBe('who');
+    await expect.poll(() => ask(trusting), { timeout: limits.maxRpcHandshakeMs / 2 }).toBe('who');
   });
 
   it('tells handlers the subject of a verified client certificate', async () => {
@@ -103,7 +103,7 @@ describe('TLS', () => {
   it('logs why it refuses a certificate, and not for each attempt', async () => {
     const lines: LogLine[] = [];
     const clock = { ...realClock, now: () => 0 };
-    bed = new GrpcBed({ tls: mutualTls, clock, logger: recordingLogger(lines) });
+    bed = new GrpcFixture({ tls: mutualTls, clock, logger: recordingLogger(lines) });
     bed.server.unary(echo, async (request) => request);
     await bed.start();
     for (const tls of [stranger, stranger, trusting, alice]) await ask(tls);
@@ -129,7 +129,7 @@ describe('TLS', () => {
 
   it('is cut off like one without TLS: streams are not told that they are over', async () => {
     for (const tls of [undefined, serverTls]) {
-      bed = new GrpcBed(tls === undefined ? {} : { tls });
+      bed = new GrpcFixture(tls === undefined ? {} : { tls });
       bed.server.stream(chat, (stream) => {
         stream.send(text('hello'));
         return { onMessage: () => undefined, onClose: () => undefined };
@@ -139,7 +139,7 @@ describe('TLS', () => {
       const connector = new GrpcConnector({ clock: realClock, ...options });
       const channel = connector.connect(`127.0.0.1:${bed.port}`, 'test');
       const ended = new Promise((onClose) => {
-        channel.stream(chat, { onMessage: () => bed.server.refuse(true), onClose });
+        channel.stream(chat, { onMessage: () => bed.server.setUnreachable(true), onClose });
       });
       expect(await ended).toMatchObject({ code: 'CONNECTION_LOST' });
       await channel.close();
@@ -160,7 +160,7 @@ describe('TLS', () => {
     const clientAuthority = Buffer.concat([pem('authority'), pem('stranger-authority')]);
     let tls = alice;
     const connector = new GrpcConnector({ clock: realClock, tls: () => tls });
-    bed = new GrpcBed({ tls: { ...serverTls, clientAuthority } }, connector);
+    bed = new GrpcFixture({ tls: { ...serverTls, clientAuthority } }, connector);
     bed.server.unary(echo, async (_request, context) => text(context.certificateSubject ?? '-'));
     const channel = await bed.start();
     const who = () => channel.unary(echo, text('who'), { deadlineMs }).then(String, String);

@@ -3,17 +3,17 @@ import http2 from 'node:http2';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-bed.ts';
-import { GrpcBed } from './grpc-bed.ts';
+import { deadlineMs, text } from '../rpc-fixture.ts';
+import { GrpcFixture } from './grpc-fixture.ts';
 
-let bed: GrpcBed;
+let bed: GrpcFixture;
 afterEach(async () => {
   vi.restoreAllMocks();
   await bed.close();
 });
 
 it('a channel whose connection has had its last call makes another', async () => {
-  bed = new GrpcBed();
+  bed = new GrpcFixture();
   bed.server.unary(echo, async (request) => request);
   const connect = vi.spyOn(http2, 'connect');
   const channel = await bed.start();

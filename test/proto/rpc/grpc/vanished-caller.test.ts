@@ -2,18 +2,18 @@
 import { afterEach, expect, it } from 'vitest';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { echo } from '../raw-methods.ts';
-import { deadlineMs, text } from '../rpc-bed.ts';
+import { deadlineMs, text } from '../rpc-fixture.ts';
 import { deferred } from '../stream-probe.ts';
-import { GrpcBed, realClock } from './grpc-bed.ts';
+import { GrpcFixture, realClock } from './grpc-fixture.ts';
 
 const answerBytes = 15 * 1024 * 1024;
 
-let bed: GrpcBed;
+let bed: GrpcFixture;
 afterEach(() => bed.close());
 
 it('does not keep a connection of the server beyond the keepalive', async () => {
   const connector = new GrpcConnector({ clock: realClock, windowBytes: 2 * answerBytes });
-  bed = new GrpcBed({ bounds: { keepaliveMs: 500, keepaliveTimeoutMs: 500 } }, connector);
+  bed = new GrpcFixture({ limits: { keepaliveMs: 500, keepaliveTimeoutMs: 500 } }, connector);
   const asked = deferred<void>();
   bed.server.unary(echo, () => {
     bed.forgetConnections();

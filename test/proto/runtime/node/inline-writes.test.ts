@@ -11,7 +11,7 @@ describe('on a real disk', () => {
   /** The first of so many files, after each of them had its turn. */
   async function firstOf(count: number, inlineBytesMax: number, mode: 'read' | 'write' = 'write') {
     const { root, dispose } = await scratch();
-    const fs = nodeFileSystem({ inlineBytesMax });
+    const fs = nodeFileSystem({ maxInlineBytes: inlineBytesMax });
     const files: FileHandle[] = [];
     for (let at = 0; at < count; at++) files.push(await fs.open(`${root}/${at}`, 'create'));
     const file = await fs.open(`${root}/0`, mode);
@@ -19,7 +19,7 @@ describe('on a real disk', () => {
       for (const one of [file, ...files]) await one.close();
       await dispose();
     });
-    for (const one of [file, ...files]) one.writeAtOnce?.(small, 0);
+    for (const one of [file, ...files]) one.tryWriteInline?.(small, 0);
     return { file, path: `${root}/0` };
   }
 
@@ -29,13 +29,13 @@ describe('on a real disk', () => {
     { which: 'one of many that is too large', count: 40, bytesMax: 5, isInline: false },
   ])('a write to $which is inline: $isInline', async ({ count, bytesMax, isInline }) => {
     const { file, path } = await firstOf(count, bytesMax);
-    expect(file.writeAtOnce?.(small, 0)).toBe(isInline ? 6 : 0);
+    expect(file.tryWriteInline?.(small, 0)).toBe(isInline ? 6 : 0);
     expect(readFileSync(path, 'utf8')).toBe(isInline ? 'inline' : '');
   });
 
   test('an inline write that fails leaves it to the usual one to say why', async () => {
     const { file, path } = await firstOf(40, 6, 'read');
-    expect(file.writeAtOnce?.(small, 0)).toBe(0);
+    expect(file.tryWriteInline?.(small, 0)).toBe(0);
     const failure = { errno: 'EBADF', operation: 'write', path };
     await expect(file.write(small, 0)).rejects.toMatchObject(failure);
   });

@@ -47,7 +47,7 @@ const making = `
 describe.skipIf(!mountable)('LMDB on a full real disk (skipped: needs root to mount)', () => {
   test('rejects the commit and all later use, and still closes', async (context) => {
     const root = await diskOf('1m', context);
-    const opener = lmdbKeyValueOpener({ clock: nodeClock, flushMsMax: 5000 });
+    const opener = lmdbKeyValueOpener({ clock: nodeClock, flushTimeoutMs: 5000 });
     const store = await opener.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
     await store.commit([putOf('small', '1')]);
     const large = 'x'.repeat(2 * 1024 * 1024);

@@ -1,7 +1,7 @@
 /** Lookups of names with a resolver that takes its time. */
 import dns from 'node:dns';
 import { afterEach, expect, it, vi } from 'vitest';
-import { NameLookups } from '../../../../proto/runtime/node/name-lookups.ts';
+import { DnsResolver } from '../../../../proto/runtime/node/dns-resolver.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 
@@ -18,10 +18,10 @@ async function lookedUp(tookMs: number, isFound = true) {
       }),
   );
   const lines: LogLine[] = [];
-  const lookups = new NameLookups(clock, recordingLogger(lines));
+  const lookups = new DnsResolver(clock, recordingLogger(lines));
   const askAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
-    lookups.addressesOf('peer.test').catch(() => undefined);
+    lookups.resolve('peer.test').catch(() => undefined);
     return resolver.mock.calls.length;
   };
   await askAfter(0);

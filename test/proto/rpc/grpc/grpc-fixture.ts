@@ -2,7 +2,7 @@ import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
-import type { RpcBed } from '../rpc-bed.ts';
+import type { RpcFixture } from '../rpc-fixture.ts';
 import { Relay } from './relay.ts';
 
 /** Real time, for tests of what runs on real sockets. */
@@ -20,7 +20,7 @@ export const realClock: Clock = {
 };
 
 /** A gRPC server and a client of it, with a relay between them that can cut connections. */
-export class GrpcBed implements RpcBed {
+export class GrpcFixture implements RpcFixture {
   readonly server: GrpcServer;
   readonly connector: GrpcConnector;
   readonly #channels: RpcChannel[] = [];
@@ -48,7 +48,7 @@ export class GrpcBed implements RpcBed {
     return channel;
   }
 
-  nowhere(): RpcChannel {
+  unreachableChannel(): RpcChannel {
     return this.connector.connect('127.0.0.1:1', 'test');
   }
 

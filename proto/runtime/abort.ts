@@ -18,7 +18,7 @@ export function listenForAbort(signal: AbortSignal, onAbort: () => void): void {
  * Aborts the controller with the caller's signal, if there is one, until the result is called. `AbortSignal.any`
  * would not hear a signal of another kind than its own.
  */
-export function abortWith(
+export function forwardAbort(
   controller: AbortController,
   signal: AbortSignal | undefined,
 ): () => void {

@@ -1,10 +1,10 @@
 import type { RpcChannel, RpcServer } from '../../../proto/runtime/rpc.ts';
-import type { RpcBed } from '../../proto/rpc/rpc-bed.ts';
+import type { RpcFixture } from '../../proto/rpc/rpc-fixture.ts';
 import { VirtualTime } from '../runtime/virtual-time.ts';
 import { MemoryRpcNetwork } from './memory-rpc-network.ts';
 
 /** Host `c` with the client and host `s` with the server, on one virtual time. */
-export class MemoryBed implements RpcBed {
+export class MemoryRpcFixture implements RpcFixture {
   readonly time = new VirtualTime();
   readonly network = new MemoryRpcNetwork();
   readonly clientClock = this.time.clockFor('c');
@@ -20,7 +20,7 @@ export class MemoryBed implements RpcBed {
     return channel;
   }
 
-  nowhere(): RpcChannel {
+  unreachableChannel(): RpcChannel {
     return this.client.connector.connect('s:1', 'test');
   }
 

@@ -5,13 +5,13 @@ const messageBytes = 512;
 const scalarBytes = 16;
 
 /** Of a decoded request, beside its own bytes. */
-export function weightOf(value: unknown): number {
+export function estimateDecodedBytes(value: unknown): number {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return 0;
   if (value instanceof Map) return value.size * messageBytes;
   let bytes = 0;
   if (Array.isArray(value)) {
     for (const one of value)
-      bytes += typeof one === 'object' ? messageBytes + weightOf(one) : scalarBytes;
-  } else for (const field of Object.values(value)) bytes += weightOf(field);
+      bytes += typeof one === 'object' ? messageBytes + estimateDecodedBytes(one) : scalarBytes;
+  } else for (const field of Object.values(value)) bytes += estimateDecodedBytes(field);
   return bytes;
 }

@@ -20,20 +20,25 @@ export interface Connection {
   destroy(): unknown;
 }
 
-export interface ConnectionBounds {
-  readonly connectionsMax: number;
-  readonly addressMax: number;
+export interface ConnectionLimits {
+  readonly maxConnections: number;
+  readonly maxConnectionsPerAddress: number;
   /** What listens, as events of the log begin. */
   readonly name: 'rpc' | 'link' | 'http';
   readonly logger: Logger;
 }
 
 /** Bounds the connections that a server takes from now on. Returns those that are open, at any time. */
-export function shareConnections(
+export function limitConnections(
   server: Listener,
-  bounds: ConnectionBounds,
+  bounds: ConnectionLimits,
 ): ReadonlySet<Connection> {
-  const { connectionsMax, addressMax, name, logger } = bounds;
+  const {
+    maxConnections: connectionsMax,
+    maxConnectionsPerAddress: addressMax,
+    name,
+    logger,
+  } = bounds;
   const event = `${name}-connection-refused`;
   const byAddress = new Map<string, number>();
   const open = new Set<Connection>();

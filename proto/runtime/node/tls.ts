@@ -2,7 +2,7 @@
 import { constants } from 'node:crypto';
 
 /** What is used of the certificate of a peer; it is empty where none was shown. */
-export interface ShownCertificate {
+export interface PresentedCertificate {
   readonly subject?: object;
 }
 
@@ -12,7 +12,7 @@ export interface ShownCertificate {
  * that had not expired yet; Node keeps no sessions, so without tickets there is none. A renewed context has to be
  * told these again.
  */
-export const tlsRules = {
+export const tlsServerOptions = {
   minVersion: 'TLSv1.2',
   secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET,
 } as const;
@@ -21,7 +21,7 @@ export const tlsRules = {
  * `CN=alice,O=example`: the subject of a certificate that was verified in the handshake. A comma within a value is
  * escaped, or whoever may choose one part of a subject could pass for any other.
  */
-export function subjectOf(certificate: ShownCertificate | undefined): string | undefined {
+export function formatSubject(certificate: PresentedCertificate | undefined): string | undefined {
   const subject = certificate?.subject;
   if (subject === undefined) return undefined;
   return Object.entries(subject)
@@ -37,7 +37,7 @@ function escaped(value: string): string {
  * Why the certificate of who connected was refused; undefined if a handshake failed for something else. The
  * error that Node tells of then is only that the socket hung up.
  */
-export function certificateRefusal(socket: {
+export function describeCertificateError(socket: {
   readonly authorizationError?: unknown;
 }): string | undefined {
   const code = socket.authorizationError;
@@ -54,7 +54,9 @@ export interface RemoteEnd {
  * `address:port`. A handshake that failed is told when its socket is closed, and no longer knows. The one that was
  * accepted remembers, since `shareConnections` has asked it; Node shows it only as `_parent`.
  */
-export function remoteOf(socket: RemoteEnd & { readonly _parent?: RemoteEnd | null }): string {
+export function formatRemoteAddress(
+  socket: RemoteEnd & { readonly _parent?: RemoteEnd | null },
+): string {
   const { remoteAddress, remotePort } =
     socket.remoteAddress === undefined ? (socket._parent ?? socket) : socket;
   return `${remoteAddress ?? 'unknown'}:${remotePort ?? 0}`;

@@ -10,12 +10,12 @@ import { chat } from './raw-methods.ts';
 import { deferred, StreamProbe } from './stream-probe.ts';
 
 /** A server and a channel to it; the in-memory bed also makes time pass. */
-export interface RpcBed {
+export interface RpcFixture {
   readonly server: RpcServer;
   /** Starts the server and opens a channel to it. */
   start(): Promise<RpcChannel>;
   /** A channel to an address where nobody listens. */
-  nowhere(): RpcChannel;
+  unreachableChannel(): RpcChannel;
   /** Breaks the connection of the channel under what is open. */
   breakConnections(): void;
   /** Calls back a moment later. */
@@ -39,7 +39,7 @@ export function rejection(promise: Promise<unknown>): Promise<HighwaterError> {
 }
 
 /** The same while time passes. */
-export function failure(bed: RpcBed, promise: Promise<unknown>): Promise<HighwaterError> {
+export function failure(bed: RpcFixture, promise: Promise<unknown>): Promise<HighwaterError> {
   return bed.settled(rejection(promise));
 }
 
@@ -53,7 +53,7 @@ export interface Chat {
 }
 
 /** Starts the bed and opens a chat stream over it. */
-export async function openChat(bed: RpcBed): Promise<Chat> {
+export async function openChat(bed: RpcFixture): Promise<Chat> {
   const probe = new StreamProbe();
   const opened = deferred<Chat['server']>();
   bed.server.stream(chat, (stream, context) => {

@@ -18,7 +18,7 @@ interface Lookup {
   usedUntilMs: number;
 }
 
-export class NameLookups {
+export class DnsResolver {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #lookups = new Map<string, Lookup>();
@@ -29,7 +29,7 @@ export class NameLookups {
   }
 
   /** All addresses of a name, as the system has them. `hints` are those of `dns.lookup`, and the same each time. */
-  addressesOf(host: string, hints = 0): Promise<LookupAddress[]> {
+  resolve(host: string, hints = 0): Promise<LookupAddress[]> {
     const nowMs = this.#clock.now();
     for (const [name, { usedUntilMs }] of this.#lookups)
       if (usedUntilMs <= nowMs) this.#lookups.delete(name);

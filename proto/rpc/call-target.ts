@@ -11,7 +11,7 @@ const clusterHeader = 'highwater-cluster';
 const nodesHeader = 'highwater-nodes';
 
 /** Several nodes where the metadata has the address for more than one: a broker, and the one that it replaced. */
-export function addresseeHeaders(clusterId: string, nodes: readonly NodeId[]): RpcHeaders {
+export function targetHeaders(clusterId: string, nodes: readonly NodeId[]): RpcHeaders {
   return {
     ...(clusterId === '' ? {} : { [clusterHeader]: clusterId }),
     ...(nodes.length === 0 ? {} : { [nodesHeader]: nodes.join(',') }),
@@ -19,7 +19,7 @@ export function addresseeHeaders(clusterId: string, nodes: readonly NodeId[]): R
 }
 
 /** Throws if the call is meant for another cluster, or for another node. */
-export function checkAddressee(headers: RpcHeaders, clusterId: string, node: NodeId): void {
+export function checkCallTarget(headers: RpcHeaders, clusterId: string, node: NodeId): void {
   const { [clusterHeader]: cluster = clusterId, [nodesHeader]: nodes = String(node) } = headers;
   if (cluster !== clusterId) throw misdirected(`a node of another cluster, ${clusterId},`);
   if (!nodes.split(',').includes(String(node))) throw misdirected(`another node, ${node},`);
