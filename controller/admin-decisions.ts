@@ -13,14 +13,14 @@ import type { RoundsState } from './state/core/rounds.ts';
 import { decideAlterTopic } from './state/core/topic-config.ts';
 import { decideAddPartitions, decideCreateTopic, decideDeleteTopic } from './state/core/topics.ts';
 
-export interface AdminDecisionsOptions {
+export interface AdminHandlersOptions {
   readonly rounds: RoundsState;
   readonly random: Random;
   readonly voterLevels: () => readonly SpokenLevel[];
 }
 
 /** The table of the active controller. */
-export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
+export function createAdminHandlers(options: AdminHandlersOptions): AdminDecisions {
   const { random } = options;
   const { shunned } = options.rounds;
   const { full } = shunned;
@@ -68,7 +68,7 @@ export function adminDecisions(options: AdminDecisionsOptions): AdminDecisions {
 function clusterDecisions({
   rounds,
   voterLevels,
-}: AdminDecisionsOptions): (readonly [string, ForwardedChange])[] {
+}: AdminHandlersOptions): (readonly [string, ForwardedChange])[] {
   const { shunned } = rounds;
   return [
     forwarded(

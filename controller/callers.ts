@@ -10,7 +10,7 @@ import type { PeerIdentity } from '../proto/runtime/link.ts';
 import type { Quorum } from './raft/driver.ts';
 import { whenActive } from './when-active.ts';
 
-export class Callers {
+export class ConnectedNodes {
   readonly #self: NodeId;
   readonly #quorum: Quorum;
   readonly #streams = new Map<LinkRequests, NodeId>();
@@ -29,7 +29,7 @@ export class Callers {
   }
 
   /** The service for each caller, who is told at once or from then on. */
-  servedBy(service: LinkService): (caller: LinkRequests, peer: PeerIdentity) => LinkService {
+  track(service: LinkService): (caller: LinkRequests, peer: PeerIdentity) => LinkService {
     return (caller, { nodeId }) => {
       this.#streams.set(caller, nodeId);
       if (this.#quorum.isActive) this.#tell(caller);

@@ -11,13 +11,12 @@ import type { BrokerImage, MetadataImage } from '../proto/metadata/image.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import type { NodeId } from '../proto/model/ids.ts';
 import type { BrokerEpoch } from '../proto/model/offset.ts';
-import type { Clock } from '../proto/runtime/clock.ts';
-import { DeadlineTimer } from '../proto/runtime/clock.ts';
+import { type Clock, DeadlineTimer } from '../proto/runtime/clock.ts';
 import type { PeerIdentity } from '../proto/runtime/link.ts';
 import type { Logger } from '../proto/runtime/logger.ts';
 import type { ProbeResult } from './broker-probe.ts';
 import type { Decision, DecisionQueue } from './decision-queue.ts';
-import type { AppliedChange, MetadataMachine, MetadataWatcher } from './metadata-machine.ts';
+import type { AppliedChange, MetadataStateMachine, MetadataWatcher } from './metadata-machine.ts';
 import type { RoundRules } from './state/core/election-round.ts';
 import { decideElections } from './state/core/elections.ts';
 import { noteDisk } from './state/core/moves-state.ts';
@@ -33,8 +32,8 @@ import {
   type UpkeepState,
 } from './state/core/upkeep.ts';
 
-export interface ClusterWatchOptions {
-  readonly machine: MetadataMachine;
+export interface ClusterMonitorOptions {
+  readonly machine: MetadataStateMachine;
   readonly queue: DecisionQueue;
   readonly isActive: () => boolean;
   readonly clock: Clock;
@@ -42,7 +41,7 @@ export interface ClusterWatchOptions {
   readonly sessionMs: number;
   readonly roundRules: RoundRules | undefined;
   /** Absent: that of `defaultUpkeep`. */
-  readonly releasedAtOnce?: number | undefined;
+  readonly fenceBatchSize?: number | undefined;
   /** Dials a broker whose connection broke. */
   readonly probe: (broker: BrokerImage) => Promise<ProbeResult>;
 }
@@ -53,9 +52,9 @@ type PeerProcess = Pick<PeerIdentity, 'nodeId' | 'incarnationId'>;
 const tickShare = 0.1;
 const tickMsMax = 200;
 
-export class ClusterWatch implements MetadataWatcher {
+export class ClusterMonitor implements MetadataWatcher {
   readonly upkeep: UpkeepState;
-  readonly #options: ClusterWatchOptions;
+  readonly #options: ClusterMonitorOptions;
   readonly #tickMs: number;
   #image: MetadataImage;
   #listenedAtMs: number;
@@ -64,12 +63,16 @@ export class ClusterWatch implements MetadataWatcher {
   readonly #timer: DeadlineTimer;
   #isClosed = false;
 
-  constructor(options: ClusterWatchOptions) {
+  constructor(options: ClusterMonitorOptions) {
     this.#options = options;
     this.#image = options.machine.image;
     this.#listenedAtMs = options.clock.now();
     this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
-    const { sessionMs, roundRules, releasedAtOnce = defaultUpkeep.releasedAtOnce } = options;
+    const {
+      sessionMs,
+      roundRules,
+      fenceBatchSize: releasedAtOnce = defaultUpkeep.releasedAtOnce,
+    } = options;
     this.#tickMs = Math.min(tickMsMax, tickShare * sessionMs);
     this.upkeep = createUpkeep({
       ...defaultUpkeep,
@@ -90,7 +93,7 @@ export class ClusterWatch implements MetadataWatcher {
   }
 
   /** A new active controller does at once what the former one left: it may have died with a leader. */
-  becameActive(): void {
+  onActive(): void {
     this.#look();
   }
 
@@ -98,7 +101,7 @@ export class ClusterWatch implements MetadataWatcher {
    * Only the registered incarnation is heard. An epoch that no registration has given out would outrank all
    * that follow, and their sessions would end whatever they said. Only a heartbeat tells of the disk.
    */
-  heard(nodeId: NodeId, brokerEpoch: BrokerEpoch, isDiskFull?: boolean): void {
+  recordContact(nodeId: NodeId, brokerEpoch: BrokerEpoch, isDiskFull?: boolean): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     // A word counts from when it came, not from the last tick: its session would end too early.
     this.#listen();
@@ -111,7 +114,7 @@ export class ClusterWatch implements MetadataWatcher {
    * may go by its node id, such as an earlier one, or one that was refused: its end says nothing. Where a side
    * gave it up because nothing was heard, that is no more than silence, and the session decides about silence.
    */
-  linkDown({ nodeId, incarnationId }: PeerProcess, isSilent = false): void {
+  onLinkDown({ nodeId, incarnationId }: PeerProcess, isSilent = false): void {
     const broker = this.#image.brokers.get(nodeId);
     if (broker?.incarnationId !== incarnationId || hasEnded(broker)) return;
     if (this.#isClosed) return;
@@ -123,13 +126,13 @@ export class ClusterWatch implements MetadataWatcher {
 
   #probed({ nodeId, brokerEpoch }: BrokerImage, result: ProbeResult): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
-    if (result === 'there') this.heard(nodeId, brokerEpoch);
+    if (result === 'there') this.recordContact(nodeId, brokerEpoch);
     else if (result === 'gone') linkBroke(this.upkeep.sessions, nodeId, true);
     if (result === 'gone' && this.#options.isActive()) this.#look();
   }
 
   /** Takes a broker's answers; what they decide is committed at once. */
-  answered(
+  onElectionReports(
     from: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
     answers: readonly PromiseAnswer[],
   ): void {

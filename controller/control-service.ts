@@ -24,13 +24,13 @@ import { HighwaterError } from '../proto/model/errors.ts';
 import type { ClusterId, NodeId, StorageId } from '../proto/model/ids.ts';
 import { brokerEpoch } from '../proto/model/offset.ts';
 import type { Clock } from '../proto/runtime/clock.ts';
-import type { Callers } from './callers.ts';
-import type { ClusterWatch } from './cluster-watch.ts';
+import type { ConnectedNodes } from './callers.ts';
+import type { ClusterMonitor } from './cluster-watch.ts';
 import { type DecisionQueue, notActive } from './decision-queue.ts';
 import type { EventJournal } from './event-journal.ts';
 import { type AdminDecisions, type Answer, decideForwarded } from './forwarded-changes.ts';
 import { HeldChanges } from './held-changes.ts';
-import type { MetadataMachine } from './metadata-machine.ts';
+import type { MetadataStateMachine } from './metadata-machine.ts';
 import { PageTurns } from './page-turns.ts';
 import type { Quorum } from './raft/driver.ts';
 import { decideAlterPartitions } from './state/core/alter-partitions.ts';
@@ -46,20 +46,20 @@ export interface ControlServiceOptions {
   /** What a node without a cluster is told: it is to join this one and form none. */
   readonly identity: { readonly clusterId: ClusterId; readonly storageId: StorageId };
   readonly quorum: Quorum;
-  readonly machine: MetadataMachine;
+  readonly machine: MetadataStateMachine;
   readonly queue: DecisionQueue;
-  readonly watch: ClusterWatch;
+  readonly monitor: ClusterMonitor;
   readonly clock: Clock;
   readonly sessionMs: number;
   readonly electionMs: number;
   readonly admin: AdminDecisions;
   readonly voters: VoterChanges;
   readonly journal: EventJournal;
-  readonly callers: Callers;
+  readonly connectedNodes: ConnectedNodes;
 }
 
 /** The calls of the control conversation. */
-export function controlService(options: ControlServiceOptions): LinkService {
+export function createControlService(options: ControlServiceOptions): LinkService {
   const unapplied = new UnappliedRequests<Answer>(options.queue);
   const held = new HeldChanges();
   const turns = new PageTurns(options.clock);
@@ -76,7 +76,7 @@ export function controlService(options: ControlServiceOptions): LinkService {
       ),
       controlHandler(controlMethods.readCommitted, () => readCommitted(options)),
       controlHandler(controlMethods.readCallers, () =>
-        Promise.resolve({ nodeIds: options.callers.nodeIds }),
+        Promise.resolve({ nodeIds: options.connectedNodes.nodeIds }),
       ),
       controlHandler(controlMethods.forward, (request) =>
         forward(options, unapplied, held, request),
@@ -115,7 +115,10 @@ async function readCommitted({ quorum, machine }: ControlServiceOptions) {
   return { revision: machine.image.revision };
 }
 
-async function register({ queue, watch }: ControlServiceOptions, request: RegisterBrokerRequest) {
+async function register(
+  { queue, monitor: watch }: ControlServiceOptions,
+  request: RegisterBrokerRequest,
+) {
   const { response, revision } = await queue.decide((image) => {
     const before = image.brokers.get(request.nodeId);
     return decideRegistration(
@@ -125,7 +128,7 @@ async function register({ queue, watch }: ControlServiceOptions, request: Regist
     );
   });
   const epoch = response.brokerEpoch === 'revision' ? brokerEpoch(revision) : response.brokerEpoch;
-  watch.heard(request.nodeId, epoch);
+  watch.recordContact(request.nodeId, epoch);
   return { brokerEpoch: epoch, revision };
 }
 
@@ -134,9 +137,9 @@ async function heartbeat(
   options: ControlServiceOptions,
   request: HeartbeatRequest,
 ): Promise<HeartbeatResponse> {
-  const { quorum, machine, queue, watch, clock, sessionMs, electionMs } = options;
+  const { quorum, machine, queue, monitor: watch, clock, sessionMs, electionMs } = options;
   const { nodeId } = request;
-  watch.heard(nodeId, request.brokerEpoch, request.diskFull);
+  watch.recordContact(nodeId, request.brokerEpoch, request.diskFull);
   const { isActive, term } = quorum.status;
   const wallMs = Math.max(0, clock.wall());
   const head = { sessionMs, revision: machine.image.revision, term, wallMs };
@@ -158,14 +161,17 @@ async function heartbeat(
   const { response, revision } = await queue.decide((image) =>
     decideHeartbeat(image, request, terms),
   );
-  const heardAt = quorum.status.quorumHeardAt;
+  const heardAt = quorum.status.quorumContactAt;
   const renewsLease =
     quorum.status.isActive && heardAt !== undefined && clock.now() - heardAt <= electionMs;
   return { ...head, ...response, revision, isActive: true, renewsLease };
 }
 
-async function alter({ queue, watch }: ControlServiceOptions, request: AlterPartitionsRequest) {
-  watch.heard(request.nodeId, request.brokerEpoch);
+async function alter(
+  { queue, monitor: watch }: ControlServiceOptions,
+  request: AlterPartitionsRequest,
+) {
+  watch.recordContact(request.nodeId, request.brokerEpoch);
   const { response, isChange } = await queue.decide((image) =>
     decideAlterPartitions(image, request, everyClusterRule, watch.upkeep.moves),
   );
@@ -180,11 +186,11 @@ async function allocate({ queue }: ControlServiceOptions, request: AllocateProdu
 }
 
 function promises(
-  { watch }: ControlServiceOptions,
+  { monitor: watch }: ControlServiceOptions,
   request: PromiseAnswersRequest,
 ): Promise<Record<string, never>> {
-  watch.heard(request.nodeId, request.brokerEpoch);
-  watch.answered(request, request.answers);
+  watch.recordContact(request.nodeId, request.brokerEpoch);
+  watch.onElectionReports(request, request.answers);
   return Promise.resolve({});
 }
 
@@ -199,7 +205,7 @@ async function events(
 ): Promise<ReadEventsResponse> {
   const { knownSequence } = request;
   if (knownSequence > 0 && quorum.status.isActive)
-    await journal.behind(knownSequence, eventsWaitMs);
+    await journal.waitForEventAfter(knownSequence, eventsWaitMs);
   if (!quorum.status.isActive) throw notActive();
   const page = journal.read({
     fromSequence: request.fromSequence,

@@ -23,7 +23,7 @@ import { yieldToEventLoop } from '../proto/runtime/time-slicing.ts';
 import type { Decided, EventDraft, Outcome, Refused } from './state/core/decision.ts';
 
 /** What the queue stands on: the committed image and a way to commit more. */
-export interface DecisionGround {
+export interface MetadataLog {
   readonly clock: Pick<Clock, 'now' | 'soon'>;
   readonly image: MetadataImage;
   /** This controller leads and has applied everything before its term. */
@@ -58,14 +58,14 @@ const batchBytes = 1024 * 1024;
 const waitingMax = 10_000;
 
 export class DecisionQueue {
-  readonly #ground: DecisionGround;
+  readonly #ground: MetadataLog;
   readonly #ofCluster: Waiting[] = [];
   readonly #ofClients: Waiting[] = [];
   #isRunning = false;
   /** What the decisions for clients and their replay have taken since the event loop was last left to others. */
   #clientsMs = 0;
 
-  constructor(ground: DecisionGround) {
+  constructor(ground: MetadataLog) {
     this.#ground = ground;
   }
 

@@ -27,7 +27,7 @@ export class EventJournal {
   add(drafts: readonly EventDraft[], revision: Revision): void {
     const events = gatheredEvents(drafts);
     this.#journal.append(events, { wallMs: this.#clock.wall(), revision });
-    this.endWaits();
+    this.wakeWaiters();
     for (const { kind, subject, reason, evidence } of events) {
       this.#logger.info(kind, `${subject}: ${reason}`, { subject, ...evidence, revision });
     }
@@ -39,7 +39,7 @@ export class EventJournal {
   }
 
   /** Resolves when there is an event behind this one, or after a time. */
-  behind(sequence: number, waitMs: number): Promise<void> {
+  waitForEventAfter(sequence: number, waitMs: number): Promise<void> {
     if (this.lastSequence !== sequence) return Promise.resolve();
     return new Promise((resolve) => {
       const end = (): void => {
@@ -53,7 +53,7 @@ export class EventJournal {
   }
 
   /** Also when the controller ends: the timer of a wait would keep its process alive. */
-  endWaits(): void {
+  wakeWaiters(): void {
     for (const end of this.#waiting) end();
   }
 

@@ -10,7 +10,7 @@ import type { Voter } from './raft/core/voter.ts';
 import type { QuorumStore } from './raft/store.ts';
 
 /** Writes them to an empty store; durable when it resolves. */
-export async function found(
+export async function bootstrapCluster(
   store: QuorumStore,
   cluster: ClusterId,
   voters: readonly Voter[],

@@ -7,7 +7,7 @@ import type { Quorum } from './raft/driver.ts';
 const lookMs = 20;
 
 /** To the voter that has most of the log; the quorum bounds how long this takes. */
-export async function handOver(quorum: Quorum, clock: Clock): Promise<void> {
+export async function resignLeadership(quorum: Quorum, clock: Clock): Promise<void> {
   for (;;) {
     const { role, leader, voters, progress } = quorum.status;
     if (role !== 'leader') return;

@@ -39,13 +39,13 @@ import {
 import { crc32c } from '../proto/records/crc32c.ts';
 import type { KeyValueStore } from '../proto/runtime/key-value.ts';
 import { silentLogger } from '../proto/runtime/logger.ts';
-import { MetadataMachine } from './metadata-machine.ts';
+import { MetadataStateMachine } from './metadata-machine.ts';
 import type { Voter } from './raft/core/voter.ts';
 import { openQuorumStore } from './raft/store.ts';
 import { loadQuorum } from './raft/store-load.ts';
 
 /** What one controller's storage holds. */
-export interface Survey {
+export interface ControllerStoreSummary {
   readonly term: Term;
   /** Of two survivors the one with the later last term, then the longer log, has more. */
   readonly lastTerm: Term;
@@ -60,12 +60,12 @@ export interface Survey {
 const producerIdLeap = 1_000_000_000;
 
 /** Reads a storage and changes nothing. */
-export function surveyController(store: KeyValueStore): Survey {
+export function inspectControllerStore(store: KeyValueStore): ControllerStoreSummary {
   const { loaded, recovery } = loadQuorum(store);
   if (recovery.isEmpty)
     throw new HighwaterError('INVALID_CONFIG', 'this storage never belonged to a quorum');
   const { snapshot, entries, base, hard } = loaded;
-  const machine = new MetadataMachine(silentLogger);
+  const machine = new MetadataStateMachine(silentLogger);
   if (snapshot !== undefined) machine.restore(snapshot.data, snapshot.index);
   const after = entries.filter(({ index }) => index > (snapshot?.index ?? 0));
   machine.apply(after);
@@ -83,8 +83,8 @@ export function surveyController(store: KeyValueStore): Survey {
 }
 
 /** Makes the survivor the only voter of its quorum; durable when it resolves. */
-export async function goOnAlone(store: KeyValueStore, self: Voter): Promise<void> {
-  const survey = surveyController(store);
+export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Promise<void> {
+  const survey = inspectControllerStore(store);
   if (survey.image.clusterId === undefined)
     throw new HighwaterError(
       'DAMAGED_LOG',

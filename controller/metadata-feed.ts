@@ -20,20 +20,20 @@ import type {
   PeerIdentity,
 } from '../proto/runtime/link.ts';
 import type { Logger } from '../proto/runtime/logger.ts';
-import type { AppliedChange, MetadataMachine, MetadataWatcher } from './metadata-machine.ts';
+import type { AppliedChange, MetadataStateMachine, MetadataWatcher } from './metadata-machine.ts';
 
 const snapshotFrameBytes = 256 * 1024;
 /** A broker that starts replays no more: the history can hold a hundred times as many, and most are overwritten. */
 const changesAtStartMax = 1_000;
 
-export class MetadataFeed implements MetadataWatcher {
-  readonly #machine: MetadataMachine;
+export class MetadataPublisher implements MetadataWatcher {
+  readonly #machine: MetadataStateMachine;
   readonly #logger: Logger;
   readonly #subscribers = new Set<Subscriber>();
   readonly #historyBytes: number | undefined;
   #history: ChangeHistory;
 
-  constructor(machine: MetadataMachine, logger: Logger, historyBytes?: number) {
+  constructor(machine: MetadataStateMachine, logger: Logger, historyBytes?: number) {
     this.#machine = machine;
     this.#logger = logger;
     this.#historyBytes = historyBytes;
@@ -47,7 +47,7 @@ export class MetadataFeed implements MetadataWatcher {
   }
 
   /** Sends its subscribers to other controllers. Whoever finds no other may come back for what there is. */
-  dismiss(): void {
+  disconnectSubscribers(): void {
     for (const { stream } of this.#subscribers) stream.close();
   }
 

@@ -26,7 +26,7 @@ export interface MetadataWatcher {
   onRestored(image: MetadataImage): void;
 }
 
-export class MetadataMachine implements QuorumStateMachine {
+export class MetadataStateMachine implements QuorumStateMachine {
   readonly #logger: Logger;
   readonly #watchers = new Set<MetadataWatcher>();
   #image: MetadataImage = emptyImage;

@@ -14,7 +14,12 @@ export interface OwnElectionOptions {
 }
 
 /** Watches the quorum from here on. */
-export function tellOwnElection({ nodeId, quorum, journal, clock }: OwnElectionOptions): void {
+export function recordControllerElections({
+  nodeId,
+  quorum,
+  journal,
+  clock,
+}: OwnElectionOptions): void {
   let former: NodeId | undefined;
   /** When the former one ceased to be known as the active one. */
   let lostMs: number | undefined;

@@ -6,9 +6,9 @@ import type { Clock, Timer } from '../proto/runtime/clock.ts';
 import type { LinkEndpoint } from '../proto/runtime/link.ts';
 import type { Logger } from '../proto/runtime/logger.ts';
 import { askController } from './ask-controller.ts';
-import type { Callers } from './callers.ts';
+import type { ConnectedNodes } from './callers.ts';
 import type { EventJournal } from './event-journal.ts';
-import type { MetadataMachine } from './metadata-machine.ts';
+import type { MetadataStateMachine } from './metadata-machine.ts';
 import type { Quorum } from './raft/driver.ts';
 import {
   type BetterStandby,
@@ -18,11 +18,11 @@ import {
   type Reach,
 } from './state/core/cut-off-controller.ts';
 
-export interface ReachWatchOptions {
+export interface ReachabilityMonitorOptions {
   readonly nodeId: NodeId;
   readonly quorum: Quorum;
-  readonly machine: MetadataMachine;
-  readonly callers: Callers;
+  readonly machine: MetadataStateMachine;
+  readonly connectedNodes: ConnectedNodes;
   readonly journal: EventJournal;
   readonly endpoint: LinkEndpoint;
   readonly clock: Clock;
@@ -33,13 +33,13 @@ export interface ReachWatchOptions {
 const lookMs = 2_000;
 const answerMs = 1_000;
 
-export class ReachWatch {
-  readonly #options: ReachWatchOptions;
+export class ReachabilityMonitor {
+  readonly #options: ReachabilityMonitorOptions;
   readonly #state = createReach();
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(options: ReachWatchOptions) {
+  constructor(options: ReachabilityMonitorOptions) {
     this.#options = options;
   }
 
@@ -53,7 +53,7 @@ export class ReachWatch {
   }
 
   async #look(): Promise<void> {
-    const { quorum, machine, callers, clock } = this.#options;
+    const { quorum, machine, connectedNodes: callers, clock } = this.#options;
     const isDue = quorum.isActive && missedBrokers(machine.image, callers.nodeIds).length > 0;
     const answers = isDue ? await this.#askStandbys() : [];
     if (this.#isClosed) return;

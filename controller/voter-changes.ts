@@ -36,7 +36,7 @@ import { rememberedAnswer, remembering, requestIdRefusal } from './state/core/re
 export interface VoterChangesOptions {
   readonly self: { readonly nodeId: NodeId; readonly storageId: StorageId };
   /** The voters by this node's `quorum` setting. */
-  readonly named: readonly PeerAddress[];
+  readonly configuredVoters: readonly PeerAddress[];
   readonly quorum: Quorum;
   readonly queue: DecisionQueue;
   /** The image as this controller has applied it. */
@@ -138,7 +138,7 @@ export class VoterChanges {
     // The next heartbeat may be further off than the wait is long. A lead that ends is seen below.
     quorum.readIndex().catch(() => undefined);
     for (;;) {
-      const { isActive, heardAt } = quorum.status;
+      const { isActive, lastContactAt: heardAt } = quorum.status;
       if (!isActive) throw notActive();
       const silent = asked.filter(
         ({ id, nodeId }) => nodeId !== self.nodeId && (heardAt.get(id) ?? 0) <= sinceMs,
@@ -182,7 +182,7 @@ export class VoterChanges {
 
   /** A node cannot dial itself. Under a wrong address nobody would find the active controller any more. */
   #ownAt(to: PeerAddress): StorageId {
-    const { self, named, quorum, image } = this.#options;
+    const { self, configuredVoters: named, quorum, image } = this.#options;
     const asBroker = image().brokers.has(to.nodeId) ? [this.#registered(to.nodeId)] : [];
     const known = [...named, ...quorum.status.voters, ...asBroker];
     if (known.some((one) => one.nodeId === to.nodeId && formatHostPort(one) === formatHostPort(to)))

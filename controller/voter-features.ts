@@ -7,7 +7,7 @@ import type { LinkEndpoint, PeerIdentity } from '../proto/runtime/link.ts';
 import type { SpokenLevel } from './state/core/cluster-facts.ts';
 
 /** Listens from here on: to be called before the first link is up. */
-export function voterFeatures(
+export function trackVoterFeatureLevels(
   endpoint: LinkEndpoint,
   own: Pick<PeerIdentity, 'nodeId' | 'featureMax'>,
   voters: () => readonly { readonly nodeId: NodeId }[],

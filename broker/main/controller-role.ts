@@ -1,26 +1,26 @@
 /** The controller role of a node: a member of the quorum, with everything that the active one decides. */
 
-import { adminDecisions } from '../../controller/admin-decisions.ts';
+import { createAdminHandlers } from '../../controller/admin-decisions.ts';
 import { probeBroker } from '../../controller/broker-probe.ts';
-import { Callers } from '../../controller/callers.ts';
-import { ClusterWatch } from '../../controller/cluster-watch.ts';
-import { controlService } from '../../controller/control-service.ts';
-import { type DecisionGround, DecisionQueue } from '../../controller/decision-queue.ts';
+import { ConnectedNodes } from '../../controller/callers.ts';
+import { ClusterMonitor } from '../../controller/cluster-watch.ts';
+import { createControlService } from '../../controller/control-service.ts';
+import { DecisionQueue, type MetadataLog } from '../../controller/decision-queue.ts';
 import { EventJournal } from '../../controller/event-journal.ts';
-import { found } from '../../controller/founding.ts';
-import { handOver } from '../../controller/hand-over.ts';
+import { bootstrapCluster } from '../../controller/founding.ts';
+import { resignLeadership } from '../../controller/hand-over.ts';
 import { JournalFollower } from '../../controller/journal-follower.ts';
-import { MetadataFeed } from '../../controller/metadata-feed.ts';
-import { MetadataMachine } from '../../controller/metadata-machine.ts';
-import { tellOwnElection } from '../../controller/own-election.ts';
+import { MetadataPublisher } from '../../controller/metadata-feed.ts';
+import { MetadataStateMachine } from '../../controller/metadata-machine.ts';
+import { recordControllerElections } from '../../controller/own-election.ts';
 import { isVoterIn, type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { Quorum } from '../../controller/raft/driver.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
-import { ReachWatch } from '../../controller/reach-watch.ts';
+import { ReachabilityMonitor } from '../../controller/reach-watch.ts';
 import { VoterChanges } from '../../controller/voter-changes.ts';
-import { voterFeatures } from '../../controller/voter-features.ts';
+import { trackVoterFeatureLevels } from '../../controller/voter-features.ts';
 import { whenActive } from '../../controller/when-active.ts';
 import { whenRemoved } from '../../controller/when-removed.ts';
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
@@ -53,23 +53,23 @@ export interface ControllerRoleOptions {
 
 export class ControllerRole {
   readonly quorum: Quorum;
-  readonly #watch: ClusterWatch;
-  readonly #state: MetadataMachine;
+  readonly #watch: ClusterMonitor;
+  readonly #state: MetadataStateMachine;
   readonly #journal: EventJournal;
   readonly #follower: JournalFollower;
-  readonly #reach: ReachWatch;
+  readonly #reach: ReachabilityMonitor;
   readonly #clock: Clock;
   #hasJoined = false;
   #isStopping = false;
 
   private constructor(
     quorum: Quorum,
-    watch: ClusterWatch,
+    watch: ClusterMonitor,
     parts: {
-      readonly state: MetadataMachine;
+      readonly state: MetadataStateMachine;
       readonly journal: EventJournal;
       readonly follower: JournalFollower;
-      readonly reach: ReachWatch;
+      readonly reach: ReachabilityMonitor;
       readonly clock: Clock;
     },
   ) {
@@ -81,7 +81,7 @@ export class ControllerRole {
     this.#reach = parts.reach;
     this.#clock = parts.clock;
     quorum.watch(({ leader, term, commitIndex }) => {
-      const { log, toldCommit } = quorum.state;
+      const { log, leaderCommit: toldCommit } = quorum.state;
       // What a leader commits in its own term comes after all that was committed before it. A term may last
       // for months: the snapshot of a start may be of it, and yet far behind.
       const hasAll = log.termAt(commitIndex) === term && commitIndex >= toldCommit;
@@ -114,7 +114,7 @@ export class ControllerRole {
     const { machine, endpoint, nodeId, storageId, store, electionMs } = options;
     const { clock, random, logger, snapshots = snapshotSizes } = machine;
     const quorumStore = await openFounded(options, store);
-    const state = new MetadataMachine(logger);
+    const state = new MetadataStateMachine(logger);
     const self = voterId(nodeId, storageId);
     const quorum = new Quorum({
       self,
@@ -144,7 +144,7 @@ export class ControllerRole {
   /** Hands the lead of the quorum over first, so that nobody waits for an election. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    await handOver(this.quorum, this.#clock).catch(() => undefined);
+    await resignLeadership(this.quorum, this.#clock).catch(() => undefined);
     this.close();
   }
 
@@ -153,20 +153,20 @@ export class ControllerRole {
     this.#watch.close();
     this.#follower.close();
     this.#reach.close();
-    this.#journal.endWaits();
+    this.#journal.wakeWaiters();
     this.quorum.stop();
   }
 
   static #join(
     options: ControllerRoleOptions,
     quorum: Quorum,
-    state: MetadataMachine,
+    state: MetadataStateMachine,
   ): ControllerRole {
     const { machine, endpoint, nodeId, clusterId, storageId, sessionMs, electionMs } = options;
     const { clock, logger, random } = machine;
     const journal = new EventJournal({ clock, logger });
     const queue = new DecisionQueue(groundOf(quorum, state, journal, clock));
-    const watch = new ClusterWatch({
+    const watch = new ClusterMonitor({
       machine: state,
       queue,
       isActive: () => quorum.isActive,
@@ -174,17 +174,17 @@ export class ControllerRole {
       logger,
       sessionMs,
       roundRules: machine.rules?.round,
-      releasedAtOnce: machine.partitionsAtOnce,
+      fenceBatchSize: machine.partitionsAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
     });
-    whenActive(quorum, () => watch.becameActive());
+    whenActive(quorum, () => watch.onActive());
     const own = { nodeId, ...featureLevels };
-    const voterLevels = voterFeatures(endpoint, own, () => quorum.status.voters);
-    const admin = adminDecisions({ rounds: watch.upkeep.rounds, random, voterLevels });
+    const voterLevels = trackVoterFeatureLevels(endpoint, own, () => quorum.status.voters);
+    const admin = createAdminHandlers({ rounds: watch.upkeep.rounds, random, voterLevels });
     const voters = new VoterChanges({
       self: { nodeId, storageId },
-      named: options.quorum,
+      configuredVoters: options.quorum,
       quorum,
       queue,
       image: () => state.image,
@@ -192,33 +192,33 @@ export class ControllerRole {
       clock,
       logger,
     });
-    const callers = new Callers(nodeId, quorum);
-    const service = controlService({
+    const callers = new ConnectedNodes(nodeId, quorum);
+    const service = createControlService({
       identity: { clusterId, storageId },
       quorum,
       machine: state,
       queue,
-      watch,
+      monitor: watch,
       clock,
       sessionMs,
       electionMs,
       admin,
       journal,
       voters,
-      callers,
+      connectedNodes: callers,
     });
-    tellOwnElection({ nodeId, quorum, journal, clock });
-    acceptRequests(endpoint, 'control', callers.servedBy(service), { clock, logger });
+    recordControllerElections({ nodeId, quorum, journal, clock });
+    acceptRequests(endpoint, 'control', callers.track(service), { clock, logger });
     endpoint.watch({
       onUp: () => undefined,
-      onDown: (peer, reason) => watch.linkDown(peer, reason === 'silent'),
+      onDown: (peer, reason) => watch.onLinkDown(peer, reason === 'silent'),
     });
-    const feed = new MetadataFeed(state, logger, machine.metadataHistoryBytes);
+    const feed = new MetadataPublisher(state, logger, machine.metadataHistoryBytes);
     feed.serve(endpoint);
-    whenRemoved(quorum, voterId(nodeId, storageId), () => feed.dismiss());
+    whenRemoved(quorum, voterId(nodeId, storageId), () => feed.disconnectSubscribers());
     const shared = { nodeId, quorum, journal, endpoint, clock, logger };
     const follower = new JournalFollower(shared);
-    const reach = new ReachWatch({ ...shared, callers, machine: state });
+    const reach = new ReachabilityMonitor({ ...shared, connectedNodes: callers, machine: state });
     return new ControllerRole(quorum, watch, { state, journal, follower, reach, clock });
   }
 }
@@ -238,7 +238,7 @@ async function openFounded(
     const formation = await readFormation(directory);
     // An offer that came to nothing says nothing about the cluster that was joined instead.
     if (formation?.clusterId === clusterId)
-      await found(opened, clusterId, foundersOf(formation, quorum));
+      await bootstrapCluster(opened, clusterId, foundersOf(formation, quorum));
     else await opened.persist([{ kind: 'persist-hard-state', hard: opened.loaded.hard }]);
   }
   await noteVotes(directory);
@@ -260,10 +260,10 @@ function foundersOf({ voters }: Formation, quorum: readonly PeerAddress[]): Vote
 
 function groundOf(
   quorum: Quorum,
-  state: MetadataMachine,
+  state: MetadataStateMachine,
   journal: EventJournal,
   clock: Clock,
-): DecisionGround {
+): MetadataLog {
   return {
     clock,
     get image() {

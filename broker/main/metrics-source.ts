@@ -1,5 +1,5 @@
 /** Where the metrics of a node are read. */
-import { silentVoters } from '../../controller/raft/status.ts';
+import { countUnresponsiveVoters } from '../../controller/raft/status.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -66,7 +66,7 @@ export function metricsSource(
     isReady: () => readiness.isReady,
     isController: () => controller?.quorum.status.isActive ?? false,
     silentVoters: (forMs) =>
-      controller === undefined ? 0 : silentVoters(controller.quorum.status, forMs),
+      controller === undefined ? 0 : countUnresponsiveVoters(controller.quorum.status, forMs),
     isInTouch: () => (broker ?? controller)?.isInTouch ?? false,
     certificateExpiresMs: () => certificates?.current.expiresMs,
     traffic: () => traffic,

@@ -6,7 +6,11 @@ import {
   exitCodes,
   UsageError,
 } from '../../client/cli/command.ts';
-import { goOnAlone, type Survey, surveyController } from '../../controller/lost-quorum.ts';
+import {
+  type ControllerStoreSummary,
+  inspectControllerStore,
+  recoverAsSoleVoter,
+} from '../../controller/lost-quorum.ts';
 import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../controller/raft/store-load.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
@@ -41,14 +45,14 @@ export const clusterRecoverVerb: Command = {
   ],
   run: (input) =>
     withStore(resolve(input.option('data') ?? './data'), async (store, identity) => {
-      const survey = surveyController(store);
+      const survey = inspectControllerStore(store);
       tell(input, survey, identity);
       const self = survivor(survey, identity, input.option('address'));
       if (!input.has('accept-loss')) {
         input.output.print('\nNothing was changed. To go on in spite of it: --accept-loss');
         return exitCodes.ok;
       }
-      await goOnAlone(store, self);
+      await recoverAsSoleVoter(store, self);
       input.output.print(
         `\nNode ${identity.nodeId} is the only voter from here on. Start it, empty the directories of all other\n` +
           'controllers before they are started, and add them with: highwater cluster voters add',
@@ -59,7 +63,7 @@ export const clusterRecoverVerb: Command = {
 
 function tell(
   { output }: CommandContext,
-  survey: Survey,
+  survey: ControllerStoreSummary,
   { nodeId, clusterId }: DirectoryIdentity,
 ) {
   const { term, lastTerm, lastIndex, damagedFrom, voters, image } = survey;
@@ -89,7 +93,7 @@ greatest lastTerm, then the greatest lastIndex.`);
 
 /** The voter that it was, perhaps at another address. */
 function survivor(
-  { voters }: Survey,
+  { voters }: ControllerStoreSummary,
   { nodeId, storageId }: DirectoryIdentity,
   address: string | undefined,
 ): Voter {

@@ -93,7 +93,7 @@ export class Quorum {
       onPeerLost: (peer) => this.#enqueue({ kind: 'peer-lost', peer }),
       onPeerGone: ({ id }) => this.#enqueue({ kind: 'peer-gone', peer: id }),
     });
-    transport.reach(reachableVoters(this.#state, this.#state));
+    transport.setPeers(reachableVoters(this.#state, this.#state));
     this.#armTimer();
   }
 
@@ -204,7 +204,7 @@ export class Quorum {
     this.#state = state;
     const { persists, early, late, applies } = inOrder(effects);
     if (state.configurations !== before.configurations || state.role !== before.role) {
-      this.#options.transport.reach(reachableVoters(state, before));
+      this.#options.transport.setPeers(reachableVoters(state, before));
     }
     this.#send(early);
     if (persists.length > 0) {

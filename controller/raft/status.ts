@@ -3,7 +3,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex, Term } from '../../proto/model/offset.ts';
 import { quorumHeardAt } from './core/leader.ts';
 import type { RaftState } from './core/state.ts';
-import { configurationOf, configurationsInPlay } from './core/turn.ts';
+import { activeConfigurations, latestConfiguration } from './core/turn.ts';
 import { nodeIdOf, type Voter, type VoterId } from './core/voter.ts';
 
 export interface QuorumStatus {
@@ -21,9 +21,9 @@ export interface QuorumStatus {
   /** True once the leader has committed in its own term: what it decides rests on all that came before. */
   readonly isActive: boolean;
   /** For a leader: the latest monotonic time by which a majority had been heard (rule 6.7). */
-  readonly quorumHeardAt: number | undefined;
+  readonly quorumContactAt: number | undefined;
   /** For a leader: when it last heard each of the others, by the monotonic clock. */
-  readonly heardAt: ReadonlyMap<VoterId, number>;
+  readonly lastContactAt: ReadonlyMap<VoterId, number>;
   /** For a leader: how far each of the others has flushed. */
   readonly progress: ReadonlyMap<VoterId, LogIndex>;
   readonly isDamaged: boolean;
@@ -38,20 +38,25 @@ export function statusOf(state: RaftState, now: number, appliedIndex: LogIndex):
     role: role.kind,
     term: hard.term,
     leader: leader === undefined ? undefined : nodeIdOf(leader),
-    voters: configurationOf(state).voters,
+    voters: latestConfiguration(state).voters,
     learner: learnerOf(state),
     commitIndex,
     appliedIndex,
     isActive: isActive(state, appliedIndex),
-    quorumHeardAt: isLeader ? quorumHeardAt(state, role, now) : undefined,
-    heardAt: new Map(others.map(([id, { heardAt }]) => [id, heardAt] as const)),
+    quorumContactAt: isLeader ? quorumHeardAt(state, role, now) : undefined,
+    lastContactAt: new Map(
+      others.map(([id, { lastContactAt: heardAt }]) => [id, heardAt] as const),
+    ),
     progress: new Map(others.map(([id, { match }]) => [id, match] as const)),
     isDamaged: hard.damage !== undefined,
   };
 }
 
 /** Of a leader: how many of the other voters it has not heard for so long. */
-export function silentVoters({ voters, heardAt, now }: QuorumStatus, forMs: number): number {
+export function countUnresponsiveVoters(
+  { voters, lastContactAt: heardAt, now }: QuorumStatus,
+  forMs: number,
+): number {
   return voters.filter(({ id }) => now - (heardAt.get(id) ?? now) > forMs).length;
 }
 
@@ -67,7 +72,7 @@ export function isActive({ role }: RaftState, appliedIndex: LogIndex): boolean {
 export function reachableVoters(state: RaftState, before: RaftState): readonly Voter[] {
   const { role } = state;
   const voters = new Map<VoterId, Voter>();
-  for (const configuration of [before, state].flatMap(configurationsInPlay)) {
+  for (const configuration of [before, state].flatMap(activeConfigurations)) {
     for (const voter of configuration.voters) voters.set(voter.id, voter);
   }
   const change = role.kind === 'leader' ? role.change?.change : undefined;

@@ -16,15 +16,15 @@ import type { HardState } from './core/state.ts';
 import { everyStoreRule, type StoreRules } from './core/store-rules.ts';
 import {
   boundsKey,
-  boundsRow,
   chunkKey,
+  decodeBounds,
+  decodeEntry,
+  decodeHardState,
+  decodeSnapshotRow,
+  encodeBounds,
+  encodeHardState,
   entryKey,
   hardStateKey,
-  hardStateRow,
-  readBounds,
-  readEntry,
-  readHardState,
-  readSnapshotRow,
   snapshotKey,
 } from './store-rows.ts';
 
@@ -65,7 +65,7 @@ export function loadQuorum(store: KeyValueStore, rules: StoreRules = everyStoreR
     };
   }
   const boundsValue = store.get('quorum', boundsKey);
-  const bounds = boundsValue === undefined ? undefined : readBounds(boundsValue);
+  const bounds = boundsValue === undefined ? undefined : decodeBounds(boundsValue);
   const snapshot = loadSnapshot(store, rules);
   const found = loadLog(store, { base: bounds?.base, snapshot }, rules);
   const { base, entries, stray } = found;
@@ -104,7 +104,7 @@ function loadHardState(store: KeyValueStore): HardState | undefined {
     if (store.get('quorum', boundsKey) !== undefined) throw voteLost();
     return undefined;
   }
-  const hard = readHardState(value);
+  const hard = decodeHardState(value);
   if (hard === undefined) throw voteLost();
   return hard;
 }
@@ -117,7 +117,7 @@ function voteLost(): HighwaterError {
 function loadSnapshot(store: KeyValueStore, rules: StoreRules): Snapshot | 'damaged' | undefined {
   const value = store.get('quorum', snapshotKey);
   if (value === undefined) return undefined;
-  const row = readSnapshotRow(value);
+  const row = decodeSnapshotRow(value);
   if (row === undefined) return 'damaged';
   const { head, chunks } = row;
   const parts: Buffer[] = [];
@@ -170,7 +170,7 @@ function loadEntries(store: KeyValueStore, base: LogPosition): FoundEntries {
   let durableTo = 0;
   for (const { key, value } of store.range('quorum-log', { from: entryKey(base.index + 1) })) {
     const index = base.index + entries.length + 1;
-    const stored = readEntry(value);
+    const stored = decodeEntry(value);
     durableTo = Math.max(durableTo, stored?.durableBefore ?? 0);
     const isNext = stray === 0 && key.equals(entryKey(index)) && stored?.entry.index === index;
     if (stored === undefined || !isNext || stored.entry.term < term) {
@@ -199,8 +199,8 @@ function repairsFor(
   const changes: KeyValueChange[] = [
     { table: 'quorum-log', key: from, removeTo: entryKey(Number.MAX_SAFE_INTEGER) },
     { table: 'quorum-log', key: entryKey(0), removeTo: entryKey(base.index + 1) },
-    { table: 'quorum', key: boundsKey, value: boundsRow({ base, lastIndex }) },
-    { table: 'quorum', key: hardStateKey, value: hardStateRow(hard) },
+    { table: 'quorum', key: boundsKey, value: encodeBounds({ base, lastIndex }) },
+    { table: 'quorum', key: hardStateKey, value: encodeHardState(hard) },
   ];
   if (!isDamaged) return changes;
   if (snapshot === undefined) changes.push({ table: 'quorum', key: snapshotKey, value: undefined });

@@ -52,7 +52,7 @@ export function chunkKey(index: LogIndex, chunk: number): Buffer {
   return key;
 }
 
-export function hardStateRow({ term, vote, damage }: HardState): Buffer {
+export function encodeHardState({ term, vote, damage }: HardState): Buffer {
   return sealed(
     QuorumVoteRow.encode({
       term,
@@ -68,7 +68,7 @@ export function hardStateRow({ term, vote, damage }: HardState): Buffer {
   );
 }
 
-export function readHardState(value: Uint8Array): HardState | undefined {
+export function decodeHardState(value: Uint8Array): HardState | undefined {
   return unsealed(value, (bytes) => {
     const { term, vote, damage } = QuorumVoteRow.decode(bytes);
     return {
@@ -82,18 +82,18 @@ export function readHardState(value: Uint8Array): HardState | undefined {
   });
 }
 
-export function boundsRow({ base, lastIndex }: LogBounds): Buffer {
+export function encodeBounds({ base, lastIndex }: LogBounds): Buffer {
   return sealed(QuorumBoundsRow.encode({ baseIndex: base.index, baseTerm: base.term, lastIndex }));
 }
 
-export function readBounds(value: Uint8Array): LogBounds | undefined {
+export function decodeBounds(value: Uint8Array): LogBounds | undefined {
   return unsealed(value, (bytes) => {
     const { baseIndex, baseTerm, lastIndex } = QuorumBoundsRow.decode(bytes);
     return { base: { index: baseIndex, term: baseTerm }, lastIndex };
   });
 }
 
-export function entryRow(entry: LogEntry, durableBefore: LogIndex): Buffer {
+export function encodeEntry(entry: LogEntry, durableBefore: LogIndex): Buffer {
   const data = entry.body.kind === 'command' ? Buffer.from(entry.body.data) : Buffer.alloc(0);
   const { index } = entry;
   return sealed(QuorumEntryRow.encode({ index, entry: entryToWire(entry), durableBefore, data }));
@@ -105,7 +105,7 @@ export interface StoredEntry {
   readonly durableBefore: LogIndex;
 }
 
-export function readEntry(value: Uint8Array): StoredEntry | undefined {
+export function decodeEntry(value: Uint8Array): StoredEntry | undefined {
   return unsealed(value, (bytes) => {
     const { index, entry, durableBefore, data } = QuorumEntryRow.decode(bytes);
     const { term, kind, voters, dataBytes } = entry ?? {
@@ -119,11 +119,11 @@ export function readEntry(value: Uint8Array): StoredEntry | undefined {
   });
 }
 
-export function snapshotRow(head: SnapshotHead, chunks: number): Buffer {
+export function encodeSnapshotRow(head: SnapshotHead, chunks: number): Buffer {
   return sealed(QuorumSnapshotRow.encode({ head: headToWire(head), chunks }));
 }
 
-export function readSnapshotRow(
+export function decodeSnapshotRow(
   value: Uint8Array,
 ): { readonly head: SnapshotHead; readonly chunks: number } | undefined {
   return unsealed(value, (bytes) => {

@@ -13,15 +13,15 @@ import type { StoreRules } from './core/store-rules.ts';
 import { type LoadedQuorum, loadQuorum, type QuorumRecovery } from './store-load.ts';
 import {
   boundsKey,
-  boundsRow,
   chunkKey,
+  encodeBounds,
+  encodeEntry,
+  encodeHardState,
+  encodeSnapshotRow,
   entryKey,
-  entryRow,
   hardStateKey,
-  hardStateRow,
   type LogBounds,
   snapshotKey,
-  snapshotRow,
 } from './store-rows.ts';
 
 /** Bytes of a snapshot in one row. */
@@ -76,7 +76,7 @@ class QuorumChange {
   add(effect: PersistEffect): void {
     switch (effect.kind) {
       case 'persist-hard-state':
-        this.#hardState = hardStateRow(effect.hard);
+        this.#hardState = encodeHardState(effect.hard);
         return;
       case 'cut':
         this.#removeEntries(effect.from, this.#lastIndex);
@@ -86,14 +86,14 @@ class QuorumChange {
         return;
       case 'append':
         for (const entry of effect.entries) {
-          this.#put('quorum-log', entryKey(entry.index), entryRow(entry, this.#durableBefore));
+          this.#put('quorum-log', entryKey(entry.index), encodeEntry(entry, this.#durableBefore));
           this.#lastIndex = entry.index;
         }
         return;
       case 'save-snapshot':
         this.#saveSnapshot(effect.snapshot);
-        this.#removeEntries(this.#base.index + 1, effect.trimTo.index);
-        this.#base = effect.trimTo;
+        this.#removeEntries(this.#base.index + 1, effect.compactTo.index);
+        this.#base = effect.compactTo;
         return;
       case 'install-snapshot':
         this.#saveSnapshot(effect.snapshot);
@@ -107,7 +107,7 @@ class QuorumChange {
   }
 
   changes(): readonly KeyValueChange[] {
-    this.#put('quorum', boundsKey, boundsRow(this.bounds));
+    this.#put('quorum', boundsKey, encodeBounds(this.bounds));
     if (this.#hardState !== undefined) this.#put('quorum', hardStateKey, this.#hardState);
     return this.#changes;
   }
@@ -137,6 +137,6 @@ class QuorumChange {
       const data = snapshot.data.subarray(from, from + chunkBytes);
       this.#put('quorum-snapshot', chunkKey(snapshot.index, chunk), Buffer.from(data));
     }
-    this.#put('quorum', snapshotKey, snapshotRow(snapshot, chunks));
+    this.#put('quorum', snapshotKey, encodeSnapshotRow(snapshot, chunks));
   }
 }

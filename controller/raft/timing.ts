@@ -25,10 +25,10 @@ export function raftTiming(
   return {
     electionMs,
     heartbeatMs: Math.max(10, Math.floor(electionMs / 5)),
-    appendBytesMax: MiB,
-    inFlightBytesMax: 4 * MiB,
+    maxAppendBytes: MiB,
+    maxInFlightBytes: 4 * MiB,
     chunkBytes,
-    snapshotBytesMax: 256 * MiB,
+    maxSnapshotBytes: 256 * MiB,
     trailingBytes,
   };
 }

@@ -30,7 +30,7 @@ export interface QuorumTransportHandlers {
 export interface QuorumTransport {
   start(handlers: QuorumTransportHandlers): void;
   /** Keeps streams to these, and to nobody else. */
-  reach(voters: readonly Voter[]): void;
+  setPeers(voters: readonly Voter[]): void;
   send(message: Envelope): void;
   close(): void;
 }
@@ -79,7 +79,7 @@ class LinkTransport implements QuorumTransport {
     this.#endpoint.accept('raft', (stream, peer) => this.#accepted(stream, peer));
   }
 
-  reach(voters: readonly Voter[]): void {
+  setPeers(voters: readonly Voter[]): void {
     if (this.#isClosed) return;
     for (const voter of voters) {
       if (voter.id === this.#self) continue;

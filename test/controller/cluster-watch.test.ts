@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ClusterWatch } from '../../controller/cluster-watch.ts';
+import { ClusterMonitor } from '../../controller/cluster-watch.ts';
 import { DecisionQueue, notActive } from '../../controller/decision-queue.ts';
 import { linkBroke, presenceOf } from '../../controller/state/core/sessions.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
@@ -23,7 +23,7 @@ function watched(sessionMs: number, quorum = { isActive: true }) {
   const epoch = brokerEpoch(revision(1));
   const unfenced = record('brokerUnfenced', { nodeId: nodeId(1), brokerEpoch: epoch });
   void ground.propose(encodeRecords([unfenced]));
-  const watch = new ClusterWatch({
+  const watch = new ClusterMonitor({
     machine,
     queue: new DecisionQueue(ground),
     isActive: () => quorum.isActive,
@@ -36,10 +36,10 @@ function watched(sessionMs: number, quorum = { isActive: true }) {
   watch.start();
   return {
     ...{ time, watch, machine, ground },
-    hear: () => watch.heard(nodeId(1), epoch),
+    hear: () => watch.recordContact(nodeId(1), epoch),
     /** The connection to a process of this node ends; by default to the registered one. */
     linkDown: (incarnation = machine.image.brokers.get(nodeId(1))?.incarnationId) =>
-      watch.linkDown({ nodeId: nodeId(1), incarnationId: incarnation ?? incarnationId(uuid(0)) }),
+      watch.onLinkDown({ nodeId: nodeId(1), incarnationId: incarnation ?? incarnationId(uuid(0)) }),
     isFenced: () => machine.image.brokers.get(nodeId(1))?.state === 'fenced',
   };
 }
@@ -75,15 +75,15 @@ it('a broker that dies before it was let serve does not keep its id for a whole 
   await ground.propose(encodeRecords([registered(2)]));
   const starting = machine.image.brokers.get(nodeId(2));
   if (starting === undefined) throw new Error('not registered');
-  watch.heard(starting.nodeId, starting.brokerEpoch);
-  watch.linkDown(starting);
+  watch.recordContact(starting.nodeId, starting.brokerEpoch);
+  watch.onLinkDown(starting);
   await time.advance(400);
   expect(presenceOf(watch.upkeep.sessions, starting)).toBe('gone');
 });
 
 it('a word under an epoch that was never given out does not make the broker unheard', async () => {
   const { time, watch, hear, isFenced } = watched(2_000);
-  watch.heard(nodeId(1), brokerEpoch(1_000_000));
+  watch.recordContact(nodeId(1), brokerEpoch(1_000_000));
   for (let seconds = 0; seconds < 5; seconds++) {
     hear();
     await time.advance(1_000);
@@ -93,7 +93,7 @@ it('a word under an epoch that was never given out does not make the broker unhe
 
 it('nothing is kept of nodes that are not registered', () => {
   const { watch } = watched(2_000);
-  watch.heard(nodeId(2), brokerEpoch(1));
+  watch.recordContact(nodeId(2), brokerEpoch(1));
   expect(watch.upkeep.sessions.contacts.has(nodeId(2))).toBe(false);
 });
 
@@ -105,7 +105,7 @@ it('a new active controller fences at once who died while nobody was active', as
   await time.advance(10);
   expect(isFenced()).toBe(false);
   quorum.isActive = true;
-  watch.becameActive();
+  watch.onActive();
   await Promise.resolve();
   expect(isFenced()).toBe(true);
 });
@@ -122,7 +122,7 @@ async function inGrace() {
   });
   await ground.propose(encodeRecords([topicWith(state([1, 2, 3]))]));
   await time.advance(1_000);
-  for (const other of others) watch.heard(other.nodeId, other.brokerEpoch);
+  for (const other of others) watch.recordContact(other.nodeId, other.brokerEpoch);
   while (!isFenced()) await time.advance(1);
   const partition = () => machine.image.topics.get(theTopic)?.partitions.get(partitionNumber(0));
   const [second] = others;
@@ -130,7 +130,7 @@ async function inGrace() {
   if (second === undefined || lost === undefined) throw new Error('no such partition');
   const answer = { topicId: theTopic, partition: lost.partition, leaderEpoch: lost.leaderEpoch };
   const found = { verifiedEpoch: leaderEpoch(1), storedEnd: offset(5), suspect: false };
-  watch.answered(second, [{ ...answer, ...found }]);
+  watch.onElectionReports(second, [{ ...answer, ...found }]);
   return { ...all, partition };
 }
 

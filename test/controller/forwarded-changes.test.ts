@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { adminDecisions } from '../../controller/admin-decisions.ts';
+import { createAdminHandlers } from '../../controller/admin-decisions.ts';
 import { DecisionQueue } from '../../controller/decision-queue.ts';
 import { type Answer, decideForwarded } from '../../controller/forwarded-changes.ts';
 import { HeldChanges } from '../../controller/held-changes.ts';
@@ -16,7 +16,7 @@ function drains() {
   const { machine, ground } = loneController();
   const unapplied = new UnappliedRequests<Answer>(new DecisionQueue(ground));
   const options = { rounds: createRounds(0), random: new SeededRandom(1), voterLevels: () => [] };
-  const decisions = adminDecisions(options);
+  const decisions = createAdminHandlers(options);
   const { path, request, response } = adminService.drainBroker;
   const drain = async (requestId: string, undo: boolean) => {
     const bytes = Buffer.concat(request.encode({ requestId, nodeId: nodeId(1), undo }));

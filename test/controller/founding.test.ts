@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { found } from '../../controller/founding.ts';
+import { bootstrapCluster } from '../../controller/founding.ts';
 import { createMember } from '../../controller/raft/core/quorum-member.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
@@ -13,10 +13,10 @@ it('of the voters that have just founded a cluster, the first stands for electio
   const timing = {
     electionMs: 1_000,
     heartbeatMs: 100,
-    appendBytesMax: 1_000,
-    inFlightBytesMax: 1_000,
+    maxAppendBytes: 1_000,
+    maxInFlightBytes: 1_000,
     chunkBytes: 1_000,
-    snapshotBytesMax: 1_000,
+    maxSnapshotBytes: 1_000,
     trailingBytes: 1_000,
   };
   const dueMs: number[] = [];
@@ -24,7 +24,7 @@ it('of the voters that have just founded a cluster, the first stands for electio
     const store = await new MemoryKeyValueStorage()
       .mount()
       .open('meta', { durability: 'synced', tables: quorumTables });
-    await found(await openQuorumStore(store), clusterId(uuid(9)), voters);
+    await bootstrapCluster(await openQuorumStore(store), clusterId(uuid(9)), voters);
     const { loaded } = await openQuorumStore(store);
     dueMs.push(createMember({ self, timing, ...loaded, now: 0, random: 0.5 }).electionDueAt);
   }

@@ -1,6 +1,6 @@
 /** A controller that ends hands over, whatever an operator has asked for just before. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { handOver } from '../../controller/hand-over.ts';
+import { resignLeadership } from '../../controller/hand-over.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { createMemoryWorld, type MemoryWorld } from '../proto/link/memory-world.ts';
 import { type PlacedMember, stopMember, threeMembers } from './raft/linked-member.ts';
@@ -25,7 +25,7 @@ it('the lead is handed over though an operator has just asked for a successor th
   await stopMember(world, gone.node, gone.member);
   const { quorum } = leader.member;
   const asked = expect(quorum.transferTo(gone.member.voter.nodeId)).rejects.toThrow();
-  await world.time.complete(handOver(quorum, world.time.clock), 5_000);
+  await world.time.complete(resignLeadership(quorum, world.time.clock), 5_000);
   await asked;
   expect(quorum.status.role).not.toBe('leader');
   await world.until(() => other.member.quorum.status.isActive);

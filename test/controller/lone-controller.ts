@@ -1,6 +1,6 @@
 /** The ground of a controller that commits at once: nobody else votes. */
-import type { DecisionGround } from '../../controller/decision-queue.ts';
-import { MetadataMachine } from '../../controller/metadata-machine.ts';
+import type { MetadataLog } from '../../controller/decision-queue.ts';
+import { MetadataStateMachine } from '../../controller/metadata-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
@@ -8,9 +8,9 @@ import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
 import { VirtualTime } from '../support/runtime/virtual-time.ts';
 
 /** Broker 1 is registered, under epoch 1. */
-export function loneController(machine = new MetadataMachine(silentLogger)): {
-  machine: MetadataMachine;
-  ground: DecisionGround;
+export function loneController(machine = new MetadataStateMachine(silentLogger)): {
+  machine: MetadataStateMachine;
+  ground: MetadataLog;
 } {
   const commit = (data: Uint8Array): number => {
     const index = machine.image.revision + 1;

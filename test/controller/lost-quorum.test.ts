@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { found } from '../../controller/founding.ts';
-import { goOnAlone, surveyController } from '../../controller/lost-quorum.ts';
+import { bootstrapCluster } from '../../controller/founding.ts';
+import { inspectControllerStore, recoverAsSoleVoter } from '../../controller/lost-quorum.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { chunkKey, entryKey, quorumTables } from '../../controller/raft/store-rows.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
@@ -21,7 +21,7 @@ async function survivor(): Promise<KeyValueStore> {
     .mount()
     .open('meta', { durability: 'synced', tables: quorumTables });
   const quorum = await openQuorumStore(store);
-  await found(quorum, clusterId(uuid(9)), [1, 2, 3].map(voterOf));
+  await bootstrapCluster(quorum, clusterId(uuid(9)), [1, 2, 3].map(voterOf));
   const changes = [[1, 2, 3].map((id) => registered(id)), unfenced, [topicWith(state([1, 2, 3]))]];
   await (await openQuorumStore(store)).persist([
     {
@@ -38,26 +38,26 @@ async function survivor(): Promise<KeyValueStore> {
 
 it('a survivor tells how far it has come, and is not changed by that', async () => {
   const store = await survivor();
-  const survey = surveyController(store);
+  const survey = inspectControllerStore(store);
   expect(survey).toMatchObject({ lastIndex: 5, lastTerm: 2, damagedFrom: undefined });
   expect(survey.voters.map(({ nodeId: node }) => node)).toEqual([1, 2, 3]);
-  expect(surveyController(store)).toEqual(survey);
+  expect(inspectControllerStore(store)).toEqual(survey);
 });
 
 it('a survivor tells of damage also where a start has cut the log there since', async () => {
   const store = await survivor();
   await store.commit([{ table: 'quorum-log', key: entryKey(5), value: Buffer.from('bad') }]);
-  const damaged = surveyController(store);
+  const damaged = inspectControllerStore(store);
   expect(damaged).toMatchObject({ lastIndex: 4, damagedFrom: 5 });
   await openQuorumStore(store);
-  expect(surveyController(store)).toEqual(damaged);
+  expect(inspectControllerStore(store)).toEqual(damaged);
 });
 
 it('a survivor goes on alone, beyond everything that the lost history can have reached', async () => {
   const store = await survivor();
-  const before = surveyController(store);
-  await goOnAlone(store, voterOf(1));
-  const after = surveyController(store);
+  const before = inspectControllerStore(store);
+  await recoverAsSoleVoter(store, voterOf(1));
+  const after = inspectControllerStore(store);
   expect(after.damagedFrom).toBeUndefined();
   expect(after.voters).toEqual([voterOf(1)]);
   expect(after.image.voters.map(({ nodeId: node }) => node)).toEqual([1]);
@@ -70,8 +70,8 @@ it('a survivor goes on alone, beyond everything that the lost history can have r
 
 it('nobody leads or is in sync at first, and who was in sync is eligible', async () => {
   const store = await survivor();
-  await goOnAlone(store, voterOf(1));
-  const { topics, brokers } = surveyController(store).image;
+  await recoverAsSoleVoter(store, voterOf(1));
+  const { topics, brokers } = inspectControllerStore(store).image;
   const partition = [...topics.values()][0]?.partitions.get(partitionNumber(0));
   expect(partition).toMatchObject({ isr: [], elr: nodes(1, 2, 3), leader: undefined });
   expect(partition?.leaderEpoch).toBeGreaterThan(1000);
@@ -84,12 +84,14 @@ it('nobody leads or is in sync at first, and who was in sync is eligible', async
 
 it('a survivor whose metadata cannot be read is not gone on with, and stays as it is', async () => {
   const store = await survivor();
-  await goOnAlone(store, voterOf(1));
-  const { lastIndex } = surveyController(store);
+  await recoverAsSoleVoter(store, voterOf(1));
+  const { lastIndex } = inspectControllerStore(store);
   const bad = Buffer.from('something else');
   await store.commit([{ table: 'quorum-snapshot', key: chunkKey(lastIndex, 0), value: bad }]);
-  const damaged = surveyController(store);
+  const damaged = inspectControllerStore(store);
   expect(damaged).toMatchObject({ damagedFrom: 1, image: { partitionCount: 0 } });
-  await expect(goOnAlone(store, voterOf(1))).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
-  expect(surveyController(store)).toEqual(damaged);
+  await expect(recoverAsSoleVoter(store, voterOf(1))).rejects.toMatchObject({
+    code: 'DAMAGED_LOG',
+  });
+  expect(inspectControllerStore(store)).toEqual(damaged);
 });

@@ -3,8 +3,8 @@ import {
   MetadataFollower,
   type MetadataFollowerOptions,
 } from '../../broker/cluster/metadata-follower.ts';
-import { MetadataFeed } from '../../controller/metadata-feed.ts';
-import { MetadataMachine } from '../../controller/metadata-machine.ts';
+import { MetadataPublisher } from '../../controller/metadata-feed.ts';
+import { MetadataStateMachine } from '../../controller/metadata-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { topicId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
@@ -14,7 +14,7 @@ import { state, uuid } from '../proto/metadata/metadata-builders.ts';
 import { loneController } from './lone-controller.ts';
 
 /** A broker that has not started to follow yet. */
-async function followed(feed: MetadataFeed, onImage: MetadataFollowerOptions['onImage']) {
+async function followed(feed: MetadataPublisher, onImage: MetadataFollowerOptions['onImage']) {
   const world = createMemoryWorld();
   const [controller, broker] = [await world.node(1), await world.node(2)];
   feed.serve(controller.endpoint);
@@ -30,8 +30,8 @@ async function followed(feed: MetadataFeed, onImage: MetadataFollowerOptions['on
 }
 
 it('a broker that starts is spared a long history, and one that runs is told each change', async () => {
-  const machine = new MetadataMachine(silentLogger);
-  const feed = new MetadataFeed(machine, silentLogger);
+  const machine = new MetadataStateMachine(silentLogger);
+  const feed = new MetadataPublisher(machine, silentLogger);
   const { ground } = loneController(machine);
   const changes = 2_000;
   const age = async (): Promise<void> => {
@@ -46,7 +46,7 @@ it('a broker that starts is spared a long history, and one that runs is told eac
   follower.start();
   await world.time.advance(500);
   expect(seen).toEqual([changes]);
-  feed.dismiss();
+  feed.disconnectSubscribers();
   await age();
   await world.time.advance(500);
   expect(seen).toHaveLength(1 + changes);
@@ -65,7 +65,7 @@ it('a snapshot of more than a link holds arrives, and then what was committed me
     const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };
     await ground.propose(encodeRecords([record('topicCreated', { ...topic, config, partitions })]));
   }
-  const feed = new MetadataFeed(machine, silentLogger);
+  const feed = new MetadataPublisher(machine, silentLogger);
   feed.onRestored(machine.image);
   const seen: number[] = [];
   const { world, follower } = await followed(feed, (image) => seen.push(image.topics.size));

@@ -155,7 +155,7 @@ function changesOf({ node, member }: (typeof members)[number]): VoterChanges {
   const { machine, ground } = loneController();
   Object.defineProperty(ground, 'isActive', { get: () => member.quorum.isActive });
   return new VoterChanges({
-    named: [],
+    configuredVoters: [],
     self: member.voter,
     quorum: member.quorum,
     queue: new DecisionQueue(ground),

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { voterFeatures } from '../../controller/voter-features.ts';
+import { trackVoterFeatureLevels } from '../../controller/voter-features.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { createMemoryWorld } from '../proto/link/memory-world.ts';
@@ -10,7 +10,7 @@ it('it is known what each voter speaks once it was heard, also one that is no br
   const first = await world.node(1, { identity: { featureMax: 3 } });
   const second = await world.node(2, { identity: { featureMax: 2 } });
   const voters = [first.identity];
-  const levels = voterFeatures(first.endpoint, first.identity, () => voters);
+  const levels = trackVoterFeatureLevels(first.endpoint, first.identity, () => voters);
   const spoken = () => levels().map(({ featureMax }) => featureMax);
   expect(spoken()).toEqual([3]);
   voters.push(second.identity);

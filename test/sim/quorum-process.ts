@@ -120,7 +120,7 @@ function withGhost(store: QuorumStore, member: Member, world: World): QuorumStor
 function withEars(transport: QuorumTransport, member: Member, world: World): QuorumTransport {
   return {
     start: (handlers) => transport.start(handlers),
-    reach: (voters) => transport.reach(voters),
+    setPeers: (voters) => transport.setPeers(voters),
     close: () => transport.close(),
     send: (message) => {
       const { from, to, term, body } = message;

@@ -89,10 +89,10 @@ function createMembers(world: World, swarm: Swarm, rules: Rules): readonly Membe
   const timing: RaftTiming = {
     electionMs,
     heartbeatMs: 40,
-    appendBytesMax: swarm.appendBytesMax,
-    inFlightBytesMax: 1_000,
+    maxAppendBytes: swarm.appendBytesMax,
+    maxInFlightBytes: 1_000,
     chunkBytes: 128,
-    snapshotBytesMax: 100_000,
+    maxSnapshotBytes: 100_000,
     trailingBytes: swarm.trailingBytes,
   };
   const founders = () => members.slice(0, swarm.founders).map(({ voter }) => voter);

@@ -46,15 +46,15 @@ export function onPeerLost(turn: Turn, peer: VoterId): void {
 function maybeLeaveSnapshot(turn: Turn, from: VoterId): void {
   const progress = leaderOf(turn)?.progress.get(from);
   if (progress?.mode !== 'snapshot' || progress.match < turn.state.log.base.index) return;
-  const { heardAt, ackedRound, match } = progress;
+  const { lastContactAt: heardAt, ackedRound, match } = progress;
   setProgress(turn, from, {
     mode: 'stream',
     match,
     next: (match + 1) as typeof match,
-    isWaiting: false,
+    isPaused: false,
     inFlight: [],
     inFlightBytes: 0,
-    heardAt,
+    lastContactAt: heardAt,
     ackedRound,
     snapshot: undefined,
   });

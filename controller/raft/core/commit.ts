@@ -11,7 +11,7 @@ import type { LogPosition } from './entry.ts';
 import { onConfigurationCommitted } from './membership.ts';
 import { releaseReads } from './read-index.ts';
 import type { LeaderRole, RaftState } from './state.ts';
-import { configurationOf, leaderOf, patch, patchLeader, type Turn } from './turn.ts';
+import { latestConfiguration, leaderOf, patch, patchLeader, type Turn } from './turn.ts';
 import { majorityReached } from './voter.ts';
 
 /** This member's disk holds the log up to `last`, unless it was cut meanwhile. */
@@ -53,7 +53,7 @@ export function advanceCommit(turn: Turn, to: LogIndex): void {
 /** The greatest index that more than half of the voters have flushed. */
 function majorityHolds(state: RaftState, role: LeaderRole): number | undefined {
   const own = state.rules.countsFlushed ? state.flushedIndex : state.log.lastIndex;
-  return majorityReached(configurationOf(state), (id) =>
+  return majorityReached(latestConfiguration(state), (id) =>
     id === state.self ? own : (role.progress.get(id)?.match ?? 0),
   );
 }

@@ -21,7 +21,7 @@ export type PersistEffect =
   | { readonly kind: 'cut'; readonly from: LogIndex }
   | { readonly kind: 'append'; readonly entries: readonly LogEntry[] }
   /** Replaces the stored snapshot; entries up to and with `trimTo` go in the same write. */
-  | { readonly kind: 'save-snapshot'; readonly snapshot: Snapshot; readonly trimTo: LogPosition }
+  | { readonly kind: 'save-snapshot'; readonly snapshot: Snapshot; readonly compactTo: LogPosition }
   /** Replaces snapshot and log: the log begins anew after it. */
   | { readonly kind: 'install-snapshot'; readonly snapshot: Snapshot };
 

@@ -21,8 +21,8 @@ import type {
 import { adoptTerm, becomeFollower } from './roles.ts';
 import type { RaftState } from './state.ts';
 import {
-  configurationOf,
-  configurationsInPlay,
+  activeConfigurations,
+  latestConfiguration,
   nextElectionAt,
   patch,
   persistHardState,
@@ -44,7 +44,7 @@ export function campaign(turn: Turn, reason: 'timeout' | 'transfer'): void {
   patch(turn, { electionDueAt: nextCampaignAt(turn) });
   if (!mayStand(state)) return;
   const isLeaderless = reason === 'timeout' && state.leader === undefined;
-  const isAlone = configurationOf(state).voters.length === 1;
+  const isAlone = latestConfiguration(state).voters.length === 1;
   const why = isAlone ? 'only-voter' : isLeaderless ? 'no-leader' : reason;
   if (reason === 'transfer' || !state.rules.preVotes) return stand(turn, reason === 'transfer');
 
@@ -121,14 +121,14 @@ export function onPeerGone(turn: Turn, peer: VoterId): void {
   const spreadMs = Math.floor(timing.electionMs * soonShare * turn.random);
   patch(turn, {
     leader: undefined,
-    leaderHeardAt: Number.NEGATIVE_INFINITY,
+    leaderContactAt: Number.NEGATIVE_INFINITY,
     electionDueAt: Math.min(turn.state.electionDueAt, turn.now + spreadMs),
   });
 }
 
 /** True while a leader, oneself included, was heard within the election timeout. */
 function isLeaderHeard(turn: Turn): boolean {
-  const { role, leaderHeardAt, timing } = turn.state;
+  const { role, leaderContactAt: leaderHeardAt, timing } = turn.state;
   return role.kind === 'leader' || turn.now - leaderHeardAt < timing.electionMs;
 }
 
@@ -154,7 +154,7 @@ function mayVoteFor({ hard, rules, log }: RaftState, theirs: LogPosition): boole
 function maybeStand(turn: Turn): void {
   const { role } = turn.state;
   if (role.kind !== 'pre-candidate') return;
-  if (isMajority(configurationOf(turn.state), role.granted)) stand(turn, false);
+  if (isMajority(latestConfiguration(turn.state), role.granted)) stand(turn, false);
 }
 
 /** Raises the term and votes for itself, durably before anybody is asked (rule B4.1). */
@@ -166,7 +166,7 @@ function stand(turn: Turn, isTransfer: boolean): void {
   patch(turn, {
     role: { kind: 'candidate', granted: new Set([self]), isTransfer },
     leader: undefined,
-    leaderHeardAt: Number.NEGATIVE_INFINITY,
+    leaderContactAt: Number.NEGATIVE_INFINITY,
     incoming: undefined,
     // A vote takes two flushes in a row. Where that is longer than this wait, no term would ever have a leader.
     electionDueAt: nextCampaignAt(turn, Math.min(term - log.last.term, patienceMax)),
@@ -184,7 +184,7 @@ function stand(turn: Turn, isTransfer: boolean): void {
 function maybeLead(turn: Turn): void {
   const { role } = turn.state;
   if (role.kind !== 'candidate') return;
-  if (isMajority(configurationOf(turn.state), role.granted)) becomeLeader(turn, role.granted);
+  if (isMajority(latestConfiguration(turn.state), role.granted)) becomeLeader(turn, role.granted);
 }
 
 /**
@@ -194,11 +194,11 @@ function maybeLead(turn: Turn): void {
 function mayStand(state: RaftState): boolean {
   const isSound = state.hard.damage === undefined || !state.rules.damagedAbstains;
   const isOwn = (configuration: Configuration) => isVoterIn(configuration, state.self);
-  return state.role.kind !== 'leader' && isSound && configurationsInPlay(state).some(isOwn);
+  return state.role.kind !== 'leader' && isSound && activeConfigurations(state).some(isOwn);
 }
 
 function askOthers(turn: Turn, request: PreVoteRequest | VoteRequest): void {
-  for (const { id } of configurationOf(turn.state).voters) {
+  for (const { id } of latestConfiguration(turn.state).voters) {
     if (id !== turn.state.self) send(turn, id, request);
   }
 }

@@ -100,7 +100,7 @@ function cut(turn: Turn, from: LogIndex): void {
   invariant(from > commitIndex, 'what is committed is never cut');
   tell(turn, { event: 'quorum-log-cut', from, to: log.lastIndex });
   patch(turn, {
-    log: log.cutFrom(from),
+    log: log.truncateFrom(from),
     configurations: configurations.filter(({ index }) => index < from),
     flushedIndex: logIndex(Math.min(flushedIndex, from - 1)),
   });

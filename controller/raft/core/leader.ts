@@ -14,8 +14,8 @@ import { becomeFollower } from './roles.ts';
 import type { LeaderRole, RaftState } from './state.ts';
 import { checkTransfer } from './transfer.ts';
 import {
-  configurationOf,
-  configurationsInPlay,
+  activeConfigurations,
+  latestConfiguration,
   leaderOf,
   patch,
   patchLeader,
@@ -28,14 +28,14 @@ export function becomeLeader(turn: Turn, votes: ReadonlySet<VoterId>): void {
   const { state, now } = turn;
   const next = logIndex(state.log.lastIndex + 1);
   const progress = new Map<VoterId, Progress>();
-  for (const { voters } of configurationsInPlay(state)) {
+  for (const { voters } of activeConfigurations(state)) {
     for (const { id } of voters) {
       if (id !== state.self) progress.set(id, startProgress(next, now));
     }
   }
   patch(turn, {
     leader: state.self,
-    leaderHeardAt: now,
+    leaderContactAt: now,
     incoming: undefined,
     role: {
       kind: 'leader',
@@ -74,8 +74,8 @@ export function checkQuorum(turn: Turn): void {
 
 /** The latest time by which a majority of the voters had been heard; the own voice is always heard. */
 export function quorumHeardAt(state: RaftState, role: LeaderRole, now: number): number {
-  const heardAt = majorityReached(configurationOf(state), (id) =>
-    id === state.self ? now : (role.progress.get(id)?.heardAt ?? Number.NEGATIVE_INFINITY),
+  const heardAt = majorityReached(latestConfiguration(state), (id) =>
+    id === state.self ? now : (role.progress.get(id)?.lastContactAt ?? Number.NEGATIVE_INFINITY),
   );
   return heardAt ?? now;
 }
@@ -105,5 +105,5 @@ function retried(turn: Turn, progress: Progress): Progress {
   const isPatient =
     chunk !== undefined &&
     (turn.now - chunk.sentAt < turn.state.timing.electionMs || progress.ackedRound <= chunk.round);
-  return progress.isWaiting && !isPatient ? { ...progress, isWaiting: false } : progress;
+  return progress.isPaused && !isPatient ? { ...progress, isPaused: false } : progress;
 }

@@ -105,13 +105,13 @@ export class LogView {
   }
 
   /** Without the entry at `from` and all after it. */
-  cutFrom(from: LogIndex): LogView {
+  truncateFrom(from: LogIndex): LogView {
     invariant(from > this.base.index, 'what a snapshot covers is not cut');
     return this.#rebuilt(this.base, this.#entries.slice(0, from - this.base.index - 1));
   }
 
   /** Without the entries up to and with `upTo`, which a snapshot covers. */
-  trimTo(upTo: LogIndex): LogView {
+  compactTo(upTo: LogIndex): LogView {
     const term = this.termAt(upTo);
     if (upTo <= this.base.index || term === undefined) return this;
     const kept = this.#entries.slice(upTo - this.base.index, this.#count);

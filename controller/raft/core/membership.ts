@@ -16,7 +16,7 @@ import { startProgress } from './progress.ts';
 import { becomeFollower } from './roles.ts';
 import type { LeaderRole, PendingChange, RaftState } from './state.ts';
 import {
-  configurationOf,
+  latestConfiguration,
   leaderOf,
   patchLeader,
   sendEarly,
@@ -89,13 +89,13 @@ export function onConfigurationCommitted(turn: Turn, configuration: Configuratio
     turn.effects.push({ kind: 'done', id: role.change.id });
     patchLeader(turn, { change: undefined });
   }
-  if (isVoterIn(configurationOf(turn.state), turn.state.self)) return;
+  if (isVoterIn(latestConfiguration(turn.state), turn.state.self)) return;
   nameSuccessor(turn, role);
   becomeFollower(turn, 'removed');
 }
 
 function whyNot(state: RaftState, role: LeaderRole, change: VoterChange): string | undefined {
-  const latest = configurationOf(state);
+  const latest = latestConfiguration(state);
   const isPending = role.change !== undefined || latest.index > state.commitIndex;
   if (isPending && state.rules.oneChangeAtATime) return 'another voter change is under way';
   if (state.commitIndex < role.termStart && state.rules.changesInOwnTerm) {
@@ -112,7 +112,7 @@ function whyNot(state: RaftState, role: LeaderRole, change: VoterChange): string
 }
 
 function isDone(state: RaftState, change: VoterChange): boolean {
-  const latest = configurationOf(state);
+  const latest = latestConfiguration(state);
   if (change.kind === 'remove') return !isVoterIn(latest, change.id);
   const { id, host, port } = change.voter;
   const present = latest.voters.find((voter) => voter.id === id);
@@ -130,7 +130,7 @@ function beginChange(turn: Turn, id: RequestId, change: VoterChange): void {
     deadlineAt: turn.now + timing.electionMs * catchUpTimeoutsMax,
   };
   // A voter that moved has its log: only its address is another one, and everybody counts as before.
-  if (change.kind === 'remove' || isVoterIn(configurationOf(turn.state), change.voter.id)) {
+  if (change.kind === 'remove' || isVoterIn(latestConfiguration(turn.state), change.voter.id)) {
     appendConfiguration(turn, pending);
     return;
   }
@@ -141,7 +141,7 @@ function beginChange(turn: Turn, id: RequestId, change: VoterChange): void {
 }
 
 function appendConfiguration(turn: Turn, pending: PendingChange): void {
-  const { voters } = configurationOf(turn.state);
+  const { voters } = latestConfiguration(turn.state);
   const { change } = pending;
   const id = change.kind === 'add' ? change.voter.id : change.id;
   const others = voters.filter((voter) => voter.id !== id);
@@ -155,7 +155,7 @@ function appendConfiguration(turn: Turn, pending: PendingChange): void {
 /** The voter that has the most is asked to stand at once, so that nobody waits for a timeout. */
 function nameSuccessor(turn: Turn, role: LeaderRole): void {
   let best: { readonly id: Voter['id']; readonly match: number } | undefined;
-  for (const { id } of configurationOf(turn.state).voters) {
+  for (const { id } of latestConfiguration(turn.state).voters) {
     const match = role.progress.get(id)?.match ?? 0;
     if (best === undefined || match > best.match) best = { id, match };
   }

@@ -18,12 +18,12 @@ export interface Progress {
   /** The next entry to send. */
   readonly next: LogIndex;
   /** A probe or a chunk is on the way: the next one waits for its answer or for the heartbeat. */
-  readonly isWaiting: boolean;
+  readonly isPaused: boolean;
   /** Sent and not answered; oldest first. */
   readonly inFlight: readonly { readonly last: LogIndex; readonly bytes: number }[];
   readonly inFlightBytes: number;
   /** When anything of this term was last heard of it. */
-  readonly heardAt: number;
+  readonly lastContactAt: number;
   /** The greatest round that it has answered. */
   readonly ackedRound: number;
   /** In mode `snapshot`. */
@@ -43,10 +43,10 @@ export function startProgress(next: LogIndex, now: number): Progress {
     mode: 'probe',
     match: logIndex(0),
     next,
-    isWaiting: false,
+    isPaused: false,
     inFlight: [],
     inFlightBytes: 0,
-    heardAt: now,
+    lastContactAt: now,
     ackedRound: 0,
     snapshot: undefined,
   };
@@ -59,7 +59,7 @@ export function heard(
 ): Progress {
   return {
     ...progress,
-    heardAt: answer.now,
+    lastContactAt: answer.now,
     ackedRound: Math.max(progress.ackedRound, answer.round),
   };
 }
@@ -74,7 +74,7 @@ export function accepted(progress: Progress, { matchIndex }: AppendAccepted): Pr
     mode: 'stream',
     match,
     next: logIndex(Math.max(progress.next, match + 1)),
-    isWaiting: false,
+    isPaused: false,
     inFlight,
     inFlightBytes: inFlight.reduce((sum, { bytes }) => sum + bytes, 0),
   };
@@ -110,7 +110,7 @@ export function sent(
   progress: Progress,
   batch: { readonly last: LogIndex; readonly bytes: number },
 ): Progress {
-  if (progress.mode === 'probe') return { ...progress, isWaiting: true };
+  if (progress.mode === 'probe') return { ...progress, isPaused: true };
   return {
     ...progress,
     next: logIndex(batch.last + 1),
@@ -123,7 +123,7 @@ function restarted(progress: Progress): Progress {
   return {
     ...progress,
     mode: 'probe',
-    isWaiting: false,
+    isPaused: false,
     inFlight: [],
     inFlightBytes: 0,
     snapshot: undefined,

@@ -34,7 +34,7 @@ import { onSnapshotProgress } from './snapshot-send.ts';
 import { onSnapshotTaken } from './snapshot-take.ts';
 import type { HardState, RaftState, RaftTiming } from './state.ts';
 import { onTransfer } from './transfer.ts';
-import { beginTurn, configurationOf, send, type Turn } from './turn.ts';
+import { beginTurn, latestConfiguration, send, type Turn } from './turn.ts';
 import type { VoterId } from './voter.ts';
 
 /** What a member begins with: what its store held. */
@@ -72,8 +72,8 @@ export function createMember(start: MemberStart): RaftState {
     commitIndex: covered,
     flushedIndex: log.lastIndex,
     leader: undefined,
-    leaderHeardAt: Number.NEGATIVE_INFINITY,
-    toldCommit: covered,
+    leaderContactAt: Number.NEGATIVE_INFINITY,
+    leaderCommit: covered,
     // A member that has just started has heard no leader. It listens for a few heartbeats; if there is a
     // leader, the others refuse its pre-vote, so being early disturbs nobody (rule B4.5).
     electionDueAt: now + Math.floor(timing.electionMs * (0.25 + 0.5 * start.random)),
@@ -82,7 +82,7 @@ export function createMember(start: MemberStart): RaftState {
     role: { kind: 'follower' },
   };
   // Whoever is the only voter has nobody to wait for.
-  const [first, ...others] = configurationOf(state).voters;
+  const [first, ...others] = latestConfiguration(state).voters;
   if (first?.id !== self) return state;
   if (others.length === 0) return { ...state, electionDueAt: now };
   // Nobody has led since the formation: the first voter soon asks the others, who have met just before.

@@ -7,7 +7,7 @@
  */
 import type { RequestId } from './inputs.ts';
 import type { LeaderRole, PendingRead } from './state.ts';
-import { configurationOf, leaderOf, patchLeader, type Turn } from './turn.ts';
+import { latestConfiguration, leaderOf, patchLeader, type Turn } from './turn.ts';
 import { majorityReached } from './voter.ts';
 
 export function onRead(turn: Turn, id: RequestId): void {
@@ -17,7 +17,7 @@ export function onRead(turn: Turn, id: RequestId): void {
     turn.effects.push({ kind: 'rejected', id, code: 'NOT_CONTROLLER', reason });
     return;
   }
-  patchLeader(turn, { reads: [...role.reads, { id, asked: undefined }] });
+  patchLeader(turn, { reads: [...role.reads, { id, confirmation: undefined }] });
   releaseReads(turn);
 }
 
@@ -27,10 +27,11 @@ export function releaseReads(turn: Turn): void {
   const role = leaderOf(turn);
   if (role === undefined || role.reads.length === 0) return;
   const answered = answeredRound(turn, role);
-  const isReady = ({ asked }: PendingRead) => asked !== undefined && asked.round <= answered;
-  for (const { id, asked } of role.reads.filter(isReady)) {
-    if (asked === undefined) continue;
-    turn.effects.push({ kind: 'read-ready', ids: [id], index: asked.index });
+  const isReady = ({ confirmation }: PendingRead) =>
+    confirmation !== undefined && confirmation.round <= answered;
+  for (const { id, confirmation } of role.reads.filter(isReady)) {
+    if (confirmation === undefined) continue;
+    turn.effects.push({ kind: 'read-ready', ids: [id], index: confirmation.index });
   }
   if (role.reads.some(isReady)) {
     patchLeader(turn, { reads: role.reads.filter((read) => !isReady(read)) });
@@ -40,22 +41,23 @@ export function releaseReads(turn: Turn): void {
 function askForReads(turn: Turn): void {
   const role = leaderOf(turn);
   const { commitIndex, rules } = turn.state;
-  if (role === undefined || role.reads.every(({ asked }) => asked !== undefined)) return;
+  if (role === undefined || role.reads.every(({ confirmation }) => confirmation !== undefined))
+    return;
   if (rules.asksForReads && commitIndex < role.termStart) return;
   const round = rules.asksForReads ? role.round + 1 : 0;
   patchLeader(turn, {
     round: Math.max(round, role.round),
     isBroadcastDue: true,
-    reads: role.reads.map(({ id, asked }) => ({
+    reads: role.reads.map(({ id, confirmation }) => ({
       id,
-      asked: asked ?? { round, index: commitIndex },
+      confirmation: confirmation ?? { round, index: commitIndex },
     })),
   });
 }
 
 /** The latest round that a majority of the voters has answered; the leader answers itself at once. */
 function answeredRound(turn: Turn, role: LeaderRole): number {
-  const answered = majorityReached(configurationOf(turn.state), (id) =>
+  const answered = majorityReached(latestConfiguration(turn.state), (id) =>
     id === turn.state.self ? role.round : (role.progress.get(id)?.ackedRound ?? 0),
   );
   return answered ?? 0;

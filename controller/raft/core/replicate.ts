@@ -9,7 +9,7 @@ import { type Progress, sent } from './progress.ts';
 import { sendChunk } from './snapshot-send.ts';
 import type { LeaderRole, RaftState } from './state.ts';
 import {
-  configurationsInPlay,
+  activeConfigurations,
   leaderOf,
   patchLeader,
   sendEarly,
@@ -34,7 +34,7 @@ export function replicate(turn: Turn): void {
 function forgetRemoved(turn: Turn): void {
   const role = leaderOf(turn);
   if (role === undefined) return;
-  const inPlay = configurationsInPlay(turn.state);
+  const inPlay = activeConfigurations(turn.state);
   const isServed = (id: VoterId) =>
     inPlay.some((configuration) => isVoterIn(configuration, id)) || learnerOf(role) === id;
   const kept = [...role.progress].filter(([id]) => isServed(id));
@@ -49,7 +49,7 @@ function replicateTo(turn: Turn, id: VoterId, role: LeaderRole): void {
   let progress = role.progress.get(id);
   invariant(progress !== undefined, 'only members are replicated to');
   if (progress.mode !== 'snapshot' && progress.next <= turn.state.log.base.index) {
-    progress = { ...progress, mode: 'snapshot', isWaiting: false, snapshot: undefined };
+    progress = { ...progress, mode: 'snapshot', isPaused: false, snapshot: undefined };
   }
   if (progress.mode === 'snapshot') {
     const isSent = sendChunk(turn, id, progress);
@@ -71,13 +71,13 @@ function replicateTo(turn: Turn, id: VoterId, role: LeaderRole): void {
 function maySend({ log, timing }: RaftState, progress: Progress): boolean {
   if (progress.next > log.lastIndex) return false;
   return progress.mode === 'probe'
-    ? !progress.isWaiting
-    : progress.inFlightBytes < timing.inFlightBytesMax;
+    ? !progress.isPaused
+    : progress.inFlightBytes < timing.maxInFlightBytes;
 }
 
 function sendEntries(turn: Turn, id: VoterId, progress: Progress): Progress {
   const { log, timing } = turn.state;
-  const entries = log.batchFrom(progress.next, timing.appendBytesMax);
+  const entries = log.batchFrom(progress.next, timing.maxAppendBytes);
   const last = entries.at(-1)?.index ?? progress.next;
   const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
   sendAppend(turn, id, { after: logIndex(progress.next - 1), entries });

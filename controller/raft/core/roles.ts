@@ -14,7 +14,7 @@ export function adoptTerm(turn: Turn, term: Term): void {
   persistHardState(turn, { ...turn.state.hard, term, vote: undefined });
   patch(turn, {
     leader: undefined,
-    leaderHeardAt: Number.NEGATIVE_INFINITY,
+    leaderContactAt: Number.NEGATIVE_INFINITY,
     incoming: undefined,
   });
 }
@@ -30,7 +30,7 @@ export function becomeFollower(
   releaseRequests(turn, role);
   patch(turn, {
     leader: undefined,
-    leaderHeardAt: Number.NEGATIVE_INFINITY,
+    leaderContactAt: Number.NEGATIVE_INFINITY,
     electionDueAt: nextElectionAt(turn),
   });
   tell(turn, { event: 'quorum-stepped-down', term: turn.state.hard.term, reason });
@@ -41,8 +41,8 @@ export function hearLeader(turn: Turn, from: VoterId, committed: LogIndex): void
   const isKnown = turn.state.leader === from;
   patch(turn, {
     leader: from,
-    leaderHeardAt: turn.now,
-    toldCommit: logIndex(Math.max(turn.state.toldCommit, committed)),
+    leaderContactAt: turn.now,
+    leaderCommit: logIndex(Math.max(turn.state.leaderCommit, committed)),
     electionDueAt: nextElectionAt(turn),
     role: { kind: 'follower' },
   });

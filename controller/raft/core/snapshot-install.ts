@@ -25,7 +25,7 @@ export function onSnapshotChunk(turn: Turn, message: Envelope, chunk: SnapshotCh
     reply(turn, message.from, { kind: 'append-accepted', matchIndex: commitIndex, round });
     return;
   }
-  if (head.bytes > timing.snapshotBytesMax) {
+  if (head.bytes > timing.maxSnapshotBytes) {
     refuse(turn, head, `${head.bytes} bytes are more than a snapshot may have`);
     return;
   }

@@ -14,7 +14,7 @@ export function sendChunk(turn: Turn, id: VoterId, progress: Progress): boolean 
   const role = leaderOf(turn);
   invariant(snapshot !== undefined && role !== undefined, 'what was trimmed is in a snapshot');
   const isSame = progress.snapshot?.index === snapshot.index;
-  if (isSame && progress.isWaiting) return false;
+  if (isSame && progress.isPaused) return false;
   const offset = isSame ? (progress.snapshot?.offset ?? 0) : 0;
   const { index, term, voters, bytes, checksum } = snapshot;
   sendEarly(turn, id, {
@@ -25,7 +25,7 @@ export function sendChunk(turn: Turn, id: VoterId, progress: Progress): boolean 
     round: role.round,
   });
   const under = { index, offset, sentAt: turn.now, round: role.round };
-  setProgress(turn, id, { ...progress, isWaiting: true, snapshot: under });
+  setProgress(turn, id, { ...progress, isPaused: true, snapshot: under });
   return true;
 }
 
@@ -43,5 +43,5 @@ export function onSnapshotProgress(turn: Turn, from: VoterId, answer: SnapshotPr
     return;
   }
   const under = { ...snapshot, offset: answer.offset };
-  setProgress(turn, from, { ...alive, isWaiting: false, snapshot: under });
+  setProgress(turn, from, { ...alive, isPaused: false, snapshot: under });
 }

@@ -26,13 +26,13 @@ export function onSnapshotTaken(turn: Turn, { index, data, checksum }: TakenSnap
   invariant(term !== undefined && voters !== undefined, 'the log begins at or before the snapshot');
   const snapshot = { index, term, voters, bytes: data.length, checksum, data };
   const trimTo = trailingStart(state.log, index, state.timing.trailingBytes);
-  const trimmed = state.log.trimTo(trimTo);
+  const trimmed = state.log.compactTo(trimTo);
   patch(turn, {
     snapshot,
     log: trimmed,
     configurations: [{ index, voters }, ...state.configurations.slice(inForce + 1)],
   });
-  turn.effects.push({ kind: 'save-snapshot', snapshot, trimTo: trimmed.base });
+  turn.effects.push({ kind: 'save-snapshot', snapshot, compactTo: trimmed.base });
 }
 
 /** The last index that is trimmed, so that about so many bytes before the snapshot stay. */

@@ -44,11 +44,11 @@ export interface RaftTiming {
   readonly electionMs: number;
   readonly heartbeatMs: number;
   /** Entries of one message. */
-  readonly appendBytesMax: number;
+  readonly maxAppendBytes: number;
   /** Entries on the way to one follower. */
-  readonly inFlightBytesMax: number;
+  readonly maxInFlightBytes: number;
   readonly chunkBytes: number;
-  readonly snapshotBytesMax: number;
+  readonly maxSnapshotBytes: number;
   /** Entries kept before a snapshot, so that a follower a little behind needs no snapshot. */
   readonly trailingBytes: number;
 }
@@ -69,9 +69,9 @@ export interface RaftState {
   /** The leader of the present term, as far as it was heard. */
   readonly leader: VoterId | undefined;
   /** When the leader of this term was last heard; minus infinity if never. */
-  readonly leaderHeardAt: number;
+  readonly leaderContactAt: number;
   /** The most that a leader has told to be committed: this member may lack some of it. Decides nothing. */
-  readonly toldCommit: LogIndex;
+  readonly leaderCommit: LogIndex;
   readonly electionDueAt: number;
   /** Counts the own pre-votes. */
   readonly campaign: number;
@@ -121,7 +121,7 @@ export interface LeaderRole {
 export interface PendingRead {
   readonly id: RequestId;
   /** The round that has to be answered and the index then; undefined until the term has committed. */
-  readonly asked: { readonly round: number; readonly index: LogIndex } | undefined;
+  readonly confirmation: { readonly round: number; readonly index: LogIndex } | undefined;
 }
 
 /** A voter change under way: first a learner catches up, then its configuration waits for commit. */
@@ -140,5 +140,5 @@ export interface PendingTransfer {
   readonly id: RequestId;
   readonly to: VoterId;
   readonly deadlineAt: number;
-  readonly isAsked: boolean;
+  readonly isTimeoutNowSent: boolean;
 }

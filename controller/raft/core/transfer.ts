@@ -5,11 +5,11 @@
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { RequestId } from './inputs.ts';
-import { configurationOf, leaderOf, patchLeader, sendEarly, type Turn } from './turn.ts';
+import { latestConfiguration, leaderOf, patchLeader, sendEarly, type Turn } from './turn.ts';
 
 export function onTransfer(turn: Turn, id: RequestId, to: NodeId): void {
   const role = leaderOf(turn);
-  const target = configurationOf(turn.state).voters.find(({ nodeId }) => nodeId === to);
+  const target = latestConfiguration(turn.state).voters.find(({ nodeId }) => nodeId === to);
   if (role === undefined) {
     const reason = 'this node does not lead';
     turn.effects.push({ kind: 'rejected', id, code: 'NOT_CONTROLLER', reason });
@@ -20,7 +20,7 @@ export function onTransfer(turn: Turn, id: RequestId, to: NodeId): void {
     turn.effects.push({ kind: 'done', id });
   } else {
     const deadlineAt = turn.now + turn.state.timing.electionMs;
-    patchLeader(turn, { transfer: { id, to: target.id, deadlineAt, isAsked: false } });
+    patchLeader(turn, { transfer: { id, to: target.id, deadlineAt, isTimeoutNowSent: false } });
     maybeHandOver(turn);
   }
 }
@@ -29,10 +29,10 @@ export function onTransfer(turn: Turn, id: RequestId, to: NodeId): void {
 export function maybeHandOver(turn: Turn): void {
   const role = leaderOf(turn);
   const transfer = role?.transfer;
-  if (role === undefined || transfer === undefined || transfer.isAsked) return;
+  if (role === undefined || transfer === undefined || transfer.isTimeoutNowSent) return;
   if (role.progress.get(transfer.to)?.match !== turn.state.log.lastIndex) return;
   sendEarly(turn, transfer.to, { kind: 'timeout-now' });
-  patchLeader(turn, { transfer: { ...transfer, isAsked: true } });
+  patchLeader(turn, { transfer: { ...transfer, isTimeoutNowSent: true } });
 }
 
 export function checkTransfer(turn: Turn): void {

@@ -43,14 +43,14 @@ export function setProgress(turn: Turn, id: VoterId, progress: Progress): void {
 }
 
 /** The latest configuration counts, committed or not (rule B4.7). */
-export function configurationOf(state: RaftState): Configuration {
+export function latestConfiguration(state: RaftState): Configuration {
   const latest = state.configurations.at(-1);
   invariant(latest !== undefined, 'a member always has a configuration, an empty one at the least');
   return latest;
 }
 
 /** The configuration in force at the commit index and those after it: all that may still decide. */
-export function configurationsInPlay(state: RaftState): readonly Configuration[] {
+export function activeConfigurations(state: RaftState): readonly Configuration[] {
   const { configurations, commitIndex } = state;
   const inForce = configurations.findLastIndex(({ index }) => index <= commitIndex);
   return configurations.slice(Math.max(0, inForce));

@@ -15,7 +15,7 @@ import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 
 /** A network with nobody on it. */
-const alone: QuorumTransport = { start() {}, reach() {}, send() {}, close() {} };
+const alone: QuorumTransport = { start() {}, setPeers() {}, send() {}, close() {} };
 
 async function singleVoter(voters = [1]) {
   const time = new VirtualTime();

@@ -75,7 +75,7 @@ function draw(
     const trimTo = { index: logIndex(kept), term: makeTerm(termOf(kept)) };
     const entries = known.entries.filter(({ index }) => index > kept);
     return {
-      effects: [{ kind: 'save-snapshot', snapshot, trimTo }],
+      effects: [{ kind: 'save-snapshot', snapshot, compactTo: trimTo }],
       after: { snapshot, base: trimTo, entries },
     };
   }

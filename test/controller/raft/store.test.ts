@@ -110,7 +110,9 @@ describe('the store of a quorum member', () => {
     const storage = await filled();
     const store = await openQuorumStore(await opened(storage));
     const trimTo = { index: logIndex(3), term: makeTerm(1) };
-    await store.persist([{ kind: 'save-snapshot', snapshot: snapshotAt(4, 'four'), trimTo }]);
+    await store.persist([
+      { kind: 'save-snapshot', snapshot: snapshotAt(4, 'four'), compactTo: trimTo },
+    ]);
     const saved = (await openQuorumStore(await opened(storage))).loaded;
     expect([saved.snapshot?.index, saved.base.index]).toEqual([4, 3]);
     expect(saved.entries.map(({ index }) => index)).toEqual([4, 5]);
@@ -161,7 +163,9 @@ describe('the store of a quorum member', () => {
     const storage = await filled();
     const store = await openQuorumStore(await opened(storage));
     const trimTo = { index: logIndex(1), term: makeTerm(1) };
-    await store.persist([{ kind: 'save-snapshot', snapshot: snapshotAt(4, 'four'), trimTo }]);
+    await store.persist([
+      { kind: 'save-snapshot', snapshot: snapshotAt(4, 'four'), compactTo: trimTo },
+    ]);
     await spoil(storage, 'quorum-log', entryKey(2));
     const { loaded, recovery } = await openQuorumStore(await opened(storage));
     expect([loaded.base.index, loaded.entries.length, recovery.damagedFrom]).toEqual([
@@ -186,7 +190,9 @@ describe('the store of a quorum member', () => {
     const storage = await filled();
     const store = await openQuorumStore(await opened(storage));
     const trimTo = { index: logIndex(3), term: makeTerm(1) };
-    await store.persist([{ kind: 'save-snapshot', snapshot: snapshotAt(4, 'four'), trimTo }]);
+    await store.persist([
+      { kind: 'save-snapshot', snapshot: snapshotAt(4, 'four'), compactTo: trimTo },
+    ]);
     const keyValues = await opened(storage);
     const [chunk] = [...keyValues.range('quorum-snapshot', {})];
     await spoil(storage, 'quorum-snapshot', chunk?.key ?? Buffer.alloc(0));

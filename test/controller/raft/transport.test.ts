@@ -24,7 +24,7 @@ it('a voter whose node ends the streams of the quorum is tried again after a pau
     self: voterAt(node).id,
   });
   transport.start({ onMessage() {}, onPeerLost() {}, onPeerGone() {} });
-  transport.reach([voterAt(brokerAlone)]);
+  transport.setPeers([voterAt(brokerAlone)]);
   await world.time.advance(10_000);
   expect(streams).toBeGreaterThan(50);
   expect(streams).toBeLessThanOrEqual(100);
@@ -44,7 +44,7 @@ it('what a voter without credit misses is dropped, and the core is told once it 
     self: from,
   });
   transport.start({ onMessage() {}, onPeerLost: (peer) => lost.push(peer), onPeerGone() {} });
-  transport.reach([voterAt(slow)]);
+  transport.setPeers([voterAt(slow)]);
   await world.settle();
   const data = Buffer.alloc(limits.linkStreamCreditBytes / 4);
   const head = { index: logIndex(1), term: term(1), voters: [], bytes: data.length, checksum: 0 };

@@ -78,5 +78,5 @@ it('the snapshot of the largest cluster is one that a controller takes', () => {
     limits.maxRememberedRequests * encodeRecords([record('requestDone', request)]).length +
     // While all replicas move, their lists are several times as long.
     4 * stepsBytes();
-  expect(bytes).toBeLessThan(raftTiming(1_000).snapshotBytesMax);
+  expect(bytes).toBeLessThan(raftTiming(1_000).maxSnapshotBytes);
 });

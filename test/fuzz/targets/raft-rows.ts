@@ -1,12 +1,12 @@
 import {
-  boundsRow,
-  entryRow,
-  hardStateRow,
-  readBounds,
-  readEntry,
-  readHardState,
-  readSnapshotRow,
-  snapshotRow,
+  decodeBounds,
+  decodeEntry,
+  decodeHardState,
+  decodeSnapshotRow,
+  encodeBounds,
+  encodeEntry,
+  encodeHardState,
+  encodeSnapshotRow,
 } from '../../../controller/raft/store-rows.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { seededRandom } from '../random.ts';
@@ -36,19 +36,19 @@ export const raftRowsTarget: FuzzTarget = {
 
 /** In the order of the names. */
 const tables: readonly ((row: Buffer) => void)[] = [
-  (row) => checkDecoder({ decode: readHardState, encode: hardStateRow }, row),
-  (row) => checkDecoder({ decode: readBounds, encode: boundsRow }, row),
+  (row) => checkDecoder({ decode: decodeHardState, encode: encodeHardState }, row),
+  (row) => checkDecoder({ decode: decodeBounds, encode: encodeBounds }, row),
   (row) =>
     checkDecoder(
       {
-        decode: readEntry,
-        encode: ({ entry, durableBefore }) => entryRow(entry, durableBefore),
+        decode: decodeEntry,
+        encode: ({ entry, durableBefore }) => encodeEntry(entry, durableBefore),
       },
       row,
     ),
   (row) =>
     checkDecoder(
-      { decode: readSnapshotRow, encode: ({ head, chunks }) => snapshotRow(head, chunks) },
+      { decode: decodeSnapshotRow, encode: ({ head, chunks }) => encodeSnapshotRow(head, chunks) },
       row,
     ),
 ];

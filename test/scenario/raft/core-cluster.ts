@@ -164,7 +164,7 @@ export class CoreCluster {
   restartUnseen(number: number, damage?: HardState['damage']): void {
     const member = this.#member(number);
     if (damage !== undefined) {
-      const log = member.disk.log.cutFrom(logIndex(damage.lostTo));
+      const log = member.disk.log.truncateFrom(logIndex(damage.lostTo));
       member.disk = { ...member.disk, log, hard: { ...member.disk.hard, damage } };
     }
     member.isDown = false;
@@ -207,7 +207,7 @@ export class CoreCluster {
       self: voter.id,
       timing: {
         ...raftTiming(1_000),
-        appendBytesMax: this.appendBytesMax,
+        maxAppendBytes: this.appendBytesMax,
         trailingBytes: 0,
         chunkBytes: 8,
       },

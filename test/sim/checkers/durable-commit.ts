@@ -2,7 +2,7 @@
  * A commit is on the disks of a majority when it is made (S19), whatever the processes believe. Sees
  * the disks by their ghosts, those of machines that are down included.
  */
-import { configurationsInPlay } from '../../../controller/raft/core/turn.ts';
+import { activeConfigurations } from '../../../controller/raft/core/turn.ts';
 import type { LogIndex } from '../../../proto/model/offset.ts';
 import type { Member } from '../quorum-process.ts';
 import { Violation } from '../world.ts';
@@ -14,7 +14,7 @@ export function checkDurableCommits(members: readonly Member[], committed: Commi
     if (last === undefined) return;
     const holders = members.filter((member) => holds(member, last.index, last.term));
     // The entry was decided by the configuration of that moment; a later one may be appended already.
-    const isOnMajority = configurationsInPlay(state).some(({ voters }) => {
+    const isOnMajority = activeConfigurations(state).some(({ voters }) => {
       const count = voters.filter(({ id }) => holders.some((member) => member.id === id)).length;
       return count * 2 > voters.length;
     });

@@ -6,7 +6,7 @@
  */
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { openClient } from '../../../client/client.ts';
-import { goOnAlone, surveyController } from '../../../controller/lost-quorum.ts';
+import { inspectControllerStore, recoverAsSoleVoter } from '../../../controller/lost-quorum.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { Violation } from '../world.ts';
@@ -56,9 +56,9 @@ export async function goOnWith(
     durability: 'synced',
     tables: [...logTables, ...quorumTables],
   });
-  const self = surveyController(store).voters.find(({ nodeId }) => nodeId === id);
+  const self = inspectControllerStore(store).voters.find(({ nodeId }) => nodeId === id);
   if (self === undefined) throw new Violation('recovery', `node ${id} was no voter`);
-  await goOnAlone(store, self);
+  await recoverAsSoleVoter(store, self);
   await store.close();
 }
 

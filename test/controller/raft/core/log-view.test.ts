@@ -36,12 +36,12 @@ describe('a log view', () => {
             plain = [...plain, ...added];
           } else if (one.kind === 'cut') {
             const from = Math.max(base + 1, one.from);
-            log = log.cutFrom(logIndex(from));
+            log = log.truncateFrom(logIndex(from));
             plain = plain.filter(({ index }) => index < from);
             term++;
           } else {
             const to = Math.min(one.to, log.lastIndex);
-            log = log.trimTo(logIndex(to));
+            log = log.compactTo(logIndex(to));
             plain = plain.filter(({ index }) => index > to);
             base = Math.max(base, to);
           }
