@@ -1,4 +1,4 @@
-/** One client of one cluster: its connections, its view of the metadata, and what it opened. */
+/** The client: owns the connections and metadata for one cluster, and everything that uses them. */
 import { stayingReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
@@ -8,163 +8,202 @@ import { type Admin, createAdmin } from './admin/admin.ts';
 import { AdminCalls } from './admin/admin-calls.ts';
 import type { PartitionRef } from './admin/cluster-admin.ts';
 import { GroupAdmin } from './admin/group-admin.ts';
-import type { ClientParts } from './client-parts.ts';
-import { BrokerChannels, type ClientMachine } from './connection/broker-channels.ts';
-import { isHostPort, shown } from './connection/checked-input.ts';
-import { UnreachedBrokers } from './connection/unreached-brokers.ts';
-import { cancelledBefore } from './connection/waiting.ts';
-import { watchedConnector } from './connection/watched-connector.ts';
+import type { ClientContext } from './client-context.ts';
+import { connectError } from './connect-errors.ts';
+import { type ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
+import { observeConnector } from './connection/observed-connector.ts';
+import { ReachabilityMonitor } from './connection/reachability-monitor.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions } from './consumer/consumer-options.ts';
-import { MetadataWatch } from './metadata/metadata-watch.ts';
-import { notConnected } from './metadata/not-connected.ts';
+import { MetadataWatcher } from './metadata/metadata-watcher.ts';
 import { Producer } from './producer/producer.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
-import { OffsetQuestions } from './reader/offset-questions.ts';
+import { ListOffsetsBatcher } from './reader/offset-questions.ts';
 import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
-import { Session } from './session/session.ts';
+import { Session } from './session.ts';
+import { formatValue, isHostPort } from './validation.ts';
+import { abortError } from './waiting.ts';
 
-/** How to reach a cluster. */
+/** Options for connecting to a cluster. */
 export interface ClientOptions {
-  /** Some of its brokers, `host:port`; the others are learned. */
+  /** Bootstrap brokers, as `host:port`. The client discovers the others from the metadata. */
   readonly brokers: readonly string[];
-  /** Bearer token. */
+  /**
+   * Bearer token sent with every request.
+   * @defaultValue no token
+   */
   readonly token?: string;
-  /** A name for logs and lists of the cluster. */
+  /**
+   * Name of this client in broker logs and group listings.
+   * @defaultValue no name
+   */
   readonly clientId?: string;
-  /** How long to look for a broker that answers; 10 s by default. */
+  /**
+   * How long to keep trying the bootstrap brokers, in milliseconds.
+   * @defaultValue 10000
+   */
   readonly connectTimeoutMs?: number;
+  /** Cancels connecting. It has no effect once the client is connected. */
   readonly signal?: AbortSignal;
 }
 
-const connectTimeoutMsDefault = 10_000;
-/** So long a broker in touch is looked for where a stale one has answered: two that are silent take that. */
-const searchMs = 3_500;
+const defaultConnectTimeoutMs = 10_000;
+/**
+ * How long to look for an up-to-date broker after a stale one responded. Long enough to get past
+ * two unresponsive brokers.
+ */
+const freshMetadataTimeoutMs = 3_500;
 
+/**
+ * A connection to one cluster, created by {@link connect}. Share one client across the application,
+ * and close it on shutdown.
+ */
 export class Client implements AsyncDisposable {
-  /** Topics, brokers, leaders, replicas, voters, features, events. */
+  /**
+   * Manages topics, brokers, leaders, replicas, voters and feature levels, and reads cluster
+   * events.
+   */
   readonly admin: Admin;
-  /** Consumer groups: members, lag, reset, delete. */
+  /** Lists, describes, resets and deletes consumer groups. */
   readonly groups: GroupAdmin;
-  readonly #parts: ClientParts;
-  /** Producers and readers that are open: they are closed with the client. */
-  readonly #opened = new Set<{ close(): Promise<void> }>();
+  readonly #context: ClientContext;
+  /** Open producers, consumers and readers, which are closed with the client. */
+  readonly #resources = new Set<{ close(): Promise<void> }>();
   #closing: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(machine: ClientMachine, options: ClientOptions) {
-    const channels = new BrokerChannels(this.#watched(machine), headersOf(options));
-    const metadata = new MetadataWatch({ machine, channels, brokers: options.brokers });
-    const calls = new AdminCalls(machine, channels, metadata);
-    const offsets = new OffsetQuestions(channels, machine);
+  /** @internal */
+  constructor(runtime: ClientRuntime, options: ClientOptions) {
+    const channels = new ConnectionPool(
+      this.#monitorReachability(runtime),
+      requestHeaders(options),
+    );
+    const metadata = new MetadataWatcher({ runtime, channels, brokers: options.brokers });
+    const calls = new AdminCalls(runtime, channels, metadata);
+    const offsets = new ListOffsetsBatcher(channels, runtime);
     const session = new Session();
     metadata.onChange(() => session.forgetDeleted(metadata.view.topicsById));
-    this.#parts = { machine, channels, metadata, calls, offsets, session };
-    this.groups = new GroupAdmin(this.#parts);
-    this.admin = createAdmin(this.#parts);
-  }
-
-  /** Resolves once a broker has told what the cluster looks like. */
-  async connected(options: ClientOptions): Promise<void> {
-    const { machine, metadata } = this.#parts;
-    const { signal, connectTimeoutMs = connectTimeoutMsDefault } = options;
-    const deadlineMs = machine.clock.now() + connectTimeoutMs;
-    const isConnected = (): boolean => metadata.view.brokers.size > 0;
-    // One denial is not the end: each node reads its own tokens, and another may know this one already.
-    const isOver = (): boolean => isConnected() || metadata.firstDenial?.isOfAll === true;
-    await metadata.reached(isOver, deadlineMs, signal);
-    if (!isConnected()) {
-      const { hasCertificate = false } = machine;
-      const brokers = options.brokers.join(', ');
-      throw notConnected(metadata, { brokers, connectTimeoutMs, hasCertificate });
-    }
-    // Keys would be placed by the partitions that a topic had when that broker was cut off.
-    const searchEndMs = Math.min(deadlineMs, machine.clock.now() + searchMs);
-    await metadata.reached(() => !metadata.isSearching, searchEndMs, signal);
-  }
-
-  /** While no broker answers: why the last one did not. The client goes on trying. */
-  get outage(): HighwaterError | undefined {
-    return this.#parts.metadata.outage;
-  }
-
-  /** Whether a broker was fenced when the cluster was last heard of. Nobody is asked. */
-  isFenced(node: number): boolean {
-    return this.#parts.metadata.view.brokers.get(node as NodeId)?.fenced === true;
-  }
-
-  /** Who was to hold a partition when the cluster was last heard of; undefined if there was none. Nobody is asked. */
-  replicasOf({ topic, partition }: PartitionRef): readonly number[] | undefined {
-    const found = this.#parts.metadata.view.topicsByName.get(topic)?.partitions[partition];
-    return found && stayingReplicas(found);
-  }
-
-  /** A producer; it shares the client's connections. */
-  producer(options: ProducerOptions = {}): Producer {
-    this.#checkOpen();
-    return this.#keep((onClosed) => new Producer(this.#parts, options, onClosed));
-  }
-
-  /** A member of a group, which it joins at once. */
-  consumer(options: ConsumerOptions): Consumer {
-    this.#checkOpen();
-    return this.#keep((onClosed) => new Consumer(this.#parts, options, onClosed));
-  }
-
-  /** A reader without a group. */
-  reader(options: ReaderOptions): Reader {
-    this.#checkOpen();
-    return this.#keep((onClosed) => new Reader(this.#parts, options, onClosed));
+    this.#context = { runtime, channels, metadata, calls, offsets, session };
+    this.groups = new GroupAdmin(this.#context);
+    this.admin = createAdmin(this.#context);
   }
 
   /**
-   * What this client has written and seen. With a token: a session that goes on where the token was
-   * taken, to be given to producers and readers.
+   * Resolves once the first metadata has arrived.
+   * @internal
    */
-  session(token?: string): Session {
-    return token === undefined ? this.#parts.session : new Session(token);
+  async connected(options: ClientOptions): Promise<void> {
+    const { runtime, metadata } = this.#context;
+    const { signal, connectTimeoutMs = defaultConnectTimeoutMs } = options;
+    const deadlineMs = runtime.clock.now() + connectTimeoutMs;
+    const isConnected = (): boolean => metadata.view.brokers.size > 0;
+    // One denial is not final: each broker loads its own tokens, so another may know this one.
+    const isSettled = (): boolean => isConnected() || metadata.firstDenial?.isUnanimous === true;
+    await metadata.waitFor(isSettled, deadlineMs, signal);
+    if (!isConnected()) {
+      const { hasCertificate = false } = runtime;
+      const brokers = options.brokers.join(', ');
+      throw connectError(metadata, { brokers, connectTimeoutMs, hasCertificate });
+    }
+    // With stale metadata, keys could be partitioned by an outdated partition count.
+    const searchEndMs = Math.min(deadlineMs, runtime.clock.now() + freshMetadataTimeoutMs);
+    await metadata.waitFor(() => !metadata.isSearching, searchEndMs, signal);
   }
 
-  /** Closes everything that was opened here. Always returns. */
+  /**
+   * The last connection error while no broker is reachable, otherwise undefined. The client keeps
+   * retrying.
+   */
+  get outage(): HighwaterError | undefined {
+    return this.#context.metadata.outage;
+  }
+
+  /** Whether the broker is fenced, according to the cached metadata. */
+  isFenced(node: number): boolean {
+    return this.#context.metadata.view.brokers.get(node as NodeId)?.fenced === true;
+  }
+
+  /**
+   * The replicas of a partition according to the cached metadata, without those that a reassignment
+   * is removing. Undefined if the partition is unknown.
+   */
+  replicasOf({ topic, partition }: PartitionRef): readonly number[] | undefined {
+    const found = this.#context.metadata.view.topicsByName.get(topic)?.partitions[partition];
+    return found && stayingReplicas(found);
+  }
+
+  /** Creates a producer, which shares this client's connections. */
+  producer(options: ProducerOptions = {}): Producer {
+    this.#checkOpen();
+    return this.#track((onClosed) => new Producer(this.#context, options, onClosed));
+  }
+
+  /** Creates a consumer, which starts joining its group immediately. */
+  consumer(options: ConsumerOptions): Consumer {
+    this.#checkOpen();
+    return this.#track((onClosed) => new Consumer(this.#context, options, onClosed));
+  }
+
+  /** Creates a reader, which reads a topic without a consumer group. */
+  reader(options: ReaderOptions): Reader {
+    this.#checkOpen();
+    return this.#track((onClosed) => new Reader(this.#context, options, onClosed));
+  }
+
+  /**
+   * Returns this client's default session or, given a token from {@link Session.token}, a new
+   * session that continues from it. Pass that session to producers and readers.
+   */
+  session(token?: string): Session {
+    return token === undefined ? this.#context.session : new Session(token);
+  }
+
+  /**
+   * Closes the client's consumers, producers, readers and connections, within their close timeouts.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
+  /** Calls {@link close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
   async #close(): Promise<void> {
-    // Handlers of a run end first: until then they write and read with what is open here, or open more.
-    const consumers = [...this.#opened].filter((one) => one instanceof Consumer);
-    await Promise.all(consumers.map((one) => one.close()));
+    // Consumers close first: their running handlers may still use or create producers and readers.
+    const consumers = [...this.#resources].filter((resource) => resource instanceof Consumer);
+    await Promise.all(consumers.map((resource) => resource.close()));
     this.#isClosed = true;
-    await Promise.all(Array.from(this.#opened, (one) => one.close()));
-    this.#parts.metadata.close();
-    await this.#parts.channels.close();
+    await Promise.all(Array.from(this.#resources, (resource) => resource.close()));
+    this.#context.metadata.close();
+    await this.#context.channels.close();
   }
 
-  #watched({ connector, clock, warn }: ClientMachine): RpcConnector {
+  #monitorReachability({ connector, clock, warn }: ClientRuntime): RpcConnector {
     if (warn === undefined) return connector;
-    const unreached = new UnreachedBrokers({
+    const monitor = new ReachabilityMonitor({
       clock,
-      liveAt: (address) => {
-        // An outage is told as one, and what was last heard of the brokers says nothing then.
+      liveBrokerAt: (address) => {
+        // During an outage the metadata cannot be trusted, and `outage` already reports the
+        // problem.
         if (this.#closing !== undefined || this.outage !== undefined) return undefined;
-        const brokers = [...this.#parts.metadata.view.brokers.values()];
+        const brokers = [...this.#context.metadata.view.brokers.values()];
         return brokers.find((broker) => !broker.fenced && formatHostPort(broker) === address);
       },
       warn: (text) => warn(text, { code: 'HIGHWATER_BROKER_UNREACHED' }),
     });
-    return watchedConnector(connector, (address, purpose) => unreached.watcherOf(address, purpose));
+    return observeConnector(connector, (address, purpose) => monitor.observeCall(address, purpose));
   }
 
-  #keep<Opened extends { close(): Promise<void> }>(open: (onClosed: () => void) => Opened): Opened {
-    const opened: Opened = open(() => this.#opened.delete(opened));
-    this.#opened.add(opened);
-    return opened;
+  #track<Resource extends { close(): Promise<void> }>(
+    open: (onClosed: () => void) => Resource,
+  ): Resource {
+    const resource: Resource = open(() => this.#resources.delete(resource));
+    this.#resources.add(resource);
+    return resource;
   }
 
   #checkOpen(): void {
@@ -172,13 +211,16 @@ export class Client implements AsyncDisposable {
   }
 }
 
-/** A client that has met its cluster. The machine is given, so that it may be a simulated one. */
-export async function openClient(machine: ClientMachine, given: ClientOptions): Promise<Client> {
-  const options = withPlainAddresses(given);
-  const fault = faultOf(options);
-  if (fault !== undefined) throw new HighwaterError('INVALID_CONFIG', fault);
-  if (options.signal?.aborted === true) throw cancelledBefore(options.signal);
-  const client = new Client(machine, options);
+/** Creates a client on a real or simulated runtime, and waits until it is connected. */
+export async function openClient(
+  runtime: ClientRuntime,
+  userOptions: ClientOptions,
+): Promise<Client> {
+  const options = normalizeBrokers(userOptions);
+  const problem = findInvalidOption(options);
+  if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
+  if (options.signal?.aborted === true) throw abortError(options.signal);
+  const client = new Client(runtime, options);
   try {
     await client.connected(options);
     return client;
@@ -188,40 +230,41 @@ export async function openClient(machine: ClientMachine, given: ClientOptions): 
   }
 }
 
-/** A list that was one text has blanks behind its commas, and an IPv6 host is dialled in brackets. */
-function withPlainAddresses(options: ClientOptions): ClientOptions {
+/** Trims addresses, which may come from a comma-separated string, and brackets IPv6 hosts. */
+function normalizeBrokers(options: ClientOptions): ClientOptions {
   const { brokers } = options;
   if (!Array.isArray(brokers)) return options;
-  const plain = brokers.map((one: unknown) =>
-    typeof one === 'string' ? plainAddress(one.trim()) : one,
+  const normalized = brokers.map((address: unknown) =>
+    typeof address === 'string' ? normalizeAddress(address.trim()) : address,
   );
-  return { ...options, brokers: plain as readonly string[] };
+  return { ...options, brokers: normalized as readonly string[] };
 }
 
-function plainAddress(text: string): string {
+function normalizeAddress(text: string): string {
   const address = isHostPort(text) ? parseHostPort(text) : undefined;
   return address === undefined ? text : formatHostPort(address);
 }
 
-/** What cannot be meant. A token is never repeated: errors end up in logs. */
-function faultOf(options: ClientOptions): string | undefined {
+/** Describes the first invalid option. Never includes the token, because errors end up in logs. */
+function findInvalidOption(options: ClientOptions): string | undefined {
   const { brokers, connectTimeoutMs = 0, token = '', clientId = '' } = options;
   if (!Array.isArray(brokers) || brokers.length === 0)
     return 'brokers: expected a list of host:port';
-  const wrong = brokers.findIndex((address: string) => !isHostPort(address));
-  if (wrong >= 0) return `brokers: ${shown(brokers[wrong])} is not accepted; expected host:port`;
+  const invalidIndex = brokers.findIndex((address: string) => !isHostPort(address));
+  if (invalidIndex >= 0)
+    return `brokers: invalid address ${formatValue(brokers[invalidIndex])}; expected host:port`;
   if (typeof connectTimeoutMs !== 'number' || !(connectTimeoutMs >= 0))
-    return `connectTimeoutMs ${shown(connectTimeoutMs)}: expected a number from 0`;
-  const odd = Object.entries({ token, clientId }).find(([, text]) => !isHeaderText(text));
-  if (odd === undefined) return undefined;
-  return `${odd[0]}: expected printable ASCII, without a space or a line break at its ends`;
+    return `connectTimeoutMs ${formatValue(connectTimeoutMs)}: expected a number >= 0`;
+  const invalidHeader = Object.entries({ token, clientId }).find(([, text]) => !isHeaderText(text));
+  if (invalidHeader === undefined) return undefined;
+  return `${invalidHeader[0]}: expected printable ASCII without leading or trailing whitespace`;
 }
 
 function isHeaderText(text: unknown): boolean {
   return typeof text === 'string' && /^[ -~]*$/.test(text) && text.trim() === text;
 }
 
-function headersOf(options: ClientOptions): RpcHeaders {
+function requestHeaders(options: ClientOptions): RpcHeaders {
   const { token, clientId } = options;
   return {
     ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),

@@ -1,4 +1,4 @@
-/** Opens a client over real connections. */
+/** The entry point for applications: opens a client over gRPC, with the real clock. */
 import { X509Certificate } from 'node:crypto';
 import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
 import {
@@ -11,20 +11,23 @@ import { nodeClock } from '../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../proto/runtime/node/node-random.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
-import type { ClientMachine } from './connection/broker-channels.ts';
-import { checkedOptions, checkNames, invalidRequest } from './connection/checked-input.ts';
-import { withExpiry } from './connection/foreign-answer.ts';
-import { watchedConnector } from './connection/watched-connector.ts';
+import { explainExpiry } from './connect-errors.ts';
+import type { ClientRuntime } from './connection/connection-pool.ts';
+import { observeConnector } from './connection/observed-connector.ts';
+import { invalidRequest, rejectUnknownOptions, validateOptions } from './validation.ts';
 
+/** Options for {@link connect}. */
 export interface ConnectOptions extends ClientOptions {
   /**
-   * Authority, own certificate and key; absent for plaintext. A function is asked before each new connection, so that a
-   * client outlives its certificate.
+   * TLS settings: the certificate authority and, for mutual TLS, the client's certificate and key.
+   * A function is called before each new connection, so certificates can be renewed without
+   * restarting the client.
+   * @defaultValue plaintext
    */
   readonly tls?: ClientTls | (() => ClientTls);
 }
 
-const names: Readonly<Record<keyof ConnectOptions, true>> = {
+const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   brokers: true,
   token: true,
   clientId: true,
@@ -32,54 +35,68 @@ const names: Readonly<Record<keyof ConnectOptions, true>> = {
   signal: true,
   tls: true,
 };
-const tlsNames: Readonly<Record<keyof ClientTls, true>> = {
+const tlsOptionNames: Readonly<Record<keyof ClientTls, true>> = {
   authority: true,
   certificate: true,
   key: true,
   serverName: true,
 };
 
-const warn: NonNullable<ClientMachine['warn']> = (text, about) => process.emitWarning(text, about);
+const warn: NonNullable<ClientRuntime['warn']> = (text, options) =>
+  process.emitWarning(text, options);
 
-/** Connects to a cluster. Rejects with CONNECTION_LOST if no broker answers in time. */
+/**
+ * Connects to a cluster and waits for its metadata.
+ *
+ * @throws `CONNECTION_LOST` if no broker responds within `connectTimeoutMs`, or `UNAUTHENTICATED`
+ * if the brokers reject the credentials.
+ */
 export async function connect(options: ConnectOptions): Promise<Client> {
-  const { tls: given } = checkedOptions(options, 'connect');
-  checkNames(options, names, 'connect');
-  const tls = given === undefined ? undefined : tlsInForce(given);
+  const { tls: tlsOption } = validateOptions(options, 'connect');
+  rejectUnknownOptions(options, optionNames, 'connect');
+  const tls = tlsOption === undefined ? undefined : reloadingTls(tlsOption);
   const grpc = new GrpcConnector({ clock: nodeClock, ...(tls === undefined ? {} : { tls }) });
-  // The connector takes null for none as well.
+  // The connector also treats null as "no certificate".
   const certificate = (): string | Buffer | undefined => tls?.().certificate ?? undefined;
   const hasCertificate = certificate() !== undefined;
-  const connector = hasCertificate ? namingExpiry(grpc, certificate) : grpc;
+  const connector = hasCertificate ? diagnoseExpiredCertificate(grpc, certificate) : grpc;
   const isTokenPlain = tls === undefined && (options.token ?? '') !== '';
-  const machine = {
+  const runtime = {
     clock: nodeClock,
     random: nodeRandom,
     hasCertificate,
     warn,
   };
   return openClient(
-    { ...machine, connector: isTokenPlain ? warningOfToken(connector) : connector },
+    { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector) : connector },
     options,
   );
 }
 
-/** Only where a connection is refused: a broker that asks for no certificate does not mind an old one. */
-function namingExpiry(
+/**
+ * Explains rejected connections when the client certificate has expired. Expiry is not checked up
+ * front, because a broker that requires no certificate ignores it.
+ */
+function diagnoseExpiredCertificate(
   connector: RpcConnector,
-  shown: () => string | Buffer | undefined,
+  currentCertificate: () => string | Buffer | undefined,
 ): RpcConnector {
   const expiredAt = (): Date | undefined => {
-    const certificate = shown();
+    const certificate = currentCertificate();
     if (certificate === undefined) return undefined;
     const end = new Date(new X509Certificate(certificate).validTo);
     return end.getTime() <= nodeClock.wall() ? end : undefined;
   };
-  return watchedConnector(connector, () => ({ failed: (error) => withExpiry(error, expiredAt) }));
+  return observeConnector(connector, () => ({
+    onFailure: (error) => explainExpiry(error, expiredAt),
+  }));
 }
 
-/** Warns once. Of what is dialled, not of `brokers`: a broker on loopback may name others that are not. */
-function warningOfToken(connector: RpcConnector): RpcConnector {
+/**
+ * Warns once when a token is sent in plaintext beyond loopback. Checks every dialed address,
+ * because a bootstrap broker on loopback may advertise remote ones.
+ */
+function warnOnPlaintextToken(connector: RpcConnector): RpcConnector {
   let hasWarned = false;
   return {
     connect(address, purpose) {
@@ -87,7 +104,7 @@ function warningOfToken(connector: RpcConnector): RpcConnector {
       if (!hasWarned && !isLoopback(host)) {
         hasWarned = true;
         warn(
-          `The token is sent to ${address} without TLS: whoever sees that network can read and use it. Give tls (on the command line: --tls-ca).`,
+          `The token is sent to ${address} without TLS, so anyone on that network can read and use it. Set the tls option (--tls-ca on the command line).`,
           { code: 'HIGHWATER_PLAIN_TOKEN' },
         );
       }
@@ -96,34 +113,37 @@ function warningOfToken(connector: RpcConnector): RpcConnector {
   };
 }
 
-/** Files are read while they are replaced, one before the other: what cannot be used changes nothing, and is told once. */
-function tlsInForce(given: ClientTls | (() => ClientTls)): () => ClientTls {
-  const ask = typeof given === 'function' ? given : () => given;
-  let inForce = checkedTls(ask());
-  let isTold = false;
+/**
+ * Returns a function that yields the latest valid TLS settings. The certificate and key may be read
+ * halfway through a renewal, so invalid settings are ignored with one warning.
+ */
+function reloadingTls(tlsOption: ClientTls | (() => ClientTls)): () => ClientTls {
+  const load = typeof tlsOption === 'function' ? tlsOption : () => tlsOption;
+  let current = validateTls(load());
+  let hasWarned = false;
   return () => {
     try {
-      const tls = checkedTls(ask());
-      if (!isSameTls(tls, inForce)) createChannelCredentials(tls);
-      inForce = tls;
-      isTold = false;
+      const tls = validateTls(load());
+      if (!isSameTls(tls, current)) createChannelCredentials(tls);
+      current = tls;
+      hasWarned = false;
     } catch (caught) {
-      const text = `New connections use the certificates of before: ${String(caught)}`;
-      if (!isTold) warn(text, { code: 'HIGHWATER_TLS_NOT_RENEWED' });
-      isTold = true;
+      const text = `Could not reload the TLS settings; new connections use the previous certificates: ${String(caught)}`;
+      if (!hasWarned) warn(text, { code: 'HIGHWATER_TLS_NOT_RENEWED' });
+      hasWarned = true;
     }
-    return inForce;
+    return current;
   };
 }
 
-/** Node's own names for the same (ca, cert) would leave the system's authorities and no certificate in force. */
-function checkedTls(tls: ClientTls): ClientTls {
-  const { authority, certificate, key, serverName } = checkedOptions(tls, 'tls');
-  checkNames(tls, tlsNames, 'tls');
+/** Rejects unknown names: Node's `ca` and `cert` would otherwise be ignored silently. */
+function validateTls(tls: ClientTls): ClientTls {
+  const { authority, certificate, key, serverName } = validateOptions(tls, 'tls');
+  rejectUnknownOptions(tls, tlsOptionNames, 'tls');
   if ((certificate === undefined) !== (key === undefined))
-    throw invalidRequest('tls: certificate and key go together');
-  // A promise has no names of its own, and would pass for the system's authorities.
-  if ('then' in tls) throw invalidRequest('tls: expected the certificates, and no promise of them');
-  // A copy: the function may give one object again and again, and change it.
+    throw invalidRequest('tls: certificate and key must be set together');
+  // A promise has no own properties, so it would pass as `{}`: trust the system's authorities.
+  if ('then' in tls) throw invalidRequest('tls: expected the TLS settings, not a promise');
+  // Copy, because the user's function may mutate and return the same object each time.
   return { authority, certificate, key, serverName };
 }

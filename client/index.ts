@@ -1,4 +1,4 @@
-/** The public surface of the package: everything that a user of Highwater imports. */
+/** The public API of the `highwater` package. Start with {@link connect}. */
 
 export type { Acks } from '../proto/model/acks.ts';
 export { type ErrorCode, type ErrorOutcome, HighwaterError } from '../proto/model/errors.ts';
@@ -64,4 +64,4 @@ export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { ReaderOptions } from './reader/reader-options.ts';
 export type { ReadEnd, ReadStart } from './reader/start-offsets.ts';
-export { Session } from './session/session.ts';
+export { Session } from './session.ts';

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { checkedOptions, checkNames } from '../../client/connection/checked-input.ts';
+import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { readNodeSettings } from '../../proto/model/node-settings.ts';
 import { startNode } from '../main/node.ts';
@@ -69,8 +69,8 @@ export class Cluster implements AsyncDisposable {
     signal?: AbortSignal,
     onFailure: OnFailure = (failure) => process.emitWarning(failure.message),
   ): Promise<Cluster> {
-    const { nodes = 1 } = checkedOptions(options, 'startCluster');
-    checkNames(options, names, 'startCluster');
+    const { nodes = 1 } = validateOptions(options, 'startCluster');
+    rejectUnknownOptions(options, names, 'startCluster');
     if (!Number.isInteger(nodes) || nodes < 1)
       throw new HighwaterError('INVALID_REQUEST', `nodes ${nodes}: expected a whole number from 1`);
     const directory = options.data ?? mkdtempSync(join(tmpdir(), 'highwater-'));

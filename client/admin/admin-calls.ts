@@ -6,13 +6,13 @@
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import { drawBackoff } from '../connection/backoff.ts';
-import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
-import { checkedOptions } from '../connection/checked-input.ts';
-import { endOfAttempts, isDenial, moreTelling } from '../connection/failure.ts';
-import { pause, throwIfAborted } from '../connection/waiting.ts';
-import type { MetadataWatch } from '../metadata/metadata-watch.ts';
+import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
+import { finalError, isDenial, moreInformativeError } from '../errors.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
+import { validateOptions } from '../validation.ts';
+import { sleep, throwIfAborted } from '../waiting.ts';
 
 /** Options of every administrative call. */
 export interface CallLimits {
@@ -29,11 +29,11 @@ const viewMsMax = 5_000;
 const backoff = { minMs: 50, maxMs: 1_000 };
 
 export class AdminCalls {
-  readonly #machine: ClientMachine;
-  readonly #channels: BrokerChannels;
-  readonly #metadata: MetadataWatch;
+  readonly #machine: ClientRuntime;
+  readonly #channels: ConnectionPool;
+  readonly #metadata: MetadataWatcher;
 
-  constructor(machine: ClientMachine, channels: BrokerChannels, metadata: MetadataWatch) {
+  constructor(machine: ClientRuntime, channels: ConnectionPool, metadata: MetadataWatcher) {
     this.#machine = machine;
     this.#channels = channels;
     this.#metadata = metadata;
@@ -52,7 +52,7 @@ export class AdminCalls {
     at?: () => string,
   ): Promise<Response> {
     const { clock, random } = this.#machine;
-    const { timeoutMs = timeoutMsDefault } = checkedOptions(limits, 'limits');
+    const { timeoutMs = timeoutMsDefault } = validateOptions(limits, 'limits');
     const deadlineMs = clock.now() + timeoutMs;
     let any = this.#metadata.address;
     let last: HighwaterError | undefined;
@@ -63,12 +63,12 @@ export class AdminCalls {
         const leftMs = deadlineMs - clock.now();
         if (leftMs <= 0) throw last ?? nobodyToAsk(this.#metadata.lastError);
         // A broker may take long; one that is silent on its metadata as well is not worth the wait.
-        const doubt = clock.after(doubtMs, () => this.#metadata.suspect());
+        const doubt = clock.after(doubtMs, () => this.#metadata.requestUpdate());
         let address: string | undefined;
         try {
           address = at === undefined ? any : at();
           if (address !== undefined)
-            return await this.#channels.ask(address, method, request, {
+            return await this.#channels.call(address, method, request, {
               deadlineMs: Math.min(leftMs, attemptMsMax),
               ...(limits.signal === undefined ? {} : { signal: limits.signal }),
             });
@@ -79,13 +79,16 @@ export class AdminCalls {
             at !== undefined && address !== undefined && isUnknownTopicOrPartition(error);
           if (!error.retriable && !isUnheard) throw error;
           last = told(last, error);
-          this.#metadata.suspect();
+          this.#metadata.requestUpdate();
         } finally {
           doubt.cancel();
         }
-        const waitMs = Math.min(drawBackoff(random, failures, backoff), deadlineMs - clock.now());
-        await pause(clock, Math.max(0, waitMs), limits.signal);
-        any = any === undefined ? this.#metadata.address : this.#metadata.otherThan(any);
+        const waitMs = Math.min(
+          backoffDelayMs(random, failures, backoff),
+          deadlineMs - clock.now(),
+        );
+        await sleep(clock, Math.max(0, waitMs), limits.signal);
+        any = any === undefined ? this.#metadata.address : this.#metadata.nextAddress(any);
       }
     } catch (caught) {
       // A refusal is the answer to all attempts, since they have one id. Who gives up has no answer, nor has
@@ -93,7 +96,7 @@ export class AdminCalls {
       const error = HighwaterError.from(caught);
       const isUnanswered =
         ['CANCELLED', 'CLOSED'].includes(error.code) || isDenial(error) || at !== undefined;
-      throw isUnanswered ? endOfAttempts(last?.mayHaveBeenApplied === true, caught) : caught;
+      throw isUnanswered ? finalError(last?.mayHaveBeenApplied === true, caught) : caught;
     }
   }
 
@@ -107,7 +110,7 @@ export class AdminCalls {
     try {
       await this.seen(response.revision, viewMsMax, limits.signal);
     } catch (caught) {
-      throw endOfAttempts(true, caught);
+      throw finalError(true, caught);
     }
     return response;
   }
@@ -125,7 +128,7 @@ export class AdminCalls {
   /** Waits until this client's own view has reached a revision; goes on without it when time is up. */
   async seen(revision: Revision, timeoutMs = viewMsMax, signal?: AbortSignal): Promise<void> {
     const deadlineMs = this.#machine.clock.now() + timeoutMs;
-    await this.#metadata.reached((view) => view.revision >= revision, deadlineMs, signal);
+    await this.#metadata.waitFor((view) => view.revision >= revision, deadlineMs, signal);
   }
 }
 
@@ -138,5 +141,5 @@ function nobodyToAsk(cause: HighwaterError | undefined): HighwaterError {
 /** What several attempts say together: an answer rather than silence, and unsure if one of them is. */
 function told(before: HighwaterError | undefined, error: HighwaterError): HighwaterError {
   const isUnsure = before?.mayHaveBeenApplied === true || error.mayHaveBeenApplied;
-  return endOfAttempts(isUnsure, moreTelling(before, error));
+  return finalError(isUnsure, moreInformativeError(before, error));
 }

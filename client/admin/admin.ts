@@ -1,6 +1,6 @@
 /** Everything that an operator asks of a cluster, as one flat object: `hw.admin`. */
 
-import type { ClientParts } from '../client-parts.ts';
+import type { ClientContext } from '../client-context.ts';
 import type { CallLimits } from './admin-calls.ts';
 import {
   type AddVoterOptions,
@@ -80,7 +80,7 @@ export interface Admin {
 }
 
 /** The admin side of one client. */
-export function createAdmin(parts: ClientParts): Admin {
+export function createAdmin(parts: ClientContext): Admin {
   const { calls, metadata } = parts;
   const topics = new TopicAdmin(calls, metadata);
   const cluster = new ClusterAdmin(calls, metadata);

@@ -1,13 +1,13 @@
 /** Brokers, leaders, replicas, voters and features. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { withJson } from '../json.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import {
-  checkedCount,
-  checkedNode,
-  checkedPartition,
-  checkNames,
-} from '../connection/checked-input.ts';
-import { withJson } from '../connection/json-texts.ts';
-import type { MetadataWatch } from '../metadata/metadata-watch.ts';
+  rejectUnknownOptions,
+  validateCount,
+  validateNodeId,
+  validatePartition,
+} from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 import { checkExpectedCandidates } from './expected-candidates.ts';
 import { fullDisks } from './full-disks.ts';
@@ -131,9 +131,9 @@ export interface ElectionInfo {
 
 export class ClusterAdmin {
   readonly #calls: AdminCalls;
-  readonly #metadata: MetadataWatch;
+  readonly #metadata: MetadataWatcher;
 
-  constructor(calls: AdminCalls, metadata: MetadataWatch) {
+  constructor(calls: AdminCalls, metadata: MetadataWatcher) {
     this.#calls = calls;
     this.#metadata = metadata;
   }
@@ -158,8 +158,8 @@ export class ClusterAdmin {
     node: number,
     options: CallLimits & { readonly undo?: boolean } = {},
   ): Promise<DrainProgress> {
-    checkNames(options, { undo: true, timeoutMs: true, signal: true }, 'drain');
-    const nodeId = checkedNode(node);
+    rejectUnknownOptions(options, { undo: true, timeoutMs: true, signal: true }, 'drain');
+    const nodeId = validateNodeId(node);
     const { leadersLeft } = await this.#calls.change(
       adminService.drainBroker,
       {
@@ -177,7 +177,7 @@ export class ClusterAdmin {
    * broker is gone with the last one: `UNKNOWN_BROKER`.
    */
   async remove(node: number, limits?: CallLimits): Promise<RemovalProgress> {
-    const nodeId = checkedNode(node);
+    const nodeId = validateNodeId(node);
     const { replicasLeft } = await this.#calls.change(
       adminService.removeBroker,
       { requestId: this.#calls.requestId(), nodeId },
@@ -194,15 +194,15 @@ export class ClusterAdmin {
 
   /** Elects another leader; a dry run only tells what each candidate would lack. */
   async elect(target: PartitionRef, options: ElectOptions = {}): Promise<ElectionInfo> {
-    checkNames(options, electNames, 'elect');
+    rejectUnknownOptions(options, electNames, 'elect');
     const request = {
       requestId: this.#calls.requestId(),
       topic: target.topic,
-      partition: checkedPartition(target.partition),
-      leader: options.leader === undefined ? undefined : checkedNode(options.leader),
+      partition: validatePartition(target.partition),
+      leader: options.leader === undefined ? undefined : validateNodeId(options.leader),
       unclean: options.unclean ?? false,
       dryRun: options.dryRun ?? false,
-      expectedCandidates: (options.expectedCandidates ?? []).map(checkedNode),
+      expectedCandidates: (options.expectedCandidates ?? []).map(validateNodeId),
     };
     await checkExpectedCandidates(this.#calls, this.#metadata, request, options);
     const { candidates, hindrance } = await this.#calls.change(
@@ -228,15 +228,19 @@ export class ClusterAdmin {
     replicas: readonly number[],
     options: ReassignOptions = {},
   ): Promise<void> {
-    checkNames(options, { expectedReplicas: true, timeoutMs: true, signal: true }, 'reassign');
+    rejectUnknownOptions(
+      options,
+      { expectedReplicas: true, timeoutMs: true, signal: true },
+      'reassign',
+    );
     await this.#calls.change(
       adminService.reassignPartition,
       {
         requestId: this.#calls.requestId(),
         topic: target.topic,
-        partition: checkedPartition(target.partition),
-        replicas: replicas.map(checkedNode),
-        expectedReplicas: (options.expectedReplicas ?? []).map(checkedNode),
+        partition: validatePartition(target.partition),
+        replicas: replicas.map(validateNodeId),
+        expectedReplicas: (options.expectedReplicas ?? []).map(validateNodeId),
       },
       options,
     );
@@ -254,7 +258,7 @@ export class ClusterAdmin {
   async transferController(node: number, limits?: CallLimits): Promise<void> {
     await this.#calls.change(
       adminService.transferController,
-      { requestId: this.#calls.requestId(), nodeId: checkedNode(node) },
+      { requestId: this.#calls.requestId(), nodeId: validateNodeId(node) },
       limits,
     );
   }
@@ -266,7 +270,7 @@ export class ClusterAdmin {
   ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }> {
     const answer = await this.#calls.change(
       adminService.finaliseFeatures,
-      { requestId: this.#calls.requestId(), level: checkedCount(level, 0, 'feature level') },
+      { requestId: this.#calls.requestId(), level: validateCount(level, 0, 'feature level') },
       limits,
     );
     return { level: answer.level, hindrance: answer.hindrance };
@@ -279,7 +283,7 @@ export class ClusterAdmin {
     const { node, ...rest } = change;
     await this.#calls.change(
       adminService.changeVoter,
-      { requestId: this.#calls.requestId(), nodeId: checkedNode(node), ...rest },
+      { requestId: this.#calls.requestId(), nodeId: validateNodeId(node), ...rest },
       limits,
     );
   }

@@ -7,12 +7,11 @@ import {
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isEventBefore } from '../../proto/model/event-order.ts';
 import { forwardAbort, listenForAbort } from '../../proto/runtime/abort.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcStream } from '../../proto/runtime/rpc.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { drawBackoff } from '../connection/backoff.ts';
-import { checkedOptions, checkNames } from '../connection/checked-input.ts';
-import { leavable } from '../connection/leavable.ts';
-import { cancelledBefore, pause, throwIfAborted } from '../connection/waiting.ts';
+import type { ClientContext } from '../client-context.ts';
+import { rejectUnknownOptions, validateOptions } from '../validation.ts';
+import { abortError, interruptible, sleep, throwIfAborted } from '../waiting.ts';
 
 export interface EventsOptions {
   /** Go on with what happens; otherwise end with what was kept. */
@@ -71,13 +70,13 @@ class EventQueue {
 
 /** The loop over them may be left at any time, also while nothing happens. */
 export function clusterEvents(
-  parts: ClientParts,
+  parts: ClientContext,
   options: EventsOptions = {},
 ): AsyncGenerator<ClusterEvent> {
-  checkNames(checkedOptions(options, 'events'), names, 'events');
+  rejectUnknownOptions(validateOptions(options, 'events'), names, 'events');
   const end = new AbortController();
   const events = eventsOfAll(parts, { ...options, signal: end.signal });
-  return leavable(untilLeft(events, end, options.signal), () => end.abort(hasLeft));
+  return interruptible(untilLeft(events, end, options.signal), () => end.abort(hasLeft));
 }
 
 const hasLeft = new Error('the loop was left');
@@ -103,10 +102,10 @@ async function* untilLeft(
  * its own events, so the revision says which of them are behind the last that was given.
  */
 async function* eventsOfAll(
-  parts: ClientParts,
+  parts: ClientContext,
   options: EventsOptions,
 ): AsyncGenerator<ClusterEvent> {
-  const { clock, random } = parts.machine;
+  const { clock, random } = parts.runtime;
   const { signal } = options;
   let last: ClusterEvent | undefined;
   let failingSinceMs: number | undefined;
@@ -134,14 +133,14 @@ async function* eventsOfAll(
       const isInVain = !options.follow && error.code === 'CONTROLLER_NOT_AVAILABLE';
       if (isOver || isInVain || !error.retriable) throw error;
     }
-    parts.metadata.suspect();
-    await pause(clock, drawBackoff(random, failures, backoff), signal);
+    parts.metadata.requestUpdate();
+    await sleep(clock, backoffDelayMs(random, failures, backoff), signal);
   }
 }
 
 /** Reads events from the broker that the metadata comes from, as long as that lives. */
 async function* eventsOfOne(
-  { channels, metadata }: ClientParts,
+  { channels, metadata }: ClientContext,
   options: EventsOptions,
   queue: EventQueue,
 ): AsyncGenerator<ClusterEvent> {
@@ -150,7 +149,7 @@ async function* eventsOfOne(
   channels.checkOpen();
   const { address } = metadata;
   if (address === undefined) throw new HighwaterError('CONNECTION_LOST', 'no broker answers');
-  const stream: RpcStream<WatchEventsRequest> = channels.to(address, 'control').stream(
+  const stream: RpcStream<WatchEventsRequest> = channels.channel(address, 'control').stream(
     adminService.watchEvents,
     {
       onMessage: (message) => {
@@ -160,14 +159,14 @@ async function* eventsOfOne(
         queue.wake();
       },
       onClose: (error) => {
-        queue.end = { error: error && channels.failureAt(address, error) };
+        queue.end = { error: error && channels.toCallerError(address, error) };
         queue.wake();
       },
     },
     { headers: channels.headers },
   );
   const onAbort = (): void => {
-    queue.end = { error: signal === undefined ? undefined : cancelledBefore(signal) };
+    queue.end = { error: signal === undefined ? undefined : abortError(signal) };
     queue.wake();
   };
   if (signal !== undefined) listenForAbort(signal, onAbort);

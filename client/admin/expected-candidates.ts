@@ -5,13 +5,13 @@
  */
 import { adminService, type ElectLeaderRequest } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { MetadataWatch } from '../metadata/metadata-watch.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 
 /** Throws as the controller would. */
 export async function checkExpectedCandidates(
   calls: AdminCalls,
-  metadata: MetadataWatch,
+  metadata: MetadataWatcher,
   request: ElectLeaderRequest,
   limits: CallLimits,
 ): Promise<void> {

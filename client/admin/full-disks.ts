@@ -1,8 +1,7 @@
 /** Which of the nodes that moves wait for have no room: the metadata does not tell, so each is asked itself. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import type { ClusterView } from '../metadata/cluster-view.ts';
+import { addressOf, type ClusterView } from '../metadata/cluster-view.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 import { awaited, isMoving } from './held-up.ts';
 

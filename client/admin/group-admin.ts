@@ -10,13 +10,12 @@ import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { checkedOptions, checkNames } from '../connection/checked-input.ts';
-import { withJson } from '../connection/json-texts.ts';
-import { pause } from '../connection/waiting.ts';
-import { GroupLine } from '../consumer/group-line.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import type { ClusterView } from '../metadata/cluster-view.ts';
+import type { ClientContext } from '../client-context.ts';
+import { CoordinatorClient } from '../consumer/group-line.ts';
+import { withJson } from '../json.ts';
+import { addressOf, type ClusterView } from '../metadata/cluster-view.ts';
+import { rejectUnknownOptions, validateOptions } from '../validation.ts';
+import { sleep } from '../waiting.ts';
 import type { CallLimits } from './admin-calls.ts';
 import { completeLags } from './group-lags.ts';
 import { type GroupReset, type GroupResetStep, resetGroup } from './group-reset.ts';
@@ -74,9 +73,9 @@ const moveMs = 100;
 const listedAtOnce = 10_000;
 
 export class GroupAdmin {
-  readonly #parts: ClientParts;
+  readonly #parts: ClientContext;
 
-  constructor(parts: ClientParts) {
+  constructor(parts: ClientContext) {
     this.#parts = parts;
   }
 
@@ -85,14 +84,14 @@ export class GroupAdmin {
    * is not missed because it went to a broker that had told its last.
    */
   async list(limits: CallLimits = {}): Promise<GroupSummaryInfo[]> {
-    const { machine, metadata } = this.#parts;
-    const { timeoutMs = listMsDefault } = checkedOptions(limits, 'limits');
+    const { runtime: machine, metadata } = this.#parts;
+    const { timeoutMs = listMsDefault } = validateOptions(limits, 'limits');
     const deadlineMs = machine.clock.now() + timeoutMs;
     const groups = new Map<string, GroupSummaryInfo>();
     let after: string | undefined = '';
     while (after !== undefined) {
       const asking: PageAsked = { after, deadlineMs, signal: limits.signal };
-      const isLed = await metadata.reached(isCoordinated, deadlineMs, limits.signal);
+      const isLed = await metadata.waitFor(isCoordinated, deadlineMs, limits.signal);
       if (!isLed) throw uncoordinated();
       const brokers = [...metadata.view.brokers.values()].filter((broker) => !broker.fenced);
       const pages = await Promise.all(brokers.map((broker) => this.#coordinatedBy(broker, asking)));
@@ -109,7 +108,7 @@ export class GroupAdmin {
   }
 
   describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
-    const { clock } = this.#parts.machine;
+    const { clock } = this.#parts.runtime;
     return this.#call(group, limits, async (line, ms, signal) => {
       const bounds = { clock, deadlineMs: clock.now() + ms, signal };
       const response = await line.call(groupService.describeGroup, { group }, ms);
@@ -140,10 +139,10 @@ export class GroupAdmin {
 
   /** Some groups were on their way between two brokers, or are with one that this client takes for fenced. */
   async #awaitMove({ deadlineMs, signal }: PageAsked): Promise<void> {
-    const { machine, metadata } = this.#parts;
+    const { runtime: machine, metadata } = this.#parts;
     if (machine.clock.now() + moveMs >= deadlineMs) throw uncoordinated();
-    metadata.suspect();
-    await pause(machine.clock, moveMs, signal);
+    metadata.requestUpdate();
+    await sleep(machine.clock, moveMs, signal);
   }
 
   /** Undefined once the broker is fenced: nobody waits for its answer then. */
@@ -151,7 +150,7 @@ export class GroupAdmin {
     broker: Broker,
     { after, deadlineMs, signal }: PageAsked,
   ): Promise<ListGroupsResponse | undefined> {
-    const { calls, machine, metadata } = this.#parts;
+    const { calls, runtime: machine, metadata } = this.#parts;
     const isGone = (): boolean => metadata.view.brokers.get(broker.nodeId)?.fenced !== false;
     const gone = new AbortController();
     const stopWatching = metadata.onChange(() => {
@@ -179,11 +178,11 @@ export class GroupAdmin {
   async #call<Answer>(
     group: string,
     limits: CallLimits,
-    ask: (line: GroupLine, timeoutMs: number, signal: AbortSignal) => Promise<Answer>,
+    ask: (line: CoordinatorClient, timeoutMs: number, signal: AbortSignal) => Promise<Answer>,
   ): Promise<Answer> {
     const { signal = new AbortController().signal, timeoutMs = timeoutMsDefault } =
       checkedLimits(limits);
-    const line = new GroupLine(this.#parts, group, signal);
+    const line = new CoordinatorClient(this.#parts, group, signal);
     try {
       return await ask(line, timeoutMs, signal);
     } finally {
@@ -194,7 +193,11 @@ export class GroupAdmin {
 
 /** A dry run that was asked for here would not be one. */
 function checkedLimits(limits: CallLimits): CallLimits {
-  checkNames(checkedOptions(limits, 'limits'), { timeoutMs: true, signal: true }, 'limits');
+  rejectUnknownOptions(
+    validateOptions(limits, 'limits'),
+    { timeoutMs: true, signal: true },
+    'limits',
+  );
   return limits;
 }
 

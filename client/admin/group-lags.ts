@@ -6,40 +6,39 @@
 import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import type { GroupLag } from '../../proto/generated/highwater/v1/group.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { errorOfFailure } from '../connection/failure.ts';
-import { ended, type WaitBounds } from '../connection/waiting.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import { leaderOf } from '../metadata/cluster-view.ts';
+import type { ClientContext } from '../client-context.ts';
+import { failureToError } from '../errors.ts';
+import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
+import { type WaitOptions, waitForCallback } from '../waiting.ts';
 
 /** The same lags, with the records of all partitions whose leader answers in time. */
 export async function completeLags(
-  parts: ClientParts,
+  parts: ClientContext,
   lags: readonly GroupLag[],
-  bounds: WaitBounds,
+  bounds: WaitOptions,
 ): Promise<readonly GroupLag[]> {
   const known = [...lags];
   const asked = lags.map(async (lag, at) => {
     if (lag.highWatermark === undefined) known[at] = await askLeader(parts, lag);
   });
   const answered = Promise.allSettled(asked);
-  await ended(bounds, (end) => {
+  await waitForCallback(bounds, (end) => {
     void answered.then(end);
     return () => undefined;
   });
   return known;
 }
 
-async function askLeader({ metadata, offsets }: ClientParts, lag: GroupLag): Promise<GroupLag> {
+async function askLeader({ metadata, offsets }: ClientContext, lag: GroupLag): Promise<GroupLag> {
   const { topicId, partition, committedOffset = 0 } = lag;
   const leader = leaderOf(metadata.view, topicId, partition);
   if (leader === undefined) return lag;
   const offsetAt = async (at: OffsetQuery['at']): Promise<Offset> => {
     const query = { topicId, topic: '', partition, at };
-    const { position, failure } = await offsets.ask(addressOf(leader.broker), query, {
+    const { position, failure } = await offsets.query(addressOf(leader.broker), query, {
       level: 'leader',
     });
-    if (failure !== undefined) throw errorOfFailure(failure);
+    if (failure !== undefined) throw failureToError(failure);
     return position?.offset ?? offset(0);
   };
   const [start, highWatermark] = await Promise.all([

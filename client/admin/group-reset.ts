@@ -2,13 +2,13 @@
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch } from '../../proto/model/offset.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { checkedOptions, checkNames, invalidRequest } from '../connection/checked-input.ts';
-import { withJson } from '../connection/json-texts.ts';
-import { awaitTopic } from '../connection/known-topic.ts';
+import type { ClientContext } from '../client-context.ts';
 import { commitNote, partitionsThen } from '../consumer/commit-note.ts';
-import type { GroupLine } from '../consumer/group-line.ts';
-import { numbersOf, type ReadStart, resolveLaterStart } from '../reader/start-offsets.ts';
+import type { CoordinatorClient } from '../consumer/group-line.ts';
+import { withJson } from '../json.ts';
+import { awaitTopic } from '../metadata/topic-lookup.ts';
+import { type ReadStart, resolveStartInRange, selectPartitions } from '../reader/start-offsets.ts';
+import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
 
 /** Where a group is to go on in one topic. */
 export interface GroupReset {
@@ -44,21 +44,21 @@ export interface GroupResetRequest {
 }
 
 export async function resetGroup(
-  parts: ClientParts,
-  line: GroupLine,
+  parts: ClientContext,
+  line: CoordinatorClient,
   { group, reset, timeoutMs, signal }: GroupResetRequest,
 ): Promise<GroupResetStep[]> {
-  checkNames(checkedOptions(reset, 'reset'), resetNames, 'reset');
-  const { clock } = parts.machine;
+  rejectUnknownOptions(validateOptions(reset, 'reset'), resetNames, 'reset');
+  const { clock } = parts.runtime;
   const deadlineMs = clock.now() + timeoutMs;
   await awaitTopic(parts, reset.topic, { partition: reset.partition, signal, timeoutMs });
   const topic = parts.metadata.view.topicsByName.get(reset.topic);
   if (topic === undefined) throw invalidRequest(`no topic ${reset.topic}`);
   const places = await Promise.all(
-    numbersOf(topic, reset.partition).map(async (number) => {
+    selectPartitions(topic, reset.partition).map(async (number) => {
       const partition = partitionNumber(number);
-      const target = { parts, topic, partition, signal, deadlineMs };
-      return { partition, start: await resolveLaterStart(target, reset.to) };
+      const target = { context: parts, topic, partition, signal, deadlineMs };
+      return { partition, start: await resolveStartInRange(target, reset.to) };
     }),
   );
   const request = { group, generation: 0, partitions: [] };

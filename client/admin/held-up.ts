@@ -94,7 +94,7 @@ export function keptReplicas(
   node: NodeId,
   full: readonly NodeId[] = [],
 ): KeptReplica[] {
-  if (!view.tellsMoves) return [];
+  if (!view.reportsReassignments) return [];
   return [...view.topicsById.values()].flatMap((topic) =>
     topic.partitions
       .filter(({ replicas }) => replicas.includes(node))

@@ -1,7 +1,7 @@
 /** What a drain or a removal has still to move, read from the metadata as of the call. */
 import { mayKeepLead } from '../../proto/metadata/eligibility.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { checkedNode } from '../connection/checked-input.ts';
+import type { ClientContext } from '../client-context.ts';
+import { validateNodeId } from '../validation.ts';
 import type { CallLimits } from './admin-calls.ts';
 import type { DrainProgress, RemovalProgress } from './cluster-admin.ts';
 import { fullDisks } from './full-disks.ts';
@@ -14,11 +14,11 @@ export interface LeavingProgress extends DrainProgress, RemovalProgress {
 }
 
 export async function leavingProgress(
-  parts: Pick<ClientParts, 'calls' | 'metadata'>,
+  parts: Pick<ClientContext, 'calls' | 'metadata'>,
   node: number,
   limits?: CallLimits,
 ): Promise<LeavingProgress> {
-  const nodeId = checkedNode(node);
+  const nodeId = validateNodeId(node);
   const view = await viewAtLeast(parts, limits);
   const partitions = [...view.topicsById.values()].flatMap((topic) => topic.partitions);
   const isFenced = view.brokers.get(nodeId)?.fenced !== false;

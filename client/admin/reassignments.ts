@@ -2,7 +2,7 @@
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientParts } from '../client-parts.ts';
+import type { ClientContext } from '../client-context.ts';
 import {
   applyUpdate,
   type ClusterView,
@@ -30,7 +30,7 @@ export interface ReassignmentInfo extends PartitionRef {
   readonly isGrowing: boolean;
 }
 
-type Parts = Pick<ClientParts, 'calls' | 'metadata'>;
+type Parts = Pick<ClientContext, 'calls' | 'metadata'>;
 
 export async function runningReassignments(
   parts: Parts,
@@ -103,7 +103,7 @@ async function viewWithMoves(
   limits?: CallLimits,
 ): Promise<ClusterView> {
   await calls.catchUp(limits);
-  if (metadata.view.tellsMoves) return metadata.view;
+  if (metadata.view.reportsReassignments) return metadata.view;
   const question = { topics: [], minRevision: metadata.view.revision, linearizable: true };
   const update = await calls.call(metadataService.getMetadata, question, limits);
   if (update.tellsMoves) return applyUpdate(emptyView, update);

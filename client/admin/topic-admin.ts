@@ -4,20 +4,19 @@ import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { isUnderReplicated } from '../../proto/metadata/partition-fault.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
+import { withJson } from '../json.ts';
+import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
+import { selectPartitions } from '../reader/start-offsets.ts';
 import {
-  checkedCount,
-  checkedNode,
-  checkedOffset,
-  checkedOptions,
-  checkedPartition,
-  checkNames,
   invalidRequest,
-} from '../connection/checked-input.ts';
-import { withJson } from '../connection/json-texts.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
-import type { MetadataWatch } from '../metadata/metadata-watch.ts';
-import { numbersOf } from '../reader/start-offsets.ts';
+  rejectUnknownOptions,
+  validateCount,
+  validateNodeId,
+  validateOffset,
+  validateOptions,
+  validatePartition,
+} from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 
 /** A setting as it is given; it travels and is kept as a text. */
@@ -107,17 +106,17 @@ export interface TopicSummary {
 
 export class TopicAdmin {
   readonly #calls: AdminCalls;
-  readonly #metadata: MetadataWatch;
+  readonly #metadata: MetadataWatcher;
 
-  constructor(calls: AdminCalls, metadata: MetadataWatch) {
+  constructor(calls: AdminCalls, metadata: MetadataWatcher) {
     this.#calls = calls;
     this.#metadata = metadata;
   }
 
   /** Returns the topic's id once this client sees the topic. */
   async create(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }> {
-    const { assignment, name } = checkedOptions(spec, 'topic');
-    checkNames(spec, specNames, 'topic');
+    const { assignment, name } = validateOptions(spec, 'topic');
+    rejectUnknownOptions(spec, specNames, 'topic');
     if (typeof name !== 'string') throw invalidRequest('a topic has a name');
     const { replicationFactor: factor } = spec;
     const { topicId } = await this.#calls.change(
@@ -126,16 +125,16 @@ export class TopicAdmin {
         requestId: this.#calls.requestId(),
         name,
         partitions:
-          assignment === undefined ? checkedCount(spec.partitions ?? 1, 1, 'partitions') : 0,
+          assignment === undefined ? validateCount(spec.partitions ?? 1, 1, 'partitions') : 0,
         // 0 leaves it to the controller, which knows how many brokers there are and stay.
         replicationFactor:
           assignment === undefined && factor !== undefined
-            ? checkedCount(factor, 1, 'replicationFactor')
+            ? validateCount(factor, 1, 'replicationFactor')
             : 0,
         config: new Map(
           Object.entries(spec.config ?? {}).map(([key, value]) => [key, String(value)]),
         ),
-        assignment: (assignment ?? []).map((nodes) => ({ replicas: nodes.map(checkedNode) })),
+        assignment: (assignment ?? []).map((nodes) => ({ replicas: nodes.map(validateNodeId) })),
         validateOnly: spec.validateOnly ?? false,
       },
       limits,
@@ -177,7 +176,7 @@ export class TopicAdmin {
       {
         requestId: this.#calls.requestId(),
         name,
-        partitions: checkedCount(partitions, 1, 'partitions'),
+        partitions: validateCount(partitions, 1, 'partitions'),
       },
       limits,
     );
@@ -217,11 +216,11 @@ export class TopicAdmin {
     target: { readonly topic: string; readonly partition: number; readonly before: bigint },
     limits?: CallLimits,
   ): Promise<{ readonly logStartOffset: bigint }> {
-    const partition = checkedPartition(target.partition);
+    const partition = validatePartition(target.partition);
     const topicId = await this.#idOf(target, limits);
     const answer = await this.#calls.call(
       adminService.deleteRecords,
-      { topic: target.topic, topicId, partition, beforeOffset: checkedOffset(target.before) },
+      { topic: target.topic, topicId, partition, beforeOffset: validateOffset(target.before) },
       limits,
       () => {
         const { view } = this.#metadata;
@@ -247,7 +246,7 @@ export class TopicAdmin {
     const topic = find();
     if (topic === undefined)
       throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${JSON.stringify(name)}`);
-    numbersOf(topic, partition);
+    selectPartitions(topic, partition);
     return topic.topicId;
   }
 }

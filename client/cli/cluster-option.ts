@@ -5,7 +5,7 @@ import { limits } from '../../proto/model/limits.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
 import { connect } from '../connect.ts';
-import { isHostPort } from '../connection/checked-input.ts';
+import { isHostPort } from '../validation.ts';
 import { type CommandContext, type CommandOption, clockOf, UsageError } from './command.ts';
 import { outageNotes } from './outage-notes.ts';
 

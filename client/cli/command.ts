@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
-import type { ClientMachine } from '../connection/broker-channels.ts';
+import type { ClientRuntime } from '../connection/connection-pool.ts';
 import type { Output } from './output.ts';
 
 export interface CommandOption {
@@ -52,7 +52,7 @@ export interface CommandContext {
   /** Instead of the process's standard input. */
   readonly stdin?: AsyncIterable<Uint8Array>;
   /** Instead of the process's clock and network. */
-  readonly machine?: ClientMachine;
+  readonly machine?: ClientRuntime;
   /** Aborted by SIGINT and SIGTERM. */
   readonly signal: AbortSignal;
   readonly environment: Readonly<Record<string, string | undefined>>;

@@ -1,7 +1,7 @@
 /** Runs one verb: arguments in, exit code out, every failure told in one place. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { ClientMachine } from '../connection/broker-channels.ts';
+import type { ClientRuntime } from '../connection/connection-pool.ts';
 import { parseArguments } from './arguments.ts';
 import { clockOf, exitCodes, type NamedCommand, UsageError } from './command.ts';
 import { commandHelp } from './help.ts';
@@ -13,7 +13,7 @@ export interface CommandHost {
   /** Instead of the process's standard input. */
   readonly stdin?: AsyncIterable<Uint8Array>;
   /** Instead of the process's clock and network. */
-  readonly machine?: ClientMachine;
+  readonly machine?: ClientRuntime;
   readonly signal: AbortSignal;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Of the package, asked only when the caller wants to know. */

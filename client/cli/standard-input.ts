@@ -1,6 +1,6 @@
 /** What is piped in or typed, until the caller gives up: also while a terminal, or another program, says nothing. */
 import { fstatSync } from 'node:fs';
-import { orAborted } from '../connection/waiting.ts';
+import { raceAbort } from '../waiting.ts';
 import { type CommandContext, UsageError } from './command.ts';
 
 /** Throws CANCELLED once the signal aborts: what came last may be half a line. */
@@ -14,7 +14,7 @@ export async function* standardInput({
   const chunks: AsyncIterator<Uint8Array> = stdin[Symbol.asyncIterator]();
   try {
     for (;;) {
-      const next = await orAborted(chunks.next(), signal);
+      const next = await raceAbort(chunks.next(), signal);
       if (next.done === true) return;
       yield next.value;
     }

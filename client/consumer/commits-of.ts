@@ -1,13 +1,13 @@
 /** What a group has committed, as its coordinator knows it. */
 import { groupService, type OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
-import type { GroupLine } from './group-line.ts';
+import type { CoordinatorClient } from './group-line.ts';
 
 const fetchMs = 30_000;
 
 /** Commits of these partitions, or of all that the group has. */
 export async function commitsOf(
-  line: GroupLine,
+  line: CoordinatorClient,
   asking: { readonly group: string; readonly generation: number },
   wanted: readonly { readonly topicId: TopicId; readonly partition: number }[],
 ): Promise<readonly OffsetCommit[]> {

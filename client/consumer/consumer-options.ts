@@ -2,13 +2,13 @@
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import {
-  checkedChoice,
-  checkedOptions,
-  checkedTexts,
-  checkNames,
+  formatValue,
   invalidRequest,
-  shown,
-} from '../connection/checked-input.ts';
+  rejectUnknownOptions,
+  validateChoice,
+  validateOptions,
+  validateStrings,
+} from '../validation.ts';
 
 export interface ConsumerOptions {
   /** Members of one group share the partitions of its topics. */
@@ -97,11 +97,11 @@ export interface ConsumerSettings
 
 /** Checks what the user gave. */
 export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
-  const { group, topicPattern = '' } = checkedOptions(options, 'consumer');
-  const topics = checkedTexts(options.topics ?? [], 'topics');
+  const { group, topicPattern = '' } = validateOptions(options, 'consumer');
+  const topics = validateStrings(options.topics ?? [], 'topics');
   if (typeof topicPattern !== 'string')
     throw invalidRequest(
-      `topicPattern ${shown(topicPattern)}: expected the text of a regular expression`,
+      `topicPattern ${formatValue(topicPattern)}: expected the text of a regular expression`,
     );
   if (
     typeof group !== 'string' ||
@@ -115,18 +115,18 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     group,
     topics,
     topicPattern,
-    from: checkedChoice(options.from ?? 'latest', ['earliest', 'latest'], 'from'),
+    from: validateChoice(options.from ?? 'latest', ['earliest', 'latest'], 'from'),
     autoCommit: options.autoCommit ?? false,
     autoCommitIntervalMs: positive(options.autoCommitIntervalMs, 1_000, 'autoCommitIntervalMs'),
-    onOutOfRange: checkedChoice(
+    onOutOfRange: validateChoice(
       options.onOutOfRange ?? 'fail',
       ['fail', 'earliest', 'latest'],
       'onOutOfRange',
     ),
     instance: options.instance ?? '',
-    assignor: checkedChoice(options.assignor ?? 'uniform', ['uniform', 'range'], 'assignor'),
+    assignor: validateChoice(options.assignor ?? 'uniform', ['uniform', 'range'], 'assignor'),
     sessionTimeoutMs: positive(options.sessionTimeoutMs, 15_000, 'sessionTimeoutMs'),
-    readFrom: checkedChoice(options.readFrom ?? 'leader', ['leader', 'nearest'], 'readFrom'),
+    readFrom: validateChoice(options.readFrom ?? 'leader', ['leader', 'nearest'], 'readFrom'),
     rack: options.rack === '' ? undefined : options.rack,
     prefetchBytesMax: positive(options.prefetchBytesMax, 8 * 1024 * 1024, 'prefetchBytesMax'),
     slowHandlerMs: positive(options.slowHandlerMs, 30_000, 'slowHandlerMs'),
@@ -135,7 +135,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     onEvent: options.onEvent ?? (() => undefined),
     signal: options.signal,
   };
-  checkNames(options, settings, 'consumer');
+  rejectUnknownOptions(options, settings, 'consumer');
   return settings;
 }
 

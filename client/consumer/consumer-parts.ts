@@ -3,13 +3,13 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
-import type { ClientParts } from '../client-parts.ts';
+import type { ClientContext } from '../client-context.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import { PartitionReads } from '../reader/partition-reads.ts';
 import { resolveStart } from '../reader/start-offsets.ts';
-import { Session } from '../session/session.ts';
+import { Session } from '../session.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
-import { GroupLine } from './group-line.ts';
+import { CoordinatorClient } from './group-line.ts';
 import { GroupMembership } from './group-membership.ts';
 import type { HandlerLanes } from './handler-lanes.ts';
 import { LostWork } from './lost-work.ts';
@@ -20,13 +20,13 @@ import { RecordSource } from './record-source.ts';
 
 export class ConsumerParts {
   readonly settings: ConsumerSettings;
-  readonly line: GroupLine;
+  readonly line: CoordinatorClient;
   readonly membership: GroupMembership;
   readonly committer: OffsetCommitter;
   readonly reads: PartitionReads;
   readonly holder: PartitionHolder;
   readonly source: RecordSource;
-  readonly #parts: ClientParts;
+  readonly #parts: ClientContext;
   readonly #lostWork = new LostWork();
   readonly #stop = new AbortController();
   /** A run commits what its handlers have finished, whatever the option says. */
@@ -36,11 +36,11 @@ export class ConsumerParts {
   #isCommitting = false;
   #isClosing = false;
 
-  constructor(parts: ClientParts, settings: ConsumerSettings) {
+  constructor(parts: ClientContext, settings: ConsumerSettings) {
     this.#parts = parts;
     this.settings = { ...settings, onEvent: (event) => void this.#tell(settings, event) };
-    this.#committedMs = parts.machine.clock.now();
-    this.line = new GroupLine(parts, settings.group, this.#stop.signal);
+    this.#committedMs = parts.runtime.clock.now();
+    this.line = new CoordinatorClient(parts, settings.group, this.#stop.signal);
     this.membership = this.#createMembership();
     this.committer = new OffsetCommitter(this.line, () => ({
       group: settings.group,
@@ -61,7 +61,7 @@ export class ConsumerParts {
     this.source = new RecordSource({
       reads: this.reads,
       holder: this.holder,
-      clock: parts.machine.clock,
+      clock: parts.runtime.clock,
       checkSession: (nowMs) => this.membership.checkSession(nowMs),
       onGivenUp: (cursor, error) => this.#onGivenUp(cursor, error),
     });
@@ -233,7 +233,7 @@ export class ConsumerParts {
       owned.isClosed || owned.cursor !== undefined || owned.course !== course;
     const partition = partitionNumber(owned.partition);
     try {
-      const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal };
+      const target = { context: this.#parts, topic, partition, signal: this.#stop.signal };
       const start = await resolveStart(target, from);
       if (isOver()) return;
       // Handlers may still have what was read before it was deleted.
@@ -255,7 +255,7 @@ export class ConsumerParts {
     const commitMs = this.#isClosing ? closeTimeoutMs / 10 : autoCommitIntervalMs;
     const everyMs = Math.max(10, Math.min(commitMs, slowHandlerMs / 2, 1_000));
     this.#timer?.cancel();
-    this.#timer = this.#parts.machine.clock.after(everyMs, () => {
+    this.#timer = this.#parts.runtime.clock.after(everyMs, () => {
       if (this.#stop.signal.aborted) return;
       this.#tick();
       this.#tickLater();
@@ -263,7 +263,7 @@ export class ConsumerParts {
   }
 
   #tick(): void {
-    const nowMs = this.#parts.machine.clock.now();
+    const nowMs = this.#parts.runtime.clock.now();
     const { settings } = this;
     // No heartbeat looks at the session while a coordinator is looked for, and a run goes on with what waits.
     this.membership.checkSession(nowMs);

@@ -9,10 +9,10 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { checkedOffset, invalidRequest } from '../connection/checked-input.ts';
-import { cancelledBefore, pause } from '../connection/waiting.ts';
+import type { ClientContext } from '../client-context.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import { invalidRequest, validateOffset } from '../validation.ts';
+import { abortError, sleep } from '../waiting.ts';
 import { type ConsumerOptions, consumerSettings, type TopicPartition } from './consumer-options.ts';
 import { ConsumerParts } from './consumer-parts.ts';
 import type { OwnedPartition } from './owned-partition.ts';
@@ -21,7 +21,7 @@ import type { Delivery } from './record-source.ts';
 import { type RecordHandler, type Run, type RunOptions, runHandlers } from './run-handlers.ts';
 
 export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
-  readonly #clientParts: ClientParts;
+  readonly #clientParts: ClientContext;
   readonly #parts: ConsumerParts;
   readonly #onClosed: () => void;
   readonly #signal: AbortSignal | undefined;
@@ -32,7 +32,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
   readonly #leftBehind = new WeakSet<object>();
   #closing: Promise<void> | undefined;
 
-  constructor(parts: ClientParts, options: ConsumerOptions, onClosed: () => void) {
+  constructor(parts: ClientContext, options: ConsumerOptions, onClosed: () => void) {
     const settings = consumerSettings(options);
     this.#clientParts = parts;
     this.#onClosed = onClosed;
@@ -108,7 +108,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     // Of a topic that was deleted and made again, only what was read of the same one.
     const owned = holder.of(handled.topicId as TopicId, handled.partition);
     if (this.#leftBehind.has(handled)) throw notHeld(handled);
-    const last = checkedOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
+    const last = validateOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
     const end = offsetAfter(last, 1);
     if (owned === undefined) throw notHeld(handled, { offset: last });
     const isBeforeSeek = owned.isBeforeSeek(ReadRecord.placeOf(handled).course, end);
@@ -147,7 +147,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
     for (const owned of this.#chosen(held)) {
       if (!owned.isPaused || owned.isClosed) continue;
       owned.isPaused = false;
-      owned.resumedMs = this.#clientParts.machine.clock.now();
+      owned.resumedMs = this.#clientParts.runtime.clock.now();
       holder.read(owned);
     }
     this.#parts.rearrange();
@@ -158,7 +158,7 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
    * STALE_GENERATION where it does not, or lets the partition go: the next member begins at what is committed.
    */
   seek(place: TopicPartition & { readonly offset: bigint }): void {
-    const offset = checkedOffset(place.offset);
+    const offset = validateOffset(place.offset);
     for (const owned of this.#chosen([place])) {
       if (owned.isClosed) throw notHeld(place);
       this.#parts.holder.readAnew(owned, () => owned.seek(offset));
@@ -198,18 +198,18 @@ export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   readonly #onAbort = (): void => {
     const signal = this.#signal;
-    if (signal !== undefined) this.#parts.source.finish(cancelledBefore(signal));
+    if (signal !== undefined) this.#parts.source.finish(abortError(signal));
     void this.close();
   };
 
   async #close(): Promise<void> {
     const { settings, source, membership } = this.#parts;
-    const { clock } = this.#clientParts.machine;
+    const { clock } = this.#clientParts.runtime;
     const deadlineMs = clock.now() + settings.closeTimeoutMs;
     this.#signal?.removeEventListener('abort', this.#onAbort);
     source.finish();
     this.#parts.beginClose();
-    const late = pause(clock, settings.closeTimeoutMs, this.#parts.signal).catch(() => undefined);
+    const late = sleep(clock, settings.closeTimeoutMs, this.#parts.signal).catch(() => undefined);
     await Promise.race([this.#settle(), late]);
     await membership.leave(deadlineMs);
     this.#parts.close();

@@ -7,12 +7,12 @@ import {
   groupService,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { type BackoffPolicy, backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { type BackoffBounds, drawBackoff } from '../connection/backoff.ts';
-import { endOfAttempts, errorOfFailure, moreTelling } from '../connection/failure.ts';
-import { pause } from '../connection/waiting.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
+import type { ClientContext } from '../client-context.ts';
+import { failureToError, finalError, moreInformativeError } from '../errors.ts';
+import { addressOf } from '../metadata/cluster-view.ts';
+import { sleep } from '../waiting.ts';
 
 const findMs = 10_000;
 const attemptMs = 10_000;
@@ -26,15 +26,15 @@ const busy: ReadonlySet<string> = new Set([
   'OVERLOADED',
 ]);
 
-export class GroupLine {
-  readonly #parts: ClientParts;
+export class CoordinatorClient {
+  readonly #parts: ClientContext;
   readonly #group: string;
   readonly #signal: AbortSignal;
   #channel: RpcChannel | undefined;
   #finding: Promise<RpcChannel> | undefined;
 
   /** The signal ends every wait. */
-  constructor(parts: ClientParts, group: string, signal: AbortSignal) {
+  constructor(parts: ClientContext, group: string, signal: AbortSignal) {
     this.#parts = parts;
     this.#group = group;
     this.#signal = signal;
@@ -54,7 +54,7 @@ export class GroupLine {
     if (this.#channel !== channel || (error !== undefined && busy.has(error.code))) return;
     this.#channel = undefined;
     this.#parts.channels.drop(channel);
-    this.#parts.metadata.suspect();
+    this.#parts.metadata.requestUpdate();
   }
 
   /** The answer of the coordinator, whoever that is by then. */
@@ -78,7 +78,7 @@ export class GroupLine {
       request.offsets.length,
     );
     return response.results.map(
-      ({ failure }) => failure && endOfAttempts(isUnsure, errorOfFailure(failure)),
+      ({ failure }) => failure && finalError(isUnsure, failureToError(failure)),
     );
   }
 
@@ -97,7 +97,7 @@ export class GroupLine {
     timeoutMs: number,
     partitions: number,
   ): Promise<{ readonly response: Response; readonly isUnsure: boolean }> {
-    const { clock, random } = this.#parts.machine;
+    const { clock, random } = this.#parts.runtime;
     const deadlineMs = clock.now() + timeoutMs;
     const leftMs = (): number => Math.max(1, deadlineMs - clock.now());
     let isUnsure = false;
@@ -121,17 +121,24 @@ export class GroupLine {
           if (channel !== undefined && error.mayHaveBeenApplied) isUnsure = true;
           const isPassing = error.retriable || error.code === 'CLOSED';
           if (!isPassing || this.#signal.aborted) throw error;
-          last = moreTelling(last, this.#parts.channels.failureAt('the coordinator', error));
+          last = moreInformativeError(
+            last,
+            this.#parts.channels.toCallerError('the coordinator', error),
+          );
           if (clock.now() >= deadlineMs) throw last;
           if (channel !== undefined) this.lost(channel, error);
           if (busy.has(error.code)) bounds = busyBackoff(partitions);
         }
-        await pause(clock, Math.min(drawBackoff(random, failures, bounds), leftMs()), this.#signal);
+        await sleep(
+          clock,
+          Math.min(backoffDelayMs(random, failures, bounds), leftMs()),
+          this.#signal,
+        );
         // An attempt without time would tell nothing, and leave in doubt what had certainly been refused.
         if (clock.now() >= deadlineMs) throw last;
       }
     } catch (caught) {
-      throw endOfAttempts(isUnsure, caught);
+      throw finalError(isUnsure, caught);
     }
   }
 
@@ -142,12 +149,12 @@ export class GroupLine {
       { group: this.#group },
       { timeoutMs, signal: this.#signal },
     );
-    this.#channel = channels.open(addressOf(found), 'control');
+    this.#channel = channels.openDedicated(addressOf(found), 'control');
     return this.#channel;
   }
 }
 
-function busyBackoff(partitions: number): BackoffBounds {
+function busyBackoff(partitions: number): BackoffPolicy {
   const ms = Math.min(partitions * busyPause.msPerPartition, busyPause.msMax);
   return { ...backoff, maxMs: Math.max(backoff.maxMs, ms) };
 }

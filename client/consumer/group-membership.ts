@@ -16,13 +16,13 @@ import {
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { drawBackoff } from '../connection/backoff.ts';
-import { pause } from '../connection/waiting.ts';
+import type { ClientContext } from '../client-context.ts';
+import { sleep } from '../waiting.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
-import type { GroupLine } from './group-line.ts';
+import type { CoordinatorClient } from './group-line.ts';
 import { isPassing, leaveGroup, type MemberLine } from './leave-group.ts';
 
 export interface MembershipListener {
@@ -46,9 +46,9 @@ const answerMs = { min: 2_500, max: 20_000 };
 
 export class GroupMembership {
   readonly member: string;
-  readonly #parts: ClientParts;
+  readonly #parts: ClientContext;
   readonly #settings: ConsumerSettings;
-  readonly #line: GroupLine;
+  readonly #line: CoordinatorClient;
   readonly #listener: MembershipListener;
   readonly #signal: AbortSignal;
   #generation = 0;
@@ -66,9 +66,9 @@ export class GroupMembership {
   #isLeaving = false;
 
   constructor(
-    parts: ClientParts,
+    parts: ClientContext,
     settings: ConsumerSettings,
-    line: GroupLine,
+    line: CoordinatorClient,
     { listener, signal }: { listener: MembershipListener; signal: AbortSignal },
   ) {
     this.#parts = parts;
@@ -76,8 +76,8 @@ export class GroupMembership {
     this.#line = line;
     this.#listener = listener;
     this.#signal = signal;
-    this.member = parts.machine.random.uuid();
-    this.#provenMs = parts.machine.clock.now();
+    this.member = parts.runtime.random.uuid();
+    this.#provenMs = parts.runtime.clock.now();
   }
 
   /** The latest that this member was told of. */
@@ -103,9 +103,9 @@ export class GroupMembership {
         }
       }
       this.checkSession();
-      const { clock, random } = this.#parts.machine;
+      const { clock, random } = this.#parts.runtime;
       if (!this.#isEnding && failures > 0)
-        await pause(clock, drawBackoff(random, failures, backoff), this.#signal).catch(
+        await sleep(clock, backoffDelayMs(random, failures, backoff), this.#signal).catch(
           () => undefined,
         );
     }
@@ -118,7 +118,7 @@ export class GroupMembership {
   tellHeld(): void {
     if (this.#isTelling) return;
     this.#isTelling = true;
-    this.#parts.machine.clock.soon(() => {
+    this.#parts.runtime.clock.soon(() => {
       this.#isTelling = false;
       const value = { generation: this.#generation, partitions: this.#listener.held() };
       this.#open?.stream?.send({ message: { kind: 'owned', value } });
@@ -144,7 +144,7 @@ export class GroupMembership {
   #follow(channel: RpcChannel): Promise<boolean> {
     return new Promise((resolve) => {
       let isJoined = false;
-      const helloMs = this.#parts.machine.clock.now();
+      const helloMs = this.#parts.runtime.clock.now();
       let hasClosed = (_error: HighwaterError | undefined): void => undefined;
       const open: MemberLine = {
         channel,
@@ -201,7 +201,7 @@ export class GroupMembership {
   /** Sends a heartbeat and arms the next; a coordinator that does not answer is left. */
   #beat(open: MemberLine, dueMs: number): void {
     if (this.#open !== open || this.#isEnding) return;
-    const { clock } = this.#parts.machine;
+    const { clock } = this.#parts.runtime;
     const nowMs = clock.now();
     if (this.checkSession(nowMs)) return;
     const oldest = this.#unanswered[0];
@@ -222,7 +222,7 @@ export class GroupMembership {
       const sentMs = this.#unanswered.shift();
       if (sentMs === undefined) return;
       this.#provenMs = Math.max(this.#provenMs, sentMs);
-      const tookMs = this.#parts.machine.clock.now() - sentMs;
+      const tookMs = this.#parts.runtime.clock.now() - sentMs;
       this.#answerMs = Math.max(answerMs.min, Math.min(2 * tookMs, answerMs.max));
       return;
     }
@@ -248,7 +248,7 @@ export class GroupMembership {
     this.#line.lost(channel, error);
     if (!this.#isAlive) return;
     // A channel that was dropped here, as one that fell silent, says CLOSED.
-    const why = error && this.#parts.channels.failureAt(channel.address, error);
+    const why = error && this.#parts.channels.toCallerError(channel.address, error);
     // Each refused try to join again ends here, twice a second.
     if (this.#disconnected !== undefined && this.#disconnected.error?.code === why?.code) return;
     this.#disconnected = { error: why };
@@ -271,7 +271,7 @@ export class GroupMembership {
    * Gives up what is held if the session may be over: before anything more is handed out. A stream that
    * is open all the same is left, for only a member that joins is told what it is to hold. True if so.
    */
-  checkSession(nowMs: number = this.#parts.machine.clock.now()): boolean {
+  checkSession(nowMs: number = this.#parts.runtime.clock.now()): boolean {
     if (!this.#isAlive || nowMs - this.#provenMs < this.#settings.sessionTimeoutMs) return false;
     this.#lose();
     if (this.#open !== undefined) this.#line.lost(this.#open.channel);

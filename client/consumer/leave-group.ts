@@ -4,12 +4,12 @@
  */
 import { groupService, type MemberMessage } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { drawBackoff } from '../connection/backoff.ts';
-import { pause } from '../connection/waiting.ts';
-import type { GroupLine } from './group-line.ts';
+import type { ClientContext } from '../client-context.ts';
+import { sleep } from '../waiting.ts';
+import type { CoordinatorClient } from './group-line.ts';
 
 /** The stream of a member. */
 export interface MemberLine {
@@ -21,7 +21,7 @@ export interface MemberLine {
 
 export interface Leaving {
   readonly open: MemberLine | undefined;
-  readonly line: GroupLine;
+  readonly line: CoordinatorClient;
   /** Undefined if the group never took the member in: then there is nothing to leave at the next one. */
   readonly hello: MemberMessage | undefined;
   readonly deadlineMs: number;
@@ -42,9 +42,9 @@ export function isPassing(error: HighwaterError): boolean {
 }
 
 /** Resolves once the member has left, or time is up. */
-export async function leaveGroup(parts: ClientParts, leaving: Leaving): Promise<void> {
+export async function leaveGroup(parts: ClientContext, leaving: Leaving): Promise<void> {
   const { open, line, hello, deadlineMs, signal } = leaving;
-  const { clock } = parts.machine;
+  const { clock } = parts.runtime;
   if (open !== undefined) {
     open.stream?.send(leave);
     const error = await Promise.race([open.closed, silence(clock, leaveMs, signal)]);
@@ -59,15 +59,15 @@ export async function leaveGroup(parts: ClientParts, leaving: Leaving): Promise<
 /** A coordinator that says nothing for so long may have lost its power: the next one is asked as well. */
 function silence(clock: Clock, ms: number, signal: AbortSignal): Promise<HighwaterError> {
   const error = new HighwaterError('DEADLINE_EXCEEDED', 'the coordinator does not answer');
-  return pause(clock, ms, signal).then(
+  return sleep(clock, ms, signal).then(
     () => error,
     () => error,
   );
 }
 
 async function leaveAtNext(
-  { channels, machine }: ClientParts,
-  line: GroupLine,
+  { channels, runtime: machine }: ClientContext,
+  line: CoordinatorClient,
   hello: MemberMessage,
   signal: AbortSignal,
 ): Promise<void> {
@@ -83,8 +83,8 @@ async function leaveAtNext(
     } catch (caught) {
       if (!isPassing(HighwaterError.from(caught))) return;
     }
-    const ms = drawBackoff(machine.random, failures, backoff);
-    await pause(machine.clock, ms, signal).catch(() => undefined);
+    const ms = backoffDelayMs(machine.random, failures, backoff);
+    await sleep(machine.clock, ms, signal).catch(() => undefined);
   }
 }
 

@@ -11,12 +11,12 @@ import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
-import { partitionKeyOf } from '../metadata/partition-names.ts';
+import { partitionKey } from '../metadata/cluster-view.ts';
 import { commitNote } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
 import type { ReadEpochs } from './core/read-epochs.ts';
-import type { GroupLine } from './group-line.ts';
+import type { CoordinatorClient } from './group-line.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 
 interface Pending {
@@ -33,7 +33,7 @@ interface Pending {
 const commitMsMax = 30_000;
 
 export class OffsetCommitter {
-  readonly #line: GroupLine;
+  readonly #line: CoordinatorClient;
   readonly #identity: () => {
     readonly group: string;
     readonly member: string;
@@ -49,7 +49,7 @@ export class OffsetCommitter {
   #turn: Promise<void> = Promise.resolve();
 
   constructor(
-    line: GroupLine,
+    line: CoordinatorClient,
     identity: () => {
       readonly group: string;
       readonly member: string;
@@ -168,7 +168,7 @@ export class OffsetCommitter {
     const places = anew.map(({ owned: { topic, partition } }) => ({ ...topic, partition }));
     const commits = await commitsOf(this.#line, identity, places);
     const found = new Map(
-      commits.map((one) => [partitionKeyOf(one.topicId, one.partition), one.position?.offset]),
+      commits.map((one) => [partitionKey(one.topicId, one.partition), one.position?.offset]),
     );
     const refused = new Set(anew.filter((one) => !continues(one, found.get(one.owned.key))));
     const error = new HighwaterError('STALE_GENERATION', 'the group has gone on elsewhere');

@@ -9,15 +9,15 @@
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
-import type { ClientParts } from '../client-parts.ts';
+import type { ClientContext } from '../client-context.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
-import { partitionKeyOf } from '../metadata/partition-names.ts';
+import { partitionKey } from '../metadata/cluster-view.ts';
 import { placeAt, resolveStart, type StartPlace } from '../reader/start-offsets.ts';
 import { partitionsThen, stretchOf } from './commit-note.ts';
 import { commitsOf } from './commits-of.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
 import { ReadEpochs, type Stretch } from './core/read-epochs.ts';
-import type { GroupLine } from './group-line.ts';
+import type { CoordinatorClient } from './group-line.ts';
 import type { OffsetCommitter } from './offset-committer.ts';
 import { OwnedPartition } from './owned-partition.ts';
 
@@ -29,9 +29,9 @@ export interface Given {
 }
 
 export interface OpenOptions {
-  readonly parts: ClientParts;
+  readonly parts: ClientContext;
   readonly settings: ConsumerSettings;
-  readonly line: GroupLine;
+  readonly line: CoordinatorClient;
   readonly committer: OffsetCommitter;
   readonly signal: AbortSignal;
   readonly generation: () => number;
@@ -64,20 +64,20 @@ export async function openPartitions(
   isWanted: (one: Given) => boolean,
 ): Promise<Opened> {
   await Promise.all(
-    coming.map((one) => options.committer.settled(partitionKeyOf(one.topicId, one.partition))),
+    coming.map((one) => options.committer.settled(partitionKey(one.topicId, one.partition))),
   );
   const { line, settings, generation } = options;
   const asking = { group: settings.group, generation: generation() };
   const commits = await commitsOf(line, asking, coming);
   const committed = placesOf(commits);
-  const isWhole = coming.every((one) => committed.has(partitionKeyOf(one.topicId, one.partition)));
+  const isWhole = coming.every((one) => committed.has(partitionKey(one.topicId, one.partition)));
   const isAsked = !isWhole && settings.from === 'latest';
   const beganWith = partitionsThen(isAsked ? await commitsOf(line, asking, []) : commits);
   const opened: { readonly one: Given; readonly owned: OwnedPartition }[] = [];
   let failure: HighwaterError | undefined;
   for (let from = 0; from < coming.length && failure === undefined; from += openedAtOnce) {
     const some = coming.slice(from, from + openedAtOnce).map(async (one) => {
-      const at = committed.get(partitionKeyOf(one.topicId, one.partition));
+      const at = committed.get(partitionKey(one.topicId, one.partition));
       const owned = await open(options, { ...one, beganWith: beganWith.get(one.topicId) }, at);
       if (at === undefined && isWanted(one)) await pin(options, owned);
       return { one, owned };
@@ -98,8 +98,14 @@ async function open(
 ): Promise<OwnedPartition> {
   const topic = await topicOf(options, one);
   const { parts, settings, signal } = options;
-  const deadlineMs = parts.machine.clock.now() + startMs;
-  const target = { parts, topic, partition: partitionNumber(one.partition), signal, deadlineMs };
+  const deadlineMs = parts.runtime.clock.now() + startMs;
+  const target = {
+    context: parts,
+    topic,
+    partition: partitionNumber(one.partition),
+    signal,
+    deadlineMs,
+  };
   const before = options.topicsBefore.get(one.topicId)?.partitions.length ?? 0;
   const { beganWith = before } = one;
   // All of a partition that was made since was written after the group had asked for the latest.
@@ -113,8 +119,8 @@ async function open(
 }
 
 async function topicOf({ parts, signal }: OpenOptions, one: Given): Promise<TopicView> {
-  const { metadata, machine } = parts;
-  const isKnown = await metadata.reached(
+  const { metadata, runtime: machine } = parts;
+  const isKnown = await metadata.waitFor(
     (view) => view.topicsById.get(one.topicId)?.partitions[one.partition] !== undefined,
     machine.clock.now() + topicMs,
     signal,
@@ -133,7 +139,7 @@ function placesOf(commits: readonly OffsetCommit[]): ReadonlyMap<string, Committ
   const found = new Map<string, Committed>();
   for (const { topicId, partition, position, note } of commits) {
     if (position === undefined) continue;
-    found.set(partitionKeyOf(topicId, partition), {
+    found.set(partitionKey(topicId, partition), {
       start: placeAt(position),
       stretch: stretchOf(note),
     });

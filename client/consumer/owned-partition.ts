@@ -2,7 +2,7 @@
 import { partitionNumber } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
-import { partitionKeyOf } from '../metadata/partition-names.ts';
+import { partitionKey } from '../metadata/cluster-view.ts';
 import { cursorAt, type PartitionCursor } from '../reader/partition-cursor.ts';
 import type { StartPlace } from '../reader/start-offsets.ts';
 import type { TopicPartition } from './consumer-options.ts';
@@ -49,7 +49,7 @@ export class OwnedPartition {
   readonly #idle: (() => void)[] = [];
 
   constructor(topic: TopicView, partition: number, given: number, start: StartPlace) {
-    this.key = partitionKeyOf(topic.topicId, partition);
+    this.key = partitionKey(topic.topicId, partition);
     this.topic = topic;
     this.partition = partition;
     this.given = given;

@@ -9,23 +9,27 @@
 import type { Assignment, TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { pause } from '../connection/waiting.ts';
-import { type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
-import { nameOf, partitionKeyOf } from '../metadata/partition-names.ts';
+import type { ClientContext } from '../client-context.ts';
+import {
+  type ClusterView,
+  formatPartition,
+  leaderOf,
+  partitionKey,
+} from '../metadata/cluster-view.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { PartitionReads } from '../reader/partition-reads.ts';
+import { sleep } from '../waiting.ts';
 import type { ConsumerEvent, ConsumerSettings, TopicPartition } from './consumer-options.ts';
 import { assignmentChange } from './core/assignment-change.ts';
-import type { GroupLine } from './group-line.ts';
+import type { CoordinatorClient } from './group-line.ts';
 import type { OffsetCommitter } from './offset-committer.ts';
 import { type Given, openPartitions } from './open-partitions.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 
 export interface PartitionHolderOptions {
-  readonly parts: ClientParts;
+  readonly parts: ClientContext;
   readonly settings: ConsumerSettings;
-  readonly line: GroupLine;
+  readonly line: CoordinatorClient;
   readonly committer: OffsetCommitter;
   readonly reads: PartitionReads;
   readonly signal: AbortSignal;
@@ -79,11 +83,11 @@ export class PartitionHolder {
 
   /** Also of a topic that was deleted, as long as a record of it is being handled. */
   of(topicId: TopicId, partition: number): OwnedPartition | undefined {
-    return this.#owned.get(partitionKeyOf(topicId, partition));
+    return this.#owned.get(partitionKey(topicId, partition));
   }
 
   named(place: TopicPartition): OwnedPartition | undefined {
-    return this.#named.get(nameOf(place));
+    return this.#named.get(formatPartition(place));
   }
 
   /** As it is told to the coordinator. */
@@ -111,7 +115,7 @@ export class PartitionHolder {
     this.#assigned = new Map(
       assignment.partitions.flatMap(({ topicId, partitions, given }) =>
         partitions.map((partition, index): [string, Given] => [
-          partitionKeyOf(topicId, partition),
+          partitionKey(topicId, partition),
           { topicId, partition, given: given[index] ?? 0 },
         ]),
       ),
@@ -146,7 +150,7 @@ export class PartitionHolder {
   /** Begins to read from where the partition stands. */
   read(owned: OwnedPartition): void {
     const { parts, reads } = this.#options;
-    const { clock, random } = parts.machine;
+    const { clock, random } = parts.runtime;
     reads.add(owned.openCursor(clock.now(), random.below(1024)));
   }
 
@@ -168,7 +172,7 @@ export class PartitionHolder {
   #reconcileSoon(): void {
     if (this.#isReconciling) return;
     this.#isReconciling = true;
-    this.#options.parts.machine.clock.soon(() => {
+    this.#options.parts.runtime.clock.soon(() => {
       this.#isReconciling = false;
       this.#reconcile();
     });
@@ -207,7 +211,7 @@ export class PartitionHolder {
     }
     this.#options.onLeft();
     // One for all: a signal looks through all its listeners for each that is added.
-    const late = pause(parts.machine.clock, settings.releaseTimeoutMs, signal).catch(
+    const late = sleep(parts.runtime.clock, settings.releaseTimeoutMs, signal).catch(
       () => undefined,
     );
     await Promise.all(
@@ -218,7 +222,7 @@ export class PartitionHolder {
         if (life !== this.#life) return;
         this.#releasing.delete(owned.key);
         this.#owned.delete(owned.key);
-        if (this.named(owned.place) === owned) this.#named.delete(nameOf(owned.place));
+        if (this.named(owned.place) === owned) this.#named.delete(formatPartition(owned.place));
         this.#tell('released', [owned]);
         onHeld();
         // It may have been given back meanwhile, and does not wait for what leaves more slowly.
@@ -241,15 +245,15 @@ export class PartitionHolder {
 
   async #take(coming: readonly Given[]): Promise<void> {
     const life = this.#life;
-    for (const one of coming) this.#taking.set(partitionKeyOf(one.topicId, one.partition), one);
+    for (const one of coming) this.#taking.set(partitionKey(one.topicId, one.partition), one);
     const isWanted = (one: Given): boolean =>
-      this.#taking.get(partitionKeyOf(one.topicId, one.partition)) === one;
+      this.#taking.get(partitionKey(one.topicId, one.partition)) === one;
     try {
       const { taken, failure } = await openPartitions(this.#options, coming, isWanted);
       for (const owned of taken) {
         this.#taking.delete(owned.key);
         this.#owned.set(owned.key, owned);
-        this.#named.set(nameOf(owned.place), owned);
+        this.#named.set(formatPartition(owned.place), owned);
         owned.isPaused = this.isPaused;
         if (!owned.isPaused) this.read(owned);
       }
@@ -260,9 +264,9 @@ export class PartitionHolder {
       if (this.#options.signal.aborted || life !== this.#life) return;
       const wanted = coming.filter(isWanted);
       for (const { topicId, partition } of wanted)
-        this.#taking.delete(partitionKeyOf(topicId, partition));
+        this.#taking.delete(partitionKey(topicId, partition));
       if (!error.retriable && !passing.has(error.code)) return this.#fail(error);
-      await pause(this.#options.parts.machine.clock, retryMs, this.#options.signal).catch(
+      await sleep(this.#options.parts.runtime.clock, retryMs, this.#options.signal).catch(
         () => undefined,
       );
     }

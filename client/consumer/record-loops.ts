@@ -3,8 +3,8 @@
  * before is handled, so that of two at once one would have committed what the other still handles.
  */
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import { invalidRequest } from '../connection/checked-input.ts';
 import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import { invalidRequest } from '../validation.ts';
 import type { Delivery, RecordSource } from './record-source.ts';
 
 type AnyDelivery = Delivery<ReadRecord | ReadBatch>;

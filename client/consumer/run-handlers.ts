@@ -1,18 +1,18 @@
 /** `consumer.run`: records to handlers, errors to retries and the dead-letter topic, ends to whoever waits. */
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientParts } from '../client-parts.ts';
-import {
-  checkedCount,
-  checkedOptions,
-  checkNames,
-  invalidRequest,
-  shown,
-} from '../connection/checked-input.ts';
-import { ended, pause, untilAborted } from '../connection/waiting.ts';
+import type { ClientContext } from '../client-context.ts';
 import { Producer } from '../producer/producer.ts';
 import type { ProducerRecord } from '../producer/record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
+import {
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateCount,
+  validateOptions,
+} from '../validation.ts';
+import { sleep, untilAborted, waitForCallback } from '../waiting.ts';
 import type { ConsumerParts } from './consumer-parts.ts';
 import { type DeadLetterOptions, deadLettersOf, reasonOf } from './dead-letter.ts';
 import { HandlerLanes } from './handler-lanes.ts';
@@ -47,17 +47,19 @@ const retryPauseMsDefault = 100;
 
 /** Begins to hand records to the handler. */
 export function runHandlers(
-  clientParts: ClientParts,
+  clientParts: ClientContext,
   parts: ConsumerParts,
   handler: RecordHandler,
   options: RunOptions,
 ): Run {
   if (typeof handler !== 'function')
-    throw invalidRequest(`run ${shown(handler)}: expected a function that handles one record`);
+    throw invalidRequest(
+      `run ${formatValue(handler)}: expected a function that handles one record`,
+    );
   checkRunOptions(options);
-  const lanesWanted = checkedCount(options.concurrency?.byKey ?? 1, 1, 'concurrency.byKey');
+  const lanesWanted = validateCount(options.concurrency?.byKey ?? 1, 1, 'concurrency.byKey');
   const attempts = new HandlerAttempts(clientParts, parts, handler, options.deadLetter);
-  const { clock } = clientParts.machine;
+  const { clock } = clientParts.runtime;
   const { releaseTimeoutMs } = parts.settings;
   const hasDeadLetters = options.deadLetter !== undefined;
   let failed: { readonly error: unknown } | undefined;
@@ -91,7 +93,7 @@ export function runHandlers(
     } finally {
       // Handlers that are still at work when the consumer is gone are left to themselves, and so are those that
       // would keep a failure from ever being told.
-      const atLatest = failed === undefined ? [] : [pause(clock, releaseTimeoutMs, parts.signal)];
+      const atLatest = failed === undefined ? [] : [sleep(clock, releaseTimeoutMs, parts.signal)];
       await untilAborted(Promise.race([lanes.stop(), ...atLatest]), parts.signal);
       await parts.commitUnasked();
       await attempts.close();
@@ -112,17 +114,29 @@ export function runHandlers(
 
 /** A mistake here would be met only by the first record that fails, or by nobody. */
 function checkRunOptions(options: RunOptions): void {
-  checkNames(checkedOptions(options, 'run'), { concurrency: true, deadLetter: true }, 'run');
+  rejectUnknownOptions(
+    validateOptions(options, 'run'),
+    { concurrency: true, deadLetter: true },
+    'run',
+  );
   const { concurrency, deadLetter } = options;
   if (concurrency !== undefined)
-    checkNames(checkedOptions(concurrency, 'concurrency'), { byKey: true }, 'concurrency');
+    rejectUnknownOptions(
+      validateOptions(concurrency, 'concurrency'),
+      { byKey: true },
+      'concurrency',
+    );
   if (deadLetter === undefined) return;
-  const { topic, retries = 0, retryPauseMs = 0 } = checkedOptions(deadLetter, 'deadLetter');
-  checkNames(deadLetter, { topic: true, retries: true, retryPauseMs: true }, 'deadLetter');
+  const { topic, retries = 0, retryPauseMs = 0 } = validateOptions(deadLetter, 'deadLetter');
+  rejectUnknownOptions(
+    deadLetter,
+    { topic: true, retries: true, retryPauseMs: true },
+    'deadLetter',
+  );
   if (typeof topic !== 'string' || !isTopicName(topic))
-    throw invalidRequest(`deadLetter.topic ${shown(topic)}: expected ${topicNameExpected}`);
-  checkedCount(retries, 0, 'deadLetter.retries');
-  checkedCount(retryPauseMs, 0, 'deadLetter.retryPauseMs');
+    throw invalidRequest(`deadLetter.topic ${formatValue(topic)}: expected ${topicNameExpected}`);
+  validateCount(retries, 0, 'deadLetter.retries');
+  validateCount(retryPauseMs, 0, 'deadLetter.retryPauseMs');
 }
 
 /** The record has gone to another member, or is handed out here anew. */
@@ -132,7 +146,7 @@ function isElsewhere({ owned, tracker }: Delivery<ReadRecord>): boolean {
 
 /** One record, as often as the options allow; then its copy to the dead-letter topic. */
 class HandlerAttempts {
-  readonly #clientParts: ClientParts;
+  readonly #clientParts: ClientContext;
   readonly #parts: ConsumerParts;
   readonly #handler: RecordHandler;
   readonly #deadLetter: DeadLetterOptions | undefined;
@@ -141,7 +155,7 @@ class HandlerAttempts {
   #producer: Producer | undefined;
 
   constructor(
-    clientParts: ClientParts,
+    clientParts: ClientContext,
     parts: ConsumerParts,
     handler: RecordHandler,
     deadLetter: DeadLetterOptions | undefined,
@@ -177,9 +191,9 @@ class HandlerAttempts {
   }
 
   async #pause(ms: number, isLeftToNext: () => boolean): Promise<void> {
-    const { clock } = this.#clientParts.machine;
+    const { clock } = this.#clientParts.runtime;
     const bounds = { clock, deadlineMs: clock.now() + ms, signal: this.#parts.signal };
-    await ended(bounds, (end) => {
+    await waitForCallback(bounds, (end) => {
       this.#pauses.set(isLeftToNext, end);
       return () => this.#pauses.delete(isLeftToNext);
     });

@@ -1,8 +1,8 @@
 /**
- * What a client knows of the cluster: a fold of the pushed metadata updates.
+ * The client's cached metadata, built by applying the updates that brokers push.
  *
- * Invariant (rule B6.9): per partition the leader epoch never goes back, and within an epoch the
- * partition epoch does not, whichever broker an update came from.
+ * Invariant: a partition's leader epoch never decreases, nor does its partition epoch within a
+ * leader epoch, whichever broker sent the update (rule B6.9).
  */
 import type {
   Broker,
@@ -10,6 +10,7 @@ import type {
   Partition,
   Topic,
 } from '../../proto/generated/highwater/v1/metadata.ts';
+import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 
@@ -18,12 +19,12 @@ export interface TopicView {
   readonly topicId: TopicId;
   readonly name: string;
   readonly isInternal: boolean;
-  /** Dense, by partition number. */
+  /** Indexed by partition number, without gaps. */
   readonly partitions: readonly Partition[];
   readonly config: ReadonlyMap<string, string>;
 }
 
-/** Immutable: each update makes another one that shares what did not change. */
+/** An immutable snapshot. Each update creates a new view that shares the unchanged parts. */
 export interface ClusterView {
   readonly clusterId: string;
   readonly revision: Revision;
@@ -31,11 +32,10 @@ export interface ClusterView {
   readonly topicsById: ReadonlyMap<TopicId, TopicView>;
   readonly topicsByName: ReadonlyMap<string, TopicView>;
   readonly controller: NodeId | undefined;
-  /** False: some of it came from a broker of an earlier version, which does not say what a reassignment moves. */
-  readonly tellsMoves: boolean;
+  /** False if any part came from an older broker that does not report reassignment details. */
+  readonly reportsReassignments: boolean;
 }
 
-/** Nothing is known. */
 export const emptyView: ClusterView = {
   clusterId: '',
   revision: revision(0),
@@ -43,14 +43,14 @@ export const emptyView: ClusterView = {
   topicsById: new Map(),
   topicsByName: new Map(),
   controller: undefined,
-  tellsMoves: false,
+  reportsReassignments: false,
 };
 
-/** The view after an update; the same view if the update says nothing that is not known. */
+/** Returns the updated view, or the same object if the update contains nothing new. */
 export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterView {
   if (update.revision < view.revision) return view;
   const { controller = view.controller } = update;
-  // A question whether the broker lives is answered like this.
+  // A liveness check is answered with an update at the current revision.
   const isKnown = update.revision === view.revision && controller === view.controller;
   if (isKnown && !update.isSnapshot) return view;
   const brokers = new Map(update.isSnapshot ? [] : view.brokers);
@@ -59,7 +59,8 @@ export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterV
   const topicsById = new Map(update.isSnapshot ? [] : view.topicsById);
   for (const id of update.deletedTopics) topicsById.delete(id);
   for (const topic of update.topics) {
-    // A large one comes in pieces. A snapshot keeps no partition of before: a lost quorum may have forgotten it.
+    // A large topic arrives in several pieces. A snapshot keeps no earlier partitions, because
+    // recovery from a lost quorum may have dropped them.
     topicsById.set(topic.topicId, mergeTopic(topicsById.get(topic.topicId), topic));
   }
   return {
@@ -69,11 +70,11 @@ export function applyUpdate(view: ClusterView, update: MetadataUpdate): ClusterV
     topicsById,
     topicsByName: new Map(Array.from(topicsById.values(), (topic) => [topic.name, topic])),
     controller,
-    tellsMoves: update.tellsMoves && (update.isSnapshot || view.tellsMoves),
+    reportsReassignments: update.tellsMoves && (update.isSnapshot || view.reportsReassignments),
   };
 }
 
-/** The leader of a partition, its epoch and where it listens; undefined while there is none. */
+/** Returns a partition and the broker that leads it, or undefined if it has no leader. */
 export function leaderOf(
   view: ClusterView,
   topicId: TopicId,
@@ -83,6 +84,11 @@ export function leaderOf(
   if (found?.leader === undefined) return undefined;
   const broker = view.brokers.get(found.leader);
   return broker === undefined ? undefined : { broker, partition: found };
+}
+
+/** The `host:port` on which a broker accepts clients. */
+export function addressOf(broker: { readonly host: string; readonly port: number }): string {
+  return formatHostPort(broker);
 }
 
 function mergeTopic(before: TopicView | undefined, topic: Topic): TopicView {
@@ -99,4 +105,25 @@ function mergeTopic(before: TopicView | undefined, topic: Topic): TopicView {
 function isNewer(candidate: Partition, known: Partition): boolean {
   if (candidate.leaderEpoch !== known.leaderEpoch) return candidate.leaderEpoch > known.leaderEpoch;
   return candidate.partitionEpoch >= known.partitionEpoch;
+}
+
+/** A map key for a partition. Uses the topic ID, so a recreated topic has different keys. */
+export function partitionKey(topicId: TopicId, partition: number): string {
+  return `${topicId}/${partition}`;
+}
+
+/** Formats a partition as `orders/3`. */
+export function formatPartition(ref: {
+  readonly topic: string;
+  readonly partition: number;
+}): string {
+  return `${ref.topic}/${ref.partition}`;
+}
+
+const maxListedNames = 5;
+
+/** Lists the first few names, followed by "and N more". */
+export function abbreviateList(names: readonly string[]): string {
+  const more = names.length > maxListedNames ? ` and ${names.length - maxListedNames} more` : '';
+  return `${names.slice(0, maxListedNames).join(', ')}${more}`;
 }

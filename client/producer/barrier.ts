@@ -1,10 +1,10 @@
 /** How far everything that one producer wrote has been stored, partition by partition. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { checkedOptions } from '../connection/checked-input.ts';
-import { withJson } from '../connection/json-texts.ts';
-import { ended } from '../connection/waiting.ts';
-import type { SessionPosition } from '../session/session.ts';
+import type { ClientContext } from '../client-context.ts';
+import { withJson } from '../json.ts';
+import type { SessionPosition } from '../session.ts';
+import { validateOptions } from '../validation.ts';
+import { waitForCallback } from '../waiting.ts';
 import type { Leaders } from './leaders.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 import {
@@ -32,15 +32,15 @@ export interface BarrierHost {
 
 /** Asks about all partitions at once, each up to what was acknowledged last: the flush has its share of the time. */
 export async function barrierOf(
-  parts: ClientParts,
+  parts: ClientContext,
   host: BarrierHost,
   wanted: WantedLevel & StoredLimits,
 ): Promise<readonly BarrierResult[]> {
-  checkWanted(wanted, checkedOptions(wanted, 'barrier'));
-  const { clock } = parts.machine;
+  checkWanted(wanted, validateOptions(wanted, 'barrier'));
+  const { clock } = parts.runtime;
   const { signal, timeoutMs = storedMsDefault } = wanted;
   const deadlineMs = clock.now() + timeoutMs;
-  const isFlushed = await ended({ clock, deadlineMs, signal }, (end) => {
+  const isFlushed = await waitForCallback({ clock, deadlineMs, signal }, (end) => {
     void host.flush().then(end);
     return () => undefined;
   });
@@ -78,7 +78,7 @@ type Asking = WantedLevel &
 
 /** Everything that any leader has acknowledged: what a later one wrote may lie where the records of an earlier were. */
 async function levelOf(
-  parts: ClientParts,
+  parts: ClientContext,
   one: PartitionProducer,
   { deadlineMs, losses, ...wanted }: Asking,
 ): Promise<BarrierResult[]> {
@@ -86,7 +86,7 @@ async function levelOf(
   const last = writtenEnds.at(-1);
   for (const end of writtenEnds) {
     const place = { topicId: topic.topicId, partition, ...end };
-    const limits = { ...wanted, timeoutMs: deadlineMs - parts.machine.clock.now() };
+    const limits = { ...wanted, timeoutMs: deadlineMs - parts.runtime.clock.now() };
     try {
       const level = await awaitStoredLevel(parts, place, wanted, limits);
       if (end === last || !level.isReached)

@@ -4,8 +4,8 @@
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
-import type { BrokerChannels } from '../connection/broker-channels.ts';
-import { answers } from '../connection/probe.ts';
+import type { ConnectionPool } from '../connection/connection-pool.ts';
+import { probeBroker } from '../connection/liveness.ts';
 
 const pauseMs = 1_000;
 /** It includes a new connection, also over a long distance. */
@@ -14,7 +14,7 @@ const answerMsMax = 10_000;
 interface LeaderReachOptions {
   readonly address: string;
   readonly clock: Clock;
-  readonly channels: BrokerChannels;
+  readonly channels: ConnectionPool;
 }
 
 export class LeaderReach {
@@ -51,9 +51,9 @@ export class LeaderReach {
 
   async #probe(): Promise<void> {
     const { address, clock, channels } = this.#options;
-    const channel = channels.open(address, 'control');
+    const channel = channels.openDedicated(address, 'control');
     this.#probed = channel;
-    if (await answers(channel, channels.headers, answerMsMax)) this.heard();
+    if (await probeBroker(channel, channels.headers, answerMsMax)) this.heard();
     channels.drop(channel);
     this.#probed = undefined;
     this.#probeFromMs = clock.now() + pauseMs;

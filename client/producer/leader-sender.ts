@@ -19,8 +19,8 @@ import type { CompressionCodec } from '../../proto/records/compression/codec.ts'
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { BrokerChannels } from '../connection/broker-channels.ts';
-import { BrokerSilence } from '../connection/broker-silence.ts';
+import type { ConnectionPool } from '../connection/connection-pool.ts';
+import { LivenessMonitor } from '../connection/liveness.ts';
 import { isWindowFull, mayLeave } from './core/leaving.ts';
 import { Gathering } from './gathering.ts';
 import { LeaderReach } from './leader-reach.ts';
@@ -33,7 +33,7 @@ import { type SentBatch, type SentRequest, tellAnswer } from './sent-request.ts'
 export interface LeaderSenderOptions {
   readonly address: string;
   readonly clock: Clock;
-  readonly channels: BrokerChannels;
+  readonly channels: ConnectionPool;
   /** How long the broker may wait for the level of one request. */
   readonly requestTimeoutMs: number;
   /** False while the codec is being loaded. */
@@ -65,7 +65,7 @@ export class LeaderSender {
   #batchesInFlight = 0;
   #hasRoom = true;
   readonly #pumpSoon: () => void;
-  readonly #silence: BrokerSilence;
+  readonly #silence: LivenessMonitor;
   readonly #gathering: Gathering;
 
   constructor(options: LeaderSenderOptions) {
@@ -73,7 +73,7 @@ export class LeaderSender {
     this.reach = new LeaderReach(options);
     this.#options = options;
     const { clock, channels, silenceMs } = options;
-    this.#silence = new BrokerSilence(clock, channels.headers, silenceMs);
+    this.#silence = new LivenessMonitor(clock, channels.headers, silenceMs);
     this.#gathering = new Gathering(clock, () => this.pump());
     this.#pumpSoon = oncePerTick(clock, () => this.pump());
   }
@@ -116,7 +116,7 @@ export class LeaderSender {
     if (this.#open?.takeDoubt(nowMs) === true) suspect();
     if (this.#requests.size === 0) return;
     // The metadata may come from the same broker: it has to be live before the next leader is chosen.
-    if (this.#silence.lastedMs(nowMs) >= silenceMs / 4) suspect();
+    if (this.#silence.silentForMs(nowMs) >= silenceMs / 4) suspect();
     if (this.#open !== undefined) void this.#examine(nowMs, this.#open);
   }
 
@@ -201,7 +201,7 @@ export class LeaderSender {
     if (acks === undefined) return;
     const timeoutMs = Math.max(1, Math.ceil(Math.min(leftMs, this.#options.requestTimeoutMs)));
     // What follows an unanswered request does not excuse the silence.
-    if (!this.isBusy) this.#silence.sent(nowMs);
+    if (!this.isBusy) this.#silence.recordSend(nowMs);
     const requestId = acks === 'none' ? unanswered : this.#requests.add({ batches: sent, bytes });
     this.#hasRoom = stream.send({ requestId, acks, timeoutMs, partitions: writes, batches: parts });
     if (acks === 'none') for (const { partition, batch } of sent) partition.left(batch);
@@ -244,7 +244,7 @@ export class LeaderSender {
   }
 
   #onResponse(response: ProduceResponse): void {
-    this.#silence.heard();
+    this.#silence.recordResponse();
     this.reach.heard();
     const request = this.#requests.take(response.requestId);
     if (request === undefined) return this.#options.unawaited(response);

@@ -2,9 +2,8 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import { leaderOf } from '../metadata/cluster-view.ts';
-import type { MetadataWatch } from '../metadata/metadata-watch.ts';
+import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import type { LeaderSender } from './leader-sender.ts';
 import { Obstacles } from './obstacles.ts';
 import type { PartitionProducer } from './partition-producer.ts';
@@ -14,7 +13,7 @@ const lastWordsMs = 100;
 
 export interface LeadersOptions {
   readonly clock: Clock;
-  readonly metadata: MetadataWatch;
+  readonly metadata: MetadataWatcher;
   readonly createSender: (address: string) => LeaderSender;
   readonly sweepMs: number;
   /** Looks at the deadlines of what is in no partition yet; true if that has to be done again for its own sake. */
@@ -200,7 +199,7 @@ export class Leaders {
       isWaiting = true;
       partition.tellObstacle(this.#obstacles);
       // No silence of a leader would show that the broker hangs which is to tell of one.
-      if (partition.sender === undefined) this.#options.metadata.suspect();
+      if (partition.sender === undefined) this.#options.metadata.requestUpdate();
     }
     for (const sender of this.#senders.values()) sender.checkSilence(nowMs);
     if (isWaiting) this.watch();

@@ -1,5 +1,5 @@
 /** Puts records into the open batch of their partition, or begins the next one with them. */
-import { invalidRequest } from '../connection/checked-input.ts';
+import { invalidRequest } from '../validation.ts';
 import type { BatchMemory } from './batch-memory.ts';
 import { type Asked, isAhead, isShared, type OwnPlan, planOf } from './batch-plan.ts';
 import type { OpenBatch } from './open-batch.ts';

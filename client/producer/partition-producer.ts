@@ -9,11 +9,11 @@ import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { batchChunkBytes } from '../../proto/records/record-writer.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { drawBackoff } from '../connection/backoff.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
-import type { Session, SessionPosition } from '../session/session.ts';
+import type { Session, SessionPosition } from '../session.ts';
 import type { BatchWaiters } from './batch-waiters.ts';
 import { type BatchFailed, PartitionQueue } from './core/partition-queue.ts';
 import type { QueuedBatch } from './core/queued-batch.ts';
@@ -181,7 +181,7 @@ export class PartitionProducer {
     if (batch.state !== 'in-flight' || batch.attempts !== attempt) return;
     const error = this.#reasonOf(answer);
     const { clock, random } = this.#host;
-    const pauseMs = drawBackoff(random, this.queue.failures + 1, backoff);
+    const pauseMs = backoffDelayMs(random, this.queue.failures + 1, backoff);
     this.tell(this.queue.refused(batch, error, clock.now(), pauseMs));
     if (this.queue.batches().includes(batch)) this.#host.retried(this, error);
     if (this.queue.isEmpty) return;

@@ -6,9 +6,9 @@ import {
 } from '../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
-import type { BrokerSilence } from '../connection/broker-silence.ts';
-import { isDenial } from '../connection/failure.ts';
-import type { SharedChannel } from '../connection/shared-channel.ts';
+import type { SharedChannel } from '../connection/connection-pool.ts';
+import type { LivenessMonitor } from '../connection/liveness.ts';
+import { isDenial } from '../errors.ts';
 
 /** Costs one small question of the metadata each time. */
 const doubtEveryMs = 1_000;
@@ -53,10 +53,10 @@ export class ProduceStream {
   }
 
   /** A connection that brings answers to other producers is only busy: its end would have all of them send again. */
-  async isLost(silence: BrokerSilence, nowMs: number): Promise<boolean> {
-    const heardBefore = this.#shared.messagesHeard;
-    const isEndless = await silence.isEndless(nowMs, this.channel);
-    return isEndless && this.#shared.messagesHeard === heardBefore;
+  async isLost(silence: LivenessMonitor, nowMs: number): Promise<boolean> {
+    const heardBefore = this.#shared.messagesReceived;
+    const isEndless = await silence.isUnresponsive(nowMs, this.channel);
+    return isEndless && this.#shared.messagesReceived === heardBefore;
   }
 
   /** Nothing more is sent. Resolves once the broker has read all, or the stream is lost. */

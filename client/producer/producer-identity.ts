@@ -1,12 +1,12 @@
 /** The producer id of one producer: asked for before the first write that needs it. */
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientParts } from '../client-parts.ts';
+import type { ClientContext } from '../client-context.ts';
 import type { ProducerIdentity } from './core/producer-sequence.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 
 export class ProducerIdentities {
-  readonly #parts: ClientParts;
+  readonly #parts: ClientContext;
   readonly #stop = new AbortController();
   readonly #waiting = new Set<PartitionProducer>();
   /** Partitions whose epochs of the present id are used up must not get it again. */
@@ -15,7 +15,7 @@ export class ProducerIdentities {
   /** When the question was asked that is under way. */
   #askedMs: number | undefined;
 
-  constructor(parts: ClientParts) {
+  constructor(parts: ClientContext) {
     this.#parts = parts;
   }
 
@@ -39,7 +39,7 @@ export class ProducerIdentities {
 
   /** For how long the cluster has been asked without giving an id; 0 while it is not asked. */
   get waitedMs(): number {
-    return this.#askedMs === undefined ? 0 : this.#parts.machine.clock.now() - this.#askedMs;
+    return this.#askedMs === undefined ? 0 : this.#parts.runtime.clock.now() - this.#askedMs;
   }
 
   close(): void {
@@ -48,7 +48,7 @@ export class ProducerIdentities {
   }
 
   async #ask(): Promise<void> {
-    this.#askedMs = this.#parts.machine.clock.now();
+    this.#askedMs = this.#parts.runtime.clock.now();
     let given: ProducerIdentity | undefined;
     let refusal: HighwaterError | undefined;
     try {

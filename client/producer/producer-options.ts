@@ -2,8 +2,8 @@
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
-import { checkedChoice, checkedOptions, checkNames } from '../connection/checked-input.ts';
-import { checkSession, type Session } from '../session/session.ts';
+import { type Session, validateSession } from '../session.ts';
+import { rejectUnknownOptions, validateChoice, validateOptions } from '../validation.ts';
 import type { Partitioner } from './written-topic.ts';
 
 export interface ProducerOptions {
@@ -65,12 +65,16 @@ export type ProducerSettings = Required<
 /** The defaults overlaid with what was given. Throws INVALID_CONFIG for what cannot be meant. */
 export function producerSettings(options: ProducerOptions): ProducerSettings {
   const others = { partitioner: true, session: true, onRetry: true };
-  checkNames(checkedOptions(options, 'producer'), { ...defaults, ...others }, 'producer');
-  checkSession(options.session);
+  rejectUnknownOptions(
+    validateOptions(options, 'producer'),
+    { ...defaults, ...others },
+    'producer',
+  );
+  validateSession(options.session);
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const settings: ProducerSettings = { ...defaults, ...Object.fromEntries(given) };
-  checkedChoice(settings.acks, acksLevels, 'acks');
-  checkedChoice(settings.compression, compressionNames, 'compression');
+  validateChoice(settings.acks, acksLevels, 'acks');
+  validateChoice(settings.compression, compressionNames, 'compression');
   for (const [name, value] of Object.entries<unknown>(settings)) {
     if (typeof defaults[name as keyof ProducerSettings] !== 'number') continue;
     if (typeof value !== 'number' || !(value > 0))

@@ -6,14 +6,9 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { loadCompression } from '../../proto/records/compression/codecs.ts';
-import type { ClientParts } from '../client-parts.ts';
-import {
-  checkedOffset,
-  checkedOptions,
-  checkList,
-  invalidRequest,
-} from '../connection/checked-input.ts';
-import { type BegunWork, cancelledBefore, ended, orAborted } from '../connection/waiting.ts';
+import type { ClientContext } from '../client-context.ts';
+import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
+import { abortError, raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
 import { type BarrierResult, barrierOf } from './barrier.ts';
 import type { WaitingGroup } from './batch-waiters.ts';
 import { BulkWriter } from './bulk-writer.ts';
@@ -43,7 +38,7 @@ import { createWriting } from './writing.ts';
 import type { WrittenTopics } from './written-topics.ts';
 
 export class Producer implements AsyncDisposable {
-  readonly #parts: ClientParts;
+  readonly #parts: ClientContext;
   readonly #options: ProducerSettings;
   readonly #buffer: RecordBuffer;
   readonly #line: WaitingLine;
@@ -59,7 +54,7 @@ export class Producer implements AsyncDisposable {
   #isCodecLoaded: boolean;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: ClientParts, options: ProducerOptions, onClosed: () => void) {
+  constructor(parts: ClientContext, options: ProducerOptions, onClosed: () => void) {
     this.#parts = parts;
     this.#options = producerSettings(options);
     this.#onClosed = onClosed;
@@ -93,7 +88,7 @@ export class Producer implements AsyncDisposable {
   send(record: ProducerRecord, options?: SendOptions): Promise<Receipt> {
     const signal = options?.signal;
     const waiting = capturePromise();
-    let begun: BegunWork | undefined;
+    let begun: StartedWork | undefined;
     try {
       this.#check(record, signal);
       const acks = levelOf(options, this.#options.acks, 'send');
@@ -102,7 +97,7 @@ export class Producer implements AsyncDisposable {
         this.#buffer.wait(
           {
             acks,
-            faultOf: () => (signal?.aborted === true ? cancelledBefore(signal) : undefined),
+            faultOf: () => (signal?.aborted === true ? abortError(signal) : undefined),
             placed: ({ open, index }) => {
               begun = open.batch;
               open.awaitOne(index, waiting);
@@ -121,7 +116,7 @@ export class Producer implements AsyncDisposable {
       return waiting.promise;
     }
     if (signal === undefined) return waiting.promise;
-    return orAborted(waiting.promise, signal, () => begun);
+    return raceAbort(waiting.promise, signal, () => begun);
   }
 
   /**
@@ -134,10 +129,10 @@ export class Producer implements AsyncDisposable {
     options: SendBatchOptions = {},
   ): Promise<SentBatch> {
     const acks = levelOf(options, this.#options.acks, 'sendBatch');
-    checkList(records, 'sendBatch');
+    validateList(records, 'sendBatch');
     const group = new SendGroup(records.length);
     const { signal, expectedOffset } = options;
-    const expected = expectedOffset === undefined ? undefined : checkedOffset(expectedOffset);
+    const expected = expectedOffset === undefined ? undefined : validateOffset(expectedOffset);
     if (expected !== undefined && records.length === 0)
       throw invalidRequest('expectedOffset: without a record there is no partition to compare');
     if (expected !== undefined && acks === 'none')
@@ -151,14 +146,14 @@ export class Producer implements AsyncDisposable {
       this.#placeAll({ records: [...records], acks, together }, signal, group);
     }
     if (signal === undefined) return group.promise;
-    return orAborted(group.promise, signal, () => group.begun);
+    return raceAbort(group.promise, signal, () => group.begun);
   }
 
   /** For many records in a row: no promise for each, errors at the next write and at the flush. */
   writer(options: Pick<SendOptions, 'acks'> = {}): BulkWriter {
     return new BulkWriter(
       {
-        clock: this.#parts.machine.clock,
+        clock: this.#parts.runtime.clock,
         place: (record, acks, group) => this.#place(record, acks, group),
         flush: () => this.flush(),
       },
@@ -173,9 +168,9 @@ export class Producer implements AsyncDisposable {
 
   /** Resolves when everything sent before has its outcome, good or bad. */
   async flush(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
-    const { signal } = checkedOptions(options, 'flush');
+    const { signal } = validateOptions(options, 'flush');
     const flushed = this.#flush();
-    await (signal === undefined ? flushed : orAborted(flushed, signal));
+    await (signal === undefined ? flushed : raceAbort(flushed, signal));
   }
 
   /**
@@ -208,9 +203,9 @@ export class Producer implements AsyncDisposable {
 
   async #close(timeoutMs: number): Promise<void> {
     const closed = new HighwaterError('CLOSED', 'the producer is closed');
-    const { clock } = this.#parts.machine;
+    const { clock } = this.#parts.runtime;
     this.#refusal ??= closed;
-    await ended({ clock, deadlineMs: clock.now() + timeoutMs }, (end) => {
+    await waitForCallback({ clock, deadlineMs: clock.now() + timeoutMs }, (end) => {
       void this.#flush().then(() => this.#leaders.finish().then(end));
       return () => undefined;
     });
@@ -235,7 +230,7 @@ export class Producer implements AsyncDisposable {
     this.#buffer.placeAll({
       ...sent,
       faultOf: (record) =>
-        signal?.aborted === true ? cancelledBefore(signal) : (group.lateness ?? faultOf(record)),
+        signal?.aborted === true ? abortError(signal) : (group.lateness ?? faultOf(record)),
       placed: ({ open, index }) => {
         group.begun ??= open.batch;
         open.awaitGroup(index, group);
@@ -266,7 +261,7 @@ export class Producer implements AsyncDisposable {
   }
 
   #check(record: ProducerRecord, signal: AbortSignal | undefined): void {
-    if (signal?.aborted === true) throw cancelledBefore(signal);
+    if (signal?.aborted === true) throw abortError(signal);
     const fault = this.#refusal ?? faultOf(record);
     if (fault !== undefined) throw fault;
   }

@@ -8,7 +8,7 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { Session } from '../session/session.ts';
+import { Session } from '../session.ts';
 import type { StoredLevel, StoredLimits, WantedLevel, WrittenPlace } from './stored-level.ts';
 
 /** The facts of one acknowledged batch. */

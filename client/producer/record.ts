@@ -9,13 +9,13 @@ import {
   type RecordHeaders,
 } from '../../proto/records/record-writer.ts';
 import {
-  checkedChoice,
-  checkedOptions,
-  checkNames,
+  findUnknownOption,
+  formatValue,
   invalidRequest,
-  shown,
-  unknownName,
-} from '../connection/checked-input.ts';
+  rejectUnknownOptions,
+  validateChoice,
+  validateOptions,
+} from '../validation.ts';
 
 /** What can be sent. Strings are UTF-8. */
 export interface ProducerRecord {
@@ -73,9 +73,9 @@ export function levelOf(
   call: keyof typeof optionNames,
 ): Acks {
   if (options === undefined) return producers;
-  checkNames<object>(checkedOptions(options, call), optionNames[call], call);
+  rejectUnknownOptions<object>(validateOptions(options, call), optionNames[call], call);
   const { acks } = options;
-  return acks === undefined ? producers : checkedChoice(acks, acksLevels, 'acks');
+  return acks === undefined ? producers : validateChoice(acks, acksLevels, 'acks');
 }
 
 /** Why this is no record, or undefined. Checked before any byte of it is copied. */
@@ -85,7 +85,7 @@ export function faultOf(record: ProducerRecord): HighwaterError | undefined {
   const { topic, key, value, headers, timestamp } = record;
   if (typeof topic !== 'string') return invalidRequest('a record names its topic');
   if (value === undefined) {
-    const fault = unknownName(record, recordNames, 'record');
+    const fault = findUnknownOption(record, recordNames, 'record');
     if (fault !== undefined) return fault;
   }
   if (!isBytes(key)) return invalidRequest('key: expected a string, bytes or null');
@@ -99,7 +99,7 @@ function headersFault(headers: RecordHeaders): HighwaterError | undefined {
   // What has entries of its own, as a Map, shows none of them as an object.
   const isObject = typeof headers === 'object' && headers !== null && !(Symbol.iterator in headers);
   if (!isObject && !Array.isArray(headers))
-    return invalidRequest(`headers ${shown(headers)}: expected an object or a list of pairs`);
+    return invalidRequest(`headers ${formatValue(headers)}: expected an object or a list of pairs`);
   for (const pair of pairsOf(headers) as readonly unknown[]) {
     if (!Array.isArray(pair)) return invalidRequest(`header ${String(pair)}: expected a pair`);
     const [name, value] = pair as readonly unknown[];

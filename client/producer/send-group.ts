@@ -1,7 +1,7 @@
 /** Many records with one outcome: how many were written, where, and what went wrong first. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { withJson } from '../connection/json-texts.ts';
-import type { BegunWork } from '../connection/waiting.ts';
+import { withJson } from '../json.ts';
+import type { StartedWork } from '../waiting.ts';
 import type { WaitingGroup } from './batch-waiters.ts';
 import type { BatchReceipt } from './receipt.ts';
 
@@ -28,7 +28,7 @@ export interface SentBatch {
 export class SendGroup implements WaitingGroup {
   readonly promise: Promise<SentBatch>;
   /** The first batch that has some of it: it may be written from then on. */
-  begun: BegunWork | undefined;
+  begun: StartedWork | undefined;
   readonly #count: number;
   readonly #ranges: WrittenRange[] = [];
   #settle: { resolve: (sent: SentBatch) => void; reject: (error: HighwaterError) => void };

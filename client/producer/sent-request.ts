@@ -1,7 +1,7 @@
 /** A message that waits for its answer, and how that is handed to the partitions whose batches it has carried. */
 import type { ProduceResponse } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { errorOfFailure } from '../connection/failure.ts';
+import { failureToError } from '../errors.ts';
 import type { PartitionProducer, WaitedBatch } from './partition-producer.ts';
 
 export interface SentBatch {
@@ -30,7 +30,7 @@ export function tellAnswer(
     const error =
       outcome === undefined
         ? new HighwaterError('INTERNAL', 'the answer does not name this partition')
-        : errorOfFailure(outcome.value);
+        : failureToError(outcome.value);
     partition.refused(batch, attempt, error);
     if (error.retriable) suspect();
   });

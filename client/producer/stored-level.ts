@@ -10,19 +10,18 @@ import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { drawBackoff } from '../connection/backoff.ts';
+import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
+import type { ClientContext } from '../client-context.ts';
+import { finalError, isDenial } from '../errors.ts';
+import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import {
-  checkedChoice,
-  checkedCount,
-  checkedOptions,
+  formatValue,
   invalidRequest,
-  shown,
-} from '../connection/checked-input.ts';
-import { endOfAttempts, isDenial } from '../connection/failure.ts';
-import { pause, throwIfAborted } from '../connection/waiting.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import { leaderOf } from '../metadata/cluster-view.ts';
+  validateChoice,
+  validateCount,
+  validateOptions,
+} from '../validation.ts';
+import { sleep, throwIfAborted } from '../waiting.ts';
 import { noLeader } from './obstacles.ts';
 
 /** Everything of a partition below an offset, as written under one leader epoch. */
@@ -58,17 +57,17 @@ const backoff = { minMs: 20, maxMs: 500 };
 
 /** Refuses what no wait can end for. */
 export function checkWanted(wanted: WantedLevel, limits: StoredLimits): void {
-  const { timeoutMs = storedMsDefault } = checkedOptions(limits, 'limits');
-  checkedOptions(wanted, 'level');
-  if ('replicas' in wanted) checkedCount(wanted.replicas, 1, 'replicas');
-  else checkedChoice(wanted.acks, acksLevels, 'acks');
+  const { timeoutMs = storedMsDefault } = validateOptions(limits, 'limits');
+  validateOptions(wanted, 'level');
+  if ('replicas' in wanted) validateCount(wanted.replicas, 1, 'replicas');
+  else validateChoice(wanted.acks, acksLevels, 'acks');
   if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))
-    throw invalidRequest(`timeoutMs ${shown(timeoutMs)}: expected a number`);
+    throw invalidRequest(`timeoutMs ${formatValue(timeoutMs)}: expected a number`);
 }
 
 /** Waits until the level is reached or the time is over, and says how far it came. */
 export async function awaitStoredLevel(
-  parts: ClientParts,
+  parts: ClientContext,
   place: WrittenPlace,
   wanted: WantedLevel,
   limits: StoredLimits = {},
@@ -82,12 +81,12 @@ export async function awaitStoredLevel(
 }
 
 async function askUntilReached(
-  parts: ClientParts,
+  parts: ClientContext,
   place: WrittenPlace,
   wanted: WantedLevel,
   limits: StoredLimits,
 ): Promise<StoredLevel> {
-  const { clock, random } = parts.machine;
+  const { clock, random } = parts.runtime;
   const deadlineMs = clock.now() + (limits.timeoutMs ?? storedMsDefault);
   let last: StoredLevel = { isReached: false, storedBy: [], isrSize: 0 };
   for (let failures = 1; ; failures++) {
@@ -103,19 +102,19 @@ async function askUntilReached(
     } catch (caught) {
       const error = HighwaterError.from(caught);
       if (!error.retriable || error.code === 'LEADERSHIP_LOST') throw error;
-      parts.metadata.suspect();
+      parts.metadata.requestUpdate();
     }
     if (last.isReached || clock.now() >= deadlineMs) return last;
     if (failures === 0) continue;
-    const waitMs = Math.min(drawBackoff(random, failures, backoff), deadlineMs - clock.now());
-    await pause(clock, Math.max(0, waitMs), limits.signal);
+    const waitMs = Math.min(backoffDelayMs(random, failures, backoff), deadlineMs - clock.now());
+    await sleep(clock, Math.max(0, waitMs), limits.signal);
   }
 }
 
 /** A question that fails has not undone the records: told `not-written`, their sender would write them again. */
 function ofRecords(error: HighwaterError): HighwaterError {
   const { code, message, facts } = error;
-  if (!isDenial(error)) return endOfAttempts(true, error);
+  if (!isDenial(error)) return finalError(true, error);
   return new HighwaterError(code, `${message}: how far the records are stored cannot be asked`, {
     cause: error,
     outcome: 'maybe-written',
@@ -124,7 +123,7 @@ function ofRecords(error: HighwaterError): HighwaterError {
 }
 
 function askLeader(
-  parts: ClientParts,
+  parts: ClientContext,
   place: WrittenPlace,
   wanted: WantedLevel,
   { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal | undefined },
@@ -135,7 +134,7 @@ function askLeader(
     throw new HighwaterError('UNKNOWN_TOPIC', 'the topic was deleted, and the record with it');
   const leader = leaderOf(view, topicId, partition);
   if (leader === undefined) throw noLeader();
-  return parts.channels.ask(
+  return parts.channels.call(
     addressOf(leader.broker),
     produceService.awaitStored,
     {

@@ -1,20 +1,20 @@
 /** Whether there is a topic or partition that the metadata does not show: asked for as long as its first record may wait. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { awaitTopic } from '../connection/known-topic.ts';
+import type { ClientContext } from '../client-context.ts';
+import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { nameOf, type UnknownPlace } from './waiting-line.ts';
 
 /** Undefined once the view shows the topic, as new as the question; else why nothing can be sent to it. */
 export async function askForTopic(
-  parts: ClientParts,
+  parts: ClientContext,
   { topic, partition }: UnknownPlace,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<HighwaterError | undefined> {
   const end = new AbortController();
   let isLate = false;
-  const timer = parts.machine.clock.after(timeoutMs, () => {
+  const timer = parts.runtime.clock.after(timeoutMs, () => {
     isLate = true;
     end.abort();
   });

@@ -5,8 +5,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { findCodec } from '../../proto/records/compression/codecs.ts';
 import { compressionId } from '../../proto/records/compression-id.ts';
-import type { ClientParts } from '../client-parts.ts';
-import type { ClientMachine } from '../connection/broker-channels.ts';
+import type { ClientContext } from '../client-context.ts';
+import type { ClientRuntime } from '../connection/connection-pool.ts';
 import { BatchMemory } from './batch-memory.ts';
 import { LeaderSender } from './leader-sender.ts';
 import { Leaders, type LeadersOptions } from './leaders.ts';
@@ -44,12 +44,12 @@ export interface WritingHooks {
 
 /** Builds the parts of a producer. */
 export function createWriting(
-  parts: ClientParts,
+  parts: ClientContext,
   options: ProducerOptions,
   hooks: WritingHooks,
 ): Writing {
   const settings = producerSettings(options);
-  const { machine, metadata } = parts;
+  const { runtime: machine, metadata } = parts;
   const tellRetry = retryTeller(machine, options);
   const identities = new ProducerIdentities(parts);
   const line = new WaitingLine();
@@ -99,7 +99,7 @@ export function createWriting(
       memory,
       line,
       deliveryTimeoutMs: settings.deliveryTimeoutMs,
-      suspect: () => metadata.suspect(),
+      suspect: () => metadata.requestUpdate(),
       placeWanted: (place) => {
         hooks.placeWanted(place);
         leaders.watch();
@@ -119,7 +119,7 @@ export function createWriting(
  * warning is enough: it is called for each partition.
  */
 function retryTeller(
-  { clock, warn }: ClientMachine,
+  { clock, warn }: ClientRuntime,
   { onRetry }: ProducerOptions,
 ): ((retry: ProducerRetry) => void) | undefined {
   if (onRetry === undefined) return undefined;
@@ -140,7 +140,7 @@ function retryTeller(
 }
 
 /** A send at level `none` has resolved before it is refused, and without a role or a token all that follow are lost as well. */
-function denialTeller(machine: ClientMachine): (answer: ProduceResponse | HighwaterError) => void {
+function denialTeller(machine: ClientRuntime): (answer: ProduceResponse | HighwaterError) => void {
   const warnedOf = new Set<TopicId | 'stream'>();
   const warn = (of: TopicId | 'stream', why: string): void => {
     if (warnedOf.has(of)) return;
@@ -159,7 +159,7 @@ function denialTeller(machine: ClientMachine): (answer: ProduceResponse | Highwa
 }
 
 function createLeaders(
-  { machine, channels, metadata }: ClientParts,
+  { runtime: machine, channels, metadata }: ClientContext,
   settings: ProducerSettings,
   {
     line,
@@ -188,7 +188,7 @@ function createLeaders(
         isReady: hooks.isCodecLoaded,
         areAllIdle: () => leaders.areIdle,
         idle: () => leaders.becameIdle(),
-        suspect: () => metadata.suspect(),
+        suspect: () => metadata.requestUpdate(),
         unawaited,
       }),
   });

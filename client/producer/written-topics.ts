@@ -1,16 +1,16 @@
 /** The topics that a producer writes, as far as the metadata knows them. */
-import type { MetadataWatch } from '../metadata/metadata-watch.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 import type { ProducerRecord } from './record.ts';
 import type { UnknownPlace } from './waiting-line.ts';
 import { WrittenTopic, type WrittenTopicOptions } from './written-topic.ts';
 
 export class WrittenTopics {
-  readonly #metadata: MetadataWatch;
+  readonly #metadata: MetadataWatcher;
   readonly #options: WrittenTopicOptions;
   readonly #topics = new Map<string, WrittenTopic>();
 
-  constructor(metadata: MetadataWatch, options: WrittenTopicOptions) {
+  constructor(metadata: MetadataWatcher, options: WrittenTopicOptions) {
     this.#metadata = metadata;
     this.#options = options;
   }

@@ -13,19 +13,19 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { BrokerChannels } from '../connection/broker-channels.ts';
-import { BrokerSilence } from '../connection/broker-silence.ts';
-import { partitionKeyOf } from '../metadata/partition-names.ts';
+import type { ConnectionPool } from '../connection/connection-pool.ts';
+import { LivenessMonitor } from '../connection/liveness.ts';
+import { partitionKey } from '../metadata/cluster-view.ts';
 import type { CreditLine } from './core/credit.ts';
 
 export interface FetchConnectionOptions {
   readonly nodeId: NodeId;
   readonly address: string;
-  readonly channels: BrokerChannels;
+  readonly channels: ConnectionPool;
   readonly clock: Clock;
   readonly level: ReadLevel;
   /** Of all connections that a reader has had. */
-  readonly silences: Map<NodeId, BrokerSilence>;
+  readonly silences: Map<NodeId, LivenessMonitor>;
   readonly onMessage: (connection: FetchConnection, message: FetchResponse) => void;
   readonly onClose: (connection: FetchConnection, error: HighwaterError | undefined) => void;
 }
@@ -45,24 +45,24 @@ export class FetchConnection implements CreditLine {
   #grant = 0;
   readonly #schedule: () => void;
   #isOpen = true;
-  readonly #silence: BrokerSilence;
+  readonly #silence: LivenessMonitor;
 
   constructor(options: FetchConnectionOptions) {
     this.#options = options;
     this.nodeId = options.nodeId;
     this.address = options.address;
     const { nodeId, silences, clock, channels } = options;
-    this.#silence = silences.get(nodeId) ?? new BrokerSilence(clock, channels.headers, silenceMs);
+    this.#silence = silences.get(nodeId) ?? new LivenessMonitor(clock, channels.headers, silenceMs);
     silences.set(nodeId, this.#silence);
-    this.#silence.sent(clock.now());
+    this.#silence.recordSend(clock.now());
     this.#schedule = oncePerTick(clock, () => this.#send());
     // Another reader's flow must not stand behind this one's, so each has a connection of its own.
-    this.#channel = options.channels.open(options.address, 'fetch');
+    this.#channel = options.channels.openDedicated(options.address, 'fetch');
     this.#stream = this.#channel.stream(
       fetchService.fetchStream,
       {
         onMessage: (message) => {
-          this.#silence.heard();
+          this.#silence.recordResponse();
           this.credit -= message.batches[0]?.length ?? 0;
           if (this.#isOpen) options.onMessage(this, message);
         },
@@ -73,13 +73,13 @@ export class FetchConnection implements CreditLine {
   }
 
   start(read: PartitionRead): void {
-    this.#start.set(partitionKeyOf(read.topicId, read.partition), read);
+    this.#start.set(partitionKey(read.topicId, read.partition), read);
     this.#schedule();
   }
 
   /** What begins in the same message is not begun: the broker stops first, and then begins. */
   stop(partition: PartitionStop): void {
-    this.#start.delete(partitionKeyOf(partition.topicId, partition.partition));
+    this.#start.delete(partitionKey(partition.topicId, partition.partition));
     this.#stop.push(partition);
     this.#schedule();
   }
@@ -92,7 +92,7 @@ export class FetchConnection implements CreditLine {
 
   /** Called from time to time. */
   async checkSilence(nowMs: number): Promise<void> {
-    if (this.#isOpen && (await this.#silence.isEndless(nowMs, this.#channel)))
+    if (this.#isOpen && (await this.#silence.isUnresponsive(nowMs, this.#channel)))
       this.#closed(undefined);
   }
 

@@ -2,13 +2,13 @@
 import type { FetchResponse, ReadLevel } from '../../proto/generated/highwater/v1/fetch.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { ClientParts } from '../client-parts.ts';
-import type { BrokerSilence } from '../connection/broker-silence.ts';
+import type { ClientContext } from '../client-context.ts';
+import type { LivenessMonitor } from '../connection/liveness.ts';
 import { decideGrants } from './core/credit.ts';
 import { FetchConnection } from './fetch-connection.ts';
 
 export interface FetchConnectionsOptions {
-  readonly parts: ClientParts;
+  readonly parts: ClientContext;
   readonly level: ReadLevel;
   readonly prefetchBytesMax: number;
   readonly onMessage: (connection: FetchConnection, message: FetchResponse) => void;
@@ -19,7 +19,7 @@ export interface FetchConnectionsOptions {
 export class FetchConnections {
   readonly #options: FetchConnectionsOptions;
   readonly #open = new Map<NodeId, FetchConnection>();
-  readonly #silences = new Map<NodeId, BrokerSilence>();
+  readonly #silences = new Map<NodeId, LivenessMonitor>();
 
   constructor(options: FetchConnectionsOptions) {
     this.#options = options;
@@ -39,7 +39,7 @@ export class FetchConnections {
       nodeId,
       address,
       channels: parts.channels,
-      clock: parts.machine.clock,
+      clock: parts.runtime.clock,
       level,
       silences: this.#silences,
       onMessage,

@@ -9,8 +9,8 @@ import {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { BrokerChannels, ClientMachine } from '../connection/broker-channels.ts';
-import { orAborted } from '../connection/waiting.ts';
+import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
+import { raceAbort } from '../waiting.ts';
 import { SharedPauses } from './shared-pauses.ts';
 
 /** A call that leaves when this turn is over. */
@@ -25,25 +25,25 @@ interface Call {
 export type OffsetLevel = 'leader' | 'linearizable';
 
 /** How long a leader is given for one question. */
-export const attemptMs = 5_000;
+export const listOffsetsTimeoutMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 /** Questions of one call; the rest go in further ones at the same time. */
 const questionsPerCall = 1_000;
 
 /** Shared by all readers of one client. */
-export class OffsetQuestions {
-  readonly #channels: BrokerChannels;
-  readonly #machine: ClientMachine;
+export class ListOffsetsBatcher {
+  readonly #channels: ConnectionPool;
+  readonly #machine: ClientRuntime;
   readonly #calls = new Map<string, Call>();
   readonly #pauses = new WeakMap<AbortSignal, SharedPauses>();
 
-  constructor(channels: BrokerChannels, machine: ClientMachine) {
+  constructor(channels: ConnectionPool, machine: ClientRuntime) {
     this.#channels = channels;
     this.#machine = machine;
   }
 
   /** One attempt: what the broker says of this partition, be it a failure. Rejects with why it did not answer. */
-  async ask(
+  async query(
     address: string,
     query: OffsetQuery,
     { level, signal }: { readonly level: OffsetLevel; readonly signal?: AbortSignal },
@@ -56,7 +56,7 @@ export class OffsetQuestions {
   }
 
   /** Before the next attempt: the questions of one asker that failed together make one call again. */
-  pause(failures: number, signal: AbortSignal): Promise<void> {
+  backOff(failures: number, signal: AbortSignal): Promise<void> {
     const pauses = this.#pauses.get(signal) ?? new SharedPauses(this.#machine, backoff, signal);
     this.#pauses.set(signal, pauses);
     return pauses.after(failures);
@@ -71,8 +71,8 @@ export class OffsetQuestions {
     const answers = turn.then(async () => {
       this.#calls.delete(key);
       const request = { partitions: queries, level };
-      const limits = { deadlineMs: attemptMs };
-      return (await this.#channels.ask(address, fetchService.listOffsets, request, limits))
+      const limits = { deadlineMs: listOffsetsTimeoutMs };
+      return (await this.#channels.call(address, fetchService.listOffsets, request, limits))
         .partitions;
     });
     const call: Call = { queries, answers, awaited: new Map() };
@@ -83,7 +83,7 @@ export class OffsetQuestions {
 
 function answersFor(call: Call, signal: AbortSignal | undefined): Call['answers'] {
   if (signal === undefined) return call.answers;
-  const answers = call.awaited.get(signal) ?? orAborted(call.answers, signal);
+  const answers = call.awaited.get(signal) ?? raceAbort(call.answers, signal);
   call.awaited.set(signal, answers);
   return answers;
 }

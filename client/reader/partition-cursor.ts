@@ -5,7 +5,7 @@ import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
-import type { Session, SessionPosition } from '../session/session.ts';
+import type { Session, SessionPosition } from '../session.ts';
 import type { FetchConnection } from './fetch-connection.ts';
 import type { StartPlace } from './start-offsets.ts';
 

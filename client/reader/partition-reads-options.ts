@@ -1,13 +1,13 @@
 /** What the reads of several partitions are made with. */
 import type { ReadLevel } from '../../proto/generated/highwater/v1/fetch.ts';
-import type { ClientParts } from '../client-parts.ts';
-import type { Session } from '../session/session.ts';
+import type { ClientContext } from '../client-context.ts';
+import type { Session } from '../session.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import type { StartPlace } from './start-offsets.ts';
 
 export interface PartitionReadsOptions {
-  readonly parts: ClientParts;
+  readonly parts: ClientContext;
   readonly session: Session;
   readonly readFrom: ReadFrom;
   readonly rack: string | undefined;

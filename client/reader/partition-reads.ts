@@ -65,9 +65,9 @@ export class PartitionReads {
       onMessage: (from, message) => this.#onMessage(from, message),
       onClose: (from, error) => this.#onClose(from, error),
     });
-    this.#pauses = new SharedPauses(parts.machine, backoff, this.#stop.signal);
-    this.#replenishSoon = oncePerTick(parts.machine.clock, () => this.replenish());
-    this.#finishSoon = oncePerTick(parts.machine.clock, () => this.#finishIfDone());
+    this.#pauses = new SharedPauses(parts.runtime, backoff, this.#stop.signal);
+    this.#replenishSoon = oncePerTick(parts.runtime.clock, () => this.replenish());
+    this.#finishSoon = oncePerTick(parts.runtime.clock, () => this.#finishIfDone());
     this.#view = parts.metadata.view;
     this.#stopWatching = parts.metadata.onChange(() => this.#reassign());
     this.#sweepLater();
@@ -130,7 +130,7 @@ export class PartitionReads {
       this.queue.push(endOf(cursor));
     }
     if (cursor.isDone || this.#endsIfGone(cursor)) return;
-    const { clock } = this.#options.parts.machine;
+    const { clock } = this.#options.parts.runtime;
     const chosen = replicaFor(cursor, this.#options);
     cursor.failedUnder = undefined;
     if (chosen === undefined) return; // The metadata will tell when there is somebody to ask.
@@ -184,7 +184,7 @@ export class PartitionReads {
   }
 
   #onClose(connection: FetchConnection, error: HighwaterError | undefined): void {
-    this.#options.parts.metadata.suspect();
+    this.#options.parts.metadata.requestUpdate();
     const reason = error ?? new HighwaterError('CONNECTION_LOST', 'the broker ended the stream');
     // Whoever is told that one was given up takes it out of the list.
     for (const cursor of [...this.#cursors]) {
@@ -196,7 +196,7 @@ export class PartitionReads {
   #failed(cursor: PartitionCursor, error: ReadFailure): void {
     if (this.#isClosed) return;
     const { parts } = this.#options;
-    const nowMs = parts.machine.clock.now();
+    const nowMs = parts.runtime.clock.now();
     const isKept = mayBeKeptElsewhere(cursor, error, this.#options);
     const { connection } = cursor;
     cursor.connection = undefined;
@@ -219,7 +219,7 @@ export class PartitionReads {
       : undefined;
     cursor.failedUnder = knownOf(cursor, parts.metadata.view);
     if (connection !== undefined) cursor.avoided.set(connection.nodeId, nowMs + avoidMs);
-    parts.metadata.suspect();
+    parts.metadata.requestUpdate();
     const again = (): void => {
       if (cursor.connection === undefined && !cursor.isDone) this.#assign(cursor);
     };
@@ -255,7 +255,7 @@ export class PartitionReads {
   }
 
   #sweepLater(): void {
-    this.#sweepTimer = this.#options.parts.machine.clock.after(sweepMs, () => {
+    this.#sweepTimer = this.#options.parts.runtime.clock.after(sweepMs, () => {
       if (this.#isClosed) return;
       this.#sweep();
       this.#sweepLater();
@@ -263,7 +263,7 @@ export class PartitionReads {
   }
 
   #sweep(): void {
-    const nowMs = this.#options.parts.machine.clock.now();
+    const nowMs = this.#options.parts.runtime.clock.now();
     this.#connections.checkSilence(nowMs);
     if (this.#options.readFrom !== 'nearest') return;
     for (const cursor of this.#cursors) {

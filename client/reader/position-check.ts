@@ -3,8 +3,8 @@
  * records were cut off below it, and others written in their place: that is an error, never a silent jump (rule B6.8).
  */
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
-import { errorOfFailure } from '../connection/failure.ts';
-import { attemptMs } from './offset-questions.ts';
+import { failureToError } from '../errors.ts';
+import { listOffsetsTimeoutMs } from './offset-questions.ts';
 import { withPlace } from './read-failure.ts';
 import { askUntilAnswered, type OffsetTarget, type StartPlace } from './start-offsets.ts';
 
@@ -17,17 +17,17 @@ export async function checkBehindEnd(
   if (epoch === undefined || offset < end.offset) return;
   // Who has read everything, and asks for more now and then, costs no call.
   if (offset === end.offset && epoch === end.epoch) return;
-  const { parts, topic, partition, signal } = target;
+  const { context: parts, topic, partition, signal } = target;
   const place = { topicId: topic.topicId, topic: '', partition, offset, offsetEpoch: epoch };
   const partitions = [{ ...place, maxBytes: 1 }];
   const request = { partitions, maxWaitMs: 0, minBytes: 0, maxBytes: 1, level: 'leader' } as const;
-  const limits = { deadlineMs: attemptMs, signal };
+  const limits = { deadlineMs: listOffsetsTimeoutMs, signal };
   await askUntilAnswered(target, async (address) => {
-    const answer = await parts.channels.ask(address, fetchService.fetch, request, limits);
+    const answer = await parts.channels.call(address, fetchService.fetch, request, limits);
     const failure = answer.partitions[0]?.failure;
     // No cursor stands there yet: the error itself tells the user where, and the session which epoch to forget.
     if (failure?.code === 'POSITION_LOST')
-      return { failure: withPlace(errorOfFailure(failure), target, { offsetEpoch: epoch }) };
+      return { failure: withPlace(failureToError(failure), target, { offsetEpoch: epoch }) };
     // That nothing can be read there is known, and what follows from it the reader's options say.
     const isKnown = failure?.code === 'OFFSET_OUT_OF_RANGE' || failure?.code === 'NOT_CAUGHT_UP';
     return isKnown ? {} : { failure };

@@ -6,10 +6,10 @@ import {
   isErrorCode,
   isUnknownTopicOrPartition,
 } from '../../proto/model/errors.ts';
-import { invalidRequest } from '../connection/checked-input.ts';
-import { errorOfFailure } from '../connection/failure.ts';
+import { failureToError } from '../errors.ts';
 import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
-import type { Session } from '../session/session.ts';
+import type { Session } from '../session.ts';
+import { invalidRequest } from '../validation.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
@@ -24,7 +24,7 @@ export type ReadFailure = Failure | HighwaterError;
 const unknownMsMax = 10_000;
 
 export function errorOf(failure: ReadFailure): HighwaterError {
-  return failure instanceof HighwaterError ? failure : errorOfFailure(failure);
+  return failure instanceof HighwaterError ? failure : failureToError(failure);
 }
 
 export function isRetriable({ code }: ReadFailure): boolean {

@@ -1,8 +1,8 @@
 /** From where to where a reader reads one partition. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import { checkedOffset } from '../connection/checked-input.ts';
-import type { Session } from '../session/session.ts';
+import type { Session } from '../session.ts';
+import { validateOffset } from '../validation.ts';
 import { checkBehindEnd } from './position-check.ts';
 import type { ReaderOptions } from './reader-options.ts';
 import {
@@ -67,7 +67,7 @@ export async function readRange(
   const start = isBeyond ? await startAnew(target, asked.offset, latest.offset, options) : asked;
   const toEpoch = latest?.epoch;
   if (to === undefined || to === 'latest') return { start, to: latest?.offset, toEpoch };
-  const end = checkedOffset(to.offset);
+  const end = validateOffset(to.offset);
   const isWithin = latest === undefined || end < latest.offset;
   return { start, to: isWithin ? end : latest.offset, toEpoch, isWithin };
 }

@@ -1,14 +1,15 @@
 /** What a user says about a reader, checked before anything is asked for. */
+
+import { type Session, validateSession } from '../session.ts';
 import {
-  checkedChoice,
-  checkedCount,
-  checkedNode,
-  checkedOptions,
-  checkNames,
+  formatValue,
   invalidRequest,
-  shown,
-} from '../connection/checked-input.ts';
-import { checkSession, type Session } from '../session/session.ts';
+  rejectUnknownOptions,
+  validateChoice,
+  validateCount,
+  validateNodeId,
+  validateOptions,
+} from '../validation.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
 import type { ReadEnd, ReadStart } from './start-offsets.ts';
 
@@ -66,20 +67,20 @@ const outOfRange = ['fail', 'earliest', 'latest'] as const;
 
 /** Checks what the user gave. Throws INVALID_REQUEST for what cannot be meant. */
 export function readerSettings(options: ReaderOptions): ReaderSettings {
-  const { topic, from, to, readFrom = 'leader' } = checkedOptions(options, 'reader');
-  checkNames(options, names, 'reader');
+  const { topic, from, to, readFrom = 'leader' } = validateOptions(options, 'reader');
+  rejectUnknownOptions(options, names, 'reader');
   if (typeof topic !== 'string') throw invalidRequest('a reader names its topic');
-  checkSession(options.session);
+  validateSession(options.session);
   checkPlace(from, ['earliest', 'latest'], 'from');
   checkPlace(to, ['latest'], 'to');
   return {
     readFrom:
       typeof readFrom === 'number'
-        ? checkedNode(readFrom)
-        : checkedChoice(readFrom, ['leader', 'nearest'], 'readFrom'),
-    level: checkedChoice(options.level ?? 'session', levels, 'level'),
-    onOutOfRange: checkedChoice(options.onOutOfRange ?? 'fail', outOfRange, 'onOutOfRange'),
-    prefetchBytesMax: checkedCount(
+        ? validateNodeId(readFrom)
+        : validateChoice(readFrom, ['leader', 'nearest'], 'readFrom'),
+    level: validateChoice(options.level ?? 'session', levels, 'level'),
+    onOutOfRange: validateChoice(options.onOutOfRange ?? 'fail', outOfRange, 'onOutOfRange'),
+    prefetchBytesMax: validateCount(
       options.prefetchBytesMax ?? prefetchBytesMaxDefault,
       1,
       'prefetchBytesMax',
@@ -96,6 +97,6 @@ function checkPlace(
   if (place === undefined || (typeof place === 'object' && place !== null)) return;
   if (typeof place === 'string' && words.includes(place)) return;
   throw invalidRequest(
-    `${what} ${shown(place)}: expected ${words.join(', ')} or an object such as { offset: 12n }`,
+    `${what} ${formatValue(place)}: expected ${words.join(', ')} or an object such as { offset: 12n }`,
   );
 }

@@ -9,13 +9,12 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { invalidRequest } from '../connection/checked-input.ts';
-import { askMs, awaitTopic } from '../connection/known-topic.ts';
-import { leavable } from '../connection/leavable.ts';
-import { cancelledBefore, pause } from '../connection/waiting.ts';
+import type { ClientContext } from '../client-context.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
-import type { Session } from '../session/session.ts';
+import { awaitTopic, topicLookupTimeoutMs } from '../metadata/topic-lookup.ts';
+import type { Session } from '../session.ts';
+import { invalidRequest } from '../validation.ts';
+import { abortError, interruptible, sleep } from '../waiting.ts';
 import { CatchUp } from './catch-up.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
 import type { OffsetLevel } from './offset-questions.ts';
@@ -28,7 +27,12 @@ import { ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, readerSettings } from './reader-options.ts';
 import { RecordIterator } from './record-iterator.ts';
 import { leaderless } from './replica-candidates.ts';
-import { numbersOf, type ReadStart, resolveStart, type StartPlace } from './start-offsets.ts';
+import {
+  type ReadStart,
+  resolveStart,
+  type StartPlace,
+  selectPartitions,
+} from './start-offsets.ts';
 import { Turns } from './turns.ts';
 
 /**
@@ -39,7 +43,7 @@ const togetherMs = 1_000;
 const unplaced: StartPlace = { offset: offset(0), epoch: undefined };
 
 export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
-  readonly #parts: ClientParts;
+  readonly #parts: ClientContext;
   readonly #options: ReaderOptions;
   readonly #readFrom: ReadFrom;
   readonly #session: Session;
@@ -59,14 +63,14 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   #isRead = false;
   #isClosed = false;
 
-  constructor(parts: ClientParts, options: ReaderOptions, onClosed: () => void) {
+  constructor(parts: ClientContext, options: ReaderOptions, onClosed: () => void) {
     const { readFrom, level, onOutOfRange, prefetchBytesMax } = readerSettings(options);
     this.#parts = parts;
     this.#options = options;
     this.#readFrom = readFrom;
     this.#onClosed = onClosed;
     this.#session = options.session ?? parts.session;
-    this.#turns = new Turns(parts.machine.clock);
+    this.#turns = new Turns(parts.runtime.clock);
     this.#reads = new PartitionReads({
       parts,
       session: this.#session,
@@ -112,7 +116,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   /** The same records, a batch at a time. Leaving the loop closes the reader. */
   batches(): AsyncGenerator<ReadBatch> {
-    return leavable(this.#batches(), () => this.close());
+    return interruptible(this.#batches(), () => this.close());
   }
 
   async *#batches(): AsyncGenerator<ReadBatch> {
@@ -163,7 +167,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     const { signal } = this.#options;
     this.#stop.abort(signal?.reason);
     if (signal !== undefined) {
-      const error = cancelledBefore(signal);
+      const error = abortError(signal);
       this.#reads.queue.close(error);
       this.#catchUp.fail(error);
     }
@@ -176,7 +180,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     await this.#awaitPartitions();
     const topic = this.#parts.metadata.view.topicsByName.get(name);
     if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${name}`);
-    const numbers = numbersOf(topic, partition);
+    const numbers = selectPartitions(topic, partition);
     const missing = missingReplica(topic, numbers, this.#readFrom);
     if (missing !== undefined) throw missing;
     this.#taken = topic.partitions.length;
@@ -188,7 +192,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     // A bounded reader ends with what was there when it began.
     if (partition === undefined && !hasEnd(this.#options))
       this.#stopWatching = this.#parts.metadata.onChange(() => this.#pickUp(topic.topicId));
-    const late = pause(this.#parts.machine.clock, togetherMs, signal);
+    const late = sleep(this.#parts.runtime.clock, togetherMs, signal);
     await Promise.race([Promise.all(placing.values()), late]);
     // In one turn: the broker that answered first would get all credit, and keep it where it has nothing to send.
     for (const [cursor, begun] of placing) void this.#reads.addSettled(cursor, begun);
@@ -201,10 +205,12 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     await awaitTopic(this.#parts, name, { partition, signal });
     const topic = this.#parts.metadata.view.topicsByName.get(name);
     if (topic === undefined) return;
-    const missing = missingReplica(topic, numbersOf(topic, partition), this.#readFrom);
+    const missing = missingReplica(topic, selectPartitions(topic, partition), this.#readFrom);
     // Where nobody can tell more, the refusal goes by the view.
     if (missing !== undefined)
-      await this.#parts.calls.catchUp({ signal, timeoutMs: askMs }).catch(() => undefined);
+      await this.#parts.calls
+        .catchUp({ signal, timeoutMs: topicLookupTimeoutMs })
+        .catch(() => undefined);
     if (partition !== undefined || level === 'any') return;
     const isBehind = this.#session.lastPartitionOf(topic.topicId) >= topic.partitions.length;
     if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
@@ -224,7 +230,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   /** A cursor that has no place yet. */
   #take(topic: TopicView, number: number): PartitionCursor {
-    const { clock, random } = this.#parts.machine;
+    const { clock, random } = this.#parts.runtime;
     const place = { topic, partition: partitionNumber(number) };
     const cursor = cursorAt(place, unplaced, clock.now(), random.below(1024));
     // From now on: the reader has neither caught up nor ended without it.
@@ -236,7 +242,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   /** Where a partition goes on whose next offset is not kept. */
   #placeAt(cursor: PartitionCursor, place: 'earliest' | 'latest'): Promise<StartPlace> {
     const { topic, partition } = cursor;
-    const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal };
+    const target = { context: this.#parts, topic, partition, signal: this.#stop.signal };
     return awaitPlace(this.#options, () => resolveStart(target, place));
   }
 
@@ -244,7 +250,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
   async #begin(cursor: PartitionCursor, from: ReadStart): Promise<void> {
     const { topic, partition } = cursor;
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';
-    const target = { parts: this.#parts, topic, partition, signal: this.#stop.signal, level };
+    const target = { context: this.#parts, topic, partition, signal: this.#stop.signal, level };
     const range = await awaitPlace(this.#options, () =>
       readRange(target, from, this.#options, this.#session),
     );

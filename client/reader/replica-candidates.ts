@@ -1,8 +1,7 @@
 /** The replicas of a partition as the metadata shows them to one reader. */
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import type { ClusterView } from '../metadata/cluster-view.ts';
+import { addressOf, type ClusterView } from '../metadata/cluster-view.ts';
 import { chooseReplica, type ReadFrom, type ReplicaCandidate } from './core/replica-choice.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import { askedOf, type PartitionReadsOptions } from './partition-reads-options.ts';
@@ -16,7 +15,7 @@ export function replicaFor(
   options: PartitionReadsOptions,
 ): AddressedReplica | undefined {
   const { parts, rack } = options;
-  const candidates = candidatesFor(cursor, parts.metadata.view, parts.machine.clock.now());
+  const candidates = candidatesFor(cursor, parts.metadata.view, parts.runtime.clock.now());
   const chosen = chooseReplica(candidates, {
     readFrom: askedOf(options),
     rack,

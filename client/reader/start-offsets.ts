@@ -4,10 +4,9 @@ import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import type { ClientParts } from '../client-parts.ts';
-import { checkedCount, checkedOffset, checkedPartition } from '../connection/checked-input.ts';
-import { addressOf } from '../metadata/broker-rotation.ts';
-import { leaderOf, type TopicView } from '../metadata/cluster-view.ts';
+import type { ClientContext } from '../client-context.ts';
+import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
+import { validateCount, validateOffset, validatePartition } from '../validation.ts';
 import type { OffsetLevel } from './offset-questions.ts';
 import { errorOf, isRetriable, type ReadFailure } from './read-failure.ts';
 
@@ -50,7 +49,7 @@ const latest: Question = { kind: 'latest', value: true };
 
 /** One partition of a topic, for questions about its offsets. */
 export interface OffsetTarget {
-  readonly parts: ClientParts;
+  readonly context: ClientContext;
   readonly topic: TopicView;
   readonly partition: PartitionNumber;
   readonly signal: AbortSignal;
@@ -61,9 +60,12 @@ export interface OffsetTarget {
 }
 
 /** The partition that was asked for, or all of the topic's. */
-export function numbersOf(topic: TopicView, partition: number | undefined): readonly number[] {
+export function selectPartitions(
+  topic: TopicView,
+  partition: number | undefined,
+): readonly number[] {
   if (partition === undefined) return topic.partitions.map((_, index) => index);
-  if (checkedPartition(partition) < topic.partitions.length) return [partition];
+  if (validatePartition(partition) < topic.partitions.length) return [partition];
   throw new HighwaterError(
     'UNKNOWN_PARTITION',
     `${topic.name} has partitions 0 to ${topic.partitions.length - 1}, not ${partition}`,
@@ -75,9 +77,9 @@ export async function resolveStart(target: OffsetTarget, from: ReadStart): Promi
   if (from === 'earliest') return ask(target, earliest);
   if (from === 'latest') return ask(target, latest);
   if ('offset' in from) {
-    const at = checkedOffset(from.offset);
+    const at = validateOffset(from.offset);
     if (from.leaderEpoch === undefined) return { offset: at, epoch: undefined };
-    const epoch = checkedCount(from.leaderEpoch, 0, 'leaderEpoch') as LeaderEpoch;
+    const epoch = validateCount(from.leaderEpoch, 0, 'leaderEpoch') as LeaderEpoch;
     await checkHasBegun(target, epoch);
     return { offset: at, epoch };
   }
@@ -95,11 +97,11 @@ export async function resolveStart(target: OffsetTarget, from: ReadStart): Promi
 
 /** A place in an epoch that is still to come was found in another topic of that name, which is deleted. */
 async function checkHasBegun(
-  { parts, topic, partition, signal, deadlineMs }: OffsetTarget,
+  { context: parts, topic, partition, signal, deadlineMs }: OffsetTarget,
   epoch: LeaderEpoch,
 ): Promise<void> {
   const left =
-    deadlineMs === undefined ? {} : { timeoutMs: deadlineMs - parts.machine.clock.now() };
+    deadlineMs === undefined ? {} : { timeoutMs: deadlineMs - parts.runtime.clock.now() };
   const hasBegun = (): boolean => {
     const found = parts.metadata.view.topicsById.get(topic.topicId)?.partitions[partition];
     return found === undefined || epoch <= found.leaderEpoch;
@@ -111,7 +113,7 @@ async function checkHasBegun(
 }
 
 /** The same for a place that is read from later: an offset that is not there is refused at once. */
-export async function resolveLaterStart(
+export async function resolveStartInRange(
   target: OffsetTarget,
   from: ReadStart,
 ): Promise<StartPlace> {
@@ -147,18 +149,18 @@ async function ask(target: OffsetTarget, question: Question): Promise<StartPlace
 
 /** Undefined: no record matches. */
 async function askOnce(target: OffsetTarget, question: Question): Promise<StartPlace | undefined> {
-  const { parts, topic, partition, signal, level = 'leader' } = target;
+  const { context: parts, topic, partition, signal, level = 'leader' } = target;
   const query = { topicId: topic.topicId, topic: '', partition, at: question };
   const { position } = await askUntilAnswered(target, (address) =>
-    parts.offsets.ask(address, query, { level, signal }),
+    parts.offsets.query(address, query, { level, signal }),
   );
   return position === undefined ? undefined : placeAt(position);
 }
 
 /** Asks the leader, whoever that is by then, until it answers. */
 export async function askUntilAnswered(target: OffsetTarget, attempt: Attempt): Promise<Answer> {
-  const { parts, topic, partition, signal } = target;
-  const { clock } = parts.machine;
+  const { context: parts, topic, partition, signal } = target;
+  const { clock } = parts.runtime;
   const { deadlineMs = clock.now() + timeoutMs } = target;
   let last: ReadFailure | undefined;
   for (let failures = 1; clock.now() < deadlineMs; failures++) {
@@ -171,15 +173,15 @@ export async function askUntilAnswered(target: OffsetTarget, attempt: Attempt): 
       });
     // A broker that has not heard of the topic, or does not host the partition yet or any more, is no final answer.
     if (!isRetriable(last) && !isUnknownTopicOrPartition(last)) throw errorOf(last);
-    parts.metadata.suspect();
-    await parts.offsets.pause(failures, signal);
+    parts.metadata.requestUpdate();
+    await parts.offsets.backOff(failures, signal);
   }
   if (last !== undefined) throw errorOf(last);
   throw new HighwaterError('DEADLINE_EXCEEDED', `no answer from ${topic.name}/${partition}`);
 }
 
 async function askLeader(
-  { parts, topic, partition }: OffsetTarget,
+  { context: parts, topic, partition }: OffsetTarget,
   attempt: Attempt,
 ): Promise<Answer> {
   const leader = leaderOf(parts.metadata.view, topic.topicId, partition);

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
-import { valuesOf } from '../client/support/values-of.ts';
+import { valuesOf } from '../client/support/records.ts';
 
 it('a replica that has nothing is filled by a leader whose log begins inside a batch', {
   timeout: 60_000,

@@ -10,7 +10,7 @@ async function moveAround() {
   const cluster = new FakeCluster();
   const topic = cluster.createTopic('orders');
   const { connector } = cluster.network.host('client', cluster.clientClock);
-  const machine = { ...cluster.clientMachine(), connector };
+  const machine = { ...cluster.clientRuntime(), connector };
   const hw = await cluster.run(openClient(machine, { brokers: ['b1:9092'] }));
   onTestFinished(() => cluster.run(hw.close()));
   const producer = hw.producer();

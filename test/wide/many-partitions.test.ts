@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { FakeCluster } from '../client/support/fake-cluster.ts';
-import { nextRecord } from '../client/support/next-record.ts';
+import { nextRecord } from '../client/support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -22,12 +22,12 @@ it('one member holds, reads and commits more partitions than other lists may nam
 it('a commit of many partitions is sent again seldom while the coordinator is busy, and then taken', async () => {
   cluster = new FakeCluster(1);
   cluster.createTopic('orders', 1_000);
-  cluster.takesCommits = false;
+  cluster.acceptsCommits = false;
   const hw = await cluster.connect();
   const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'latest' });
   await cluster.time.advance(10_000);
-  expect(cluster.commitsAsked).toBeLessThan(25);
-  cluster.takesCommits = true;
+  expect(cluster.commitRequests).toBeLessThan(25);
+  cluster.acceptsCommits = true;
   await cluster.time.advance(2_100);
   expect(cluster.commits).toHaveLength(1_000);
   await cluster.run(consumer.close());

@@ -16,7 +16,7 @@ it('large changes hold up neither the heartbeats of their broker nor its answers
   await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   await time.advance(2_000);
   network.setDelay(nodeId(2), nodeId(1), { latencyMs: 200, jitterMs: 0 });
-  const channel = cluster.clientMachine('own').connector.connect('host-2:9092', 'control');
+  const channel = cluster.clientRuntime('own').connector.connect('host-2:9092', 'control');
   const set = new Map([['retention.ms', '1'.repeat(500_000)]]);
   const request = { requestId: '', name: 't', set, reset: [] };
   const failures = new Set<string>();

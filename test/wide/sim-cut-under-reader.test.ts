@@ -1,7 +1,7 @@
 /** An unclean election while a bounded read is under way, judged by real brokers. */
 import { expect, it } from 'vitest';
 import type { ReaderOptions } from '../../client/reader/reader-options.ts';
-import { Session } from '../../client/session/session.ts';
+import { Session } from '../../client/session.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { calmCluster, clientOf } from '../sim/cluster/calm-cluster.ts';
 

@@ -28,7 +28,7 @@ async function flooded({ through, count, everyMs, deadlineMs }: Flood) {
   const client = await time.complete(clientOf(cluster), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[4]] }), 30_000);
   for (const node of cluster.nodes) if (node.isVoter) node.slowDown(400);
-  const { connector } = cluster.clientMachine('own');
+  const { connector } = cluster.clientRuntime('own');
   const channels = cluster.addresses
     .slice(0, through)
     .map((at) => connector.connect(at, 'control'));

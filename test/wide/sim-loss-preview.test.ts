@@ -27,7 +27,7 @@ async function threeReplicas(config: Readonly<Record<string, string>>) {
   const place = {
     addresses: [...cluster.addresses],
     // Machines of one name draw the same request ids: a second change would be answered as the first.
-    clientMachine: () => cluster.clientMachine(`operator-${commands++}`),
+    clientRuntime: () => cluster.clientRuntime(`operator-${commands++}`),
     run,
   };
   const topicId = cluster.partitions()[0]?.topic.topicId ?? '';

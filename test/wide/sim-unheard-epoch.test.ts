@@ -1,6 +1,6 @@
 /** A member has read an epoch that the next leader has never heard of, judged by real brokers. */
 import { expect, it } from 'vitest';
-import { nextRecord } from '../client/support/next-record.ts';
+import { nextRecord } from '../client/support/records.ts';
 import { rejection } from '../client/support/rejection.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 

@@ -2,7 +2,7 @@
 import type { LossPreviewInfo, PartitionRef } from '../../admin/cluster-admin.ts';
 import type { PartitionInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
-import { pause } from '../../connection/waiting.ts';
+import { sleep } from '../../waiting.ts';
 import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
 import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
 import { belowMinimum } from './below-minimum.ts';
@@ -185,7 +185,7 @@ async function awaitHandOver(
   let leader = (await partitionOf(client, target, input))?.leader;
   const when = leader === wanted && former === wanted ? 'already' : 'now';
   while (leader !== wanted && clock.now() < until) {
-    await pause(clock, lookEveryMs, input.signal);
+    await sleep(clock, lookEveryMs, input.signal);
     leader = (await partitionOf(client, target, input))?.leader;
   }
   const name = `${target.topic}/${target.partition}`;

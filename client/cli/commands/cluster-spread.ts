@@ -1,8 +1,8 @@
 /** `highwater cluster spread`: a new broker takes its share of what is there, some partitions at a time. */
 import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
 import type { Client } from '../../client.ts';
-import { pause } from '../../connection/waiting.ts';
-import { nameOf, someOf } from '../../metadata/partition-names.ts';
+import { abbreviateList, formatPartition } from '../../metadata/cluster-view.ts';
+import { sleep } from '../../waiting.ts';
 import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
 import { type Command, type CommandContext, clockOf, exitCodes } from '../command.ts';
 import type { Output } from '../output.ts';
@@ -69,7 +69,7 @@ async function spread(
         moves.tellWhatGoesOn();
         return exitCodes.failed;
       }
-      await pause(clockOf(input), everyMs, signal);
+      await sleep(clockOf(input), everyMs, signal);
     }
     output.status('');
     if (plan.moves.length === 0) {
@@ -119,6 +119,6 @@ function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
 function tellRest(output: Output, { leaderless }: SpreadPlan, allIsWell: string): void {
   if (leaderless.length === 0) return output.print(allIsWell);
   output.note(
-    `Not every broker holds its share: ${someOf(leaderless.map(nameOf))} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
+    `Not every broker holds its share: ${abbreviateList(leaderless.map(formatPartition))} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
   );
 }

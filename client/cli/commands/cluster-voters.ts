@@ -1,7 +1,7 @@
 /** `highwater cluster voters`: who decides, and changing that one at a time. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Client } from '../../client.ts';
-import { pause } from '../../connection/waiting.ts';
+import { sleep } from '../../waiting.ts';
 import { clusterOptions, parseNodeId, withClient } from '../cluster-option.ts';
 import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
 import { noteAge } from './topic.ts';
@@ -109,7 +109,7 @@ async function moveTo(input: CommandContext, client: Client, node: number): Prom
         'DEADLINE_EXCEEDED',
         `node ${node} was asked to be the active controller, and is not seen as it`,
       );
-    await pause(clock, lookMs, signal);
+    await sleep(clock, lookMs, signal);
   }
   output.note(`node ${node} is the active controller`);
 }

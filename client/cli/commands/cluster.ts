@@ -1,7 +1,7 @@
 /** `highwater cluster …`: what the cluster looks like, and moving things in it. */
 
 import type { BrokerInfo, PartitionRef } from '../../admin/cluster-admin.ts';
-import { pause } from '../../connection/waiting.ts';
+import { sleep } from '../../waiting.ts';
 import { clusterOptions, parseInteger, parseNodeId, withClient } from '../cluster-option.ts';
 import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
 import type { Output } from '../output.ts';
@@ -105,7 +105,7 @@ export async function untilNone(
     if (left === 0) return left;
     if (left !== told) input.output.note(progress(left));
     told = left;
-    await pause(clockOf(input), 500, input.signal);
+    await sleep(clockOf(input), 500, input.signal);
   }
 }
 

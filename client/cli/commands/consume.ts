@@ -1,9 +1,9 @@
 /** `highwater consume`: records to standard output, at the speed of a pipe. */
 import type { Client } from '../../client.ts';
-import { orAborted } from '../../connection/waiting.ts';
 import type { ReadRecord } from '../../reader/read-record.ts';
 import type { ReaderOptions } from '../../reader/reader-options.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
+import { raceAbort } from '../../waiting.ts';
 import {
   choiceOption,
   clusterOptions,
@@ -84,7 +84,7 @@ async function printAll(client: Client, input: CommandContext): Promise<void> {
       print(record, lines);
       if (++count >= max) break;
     }
-    await orAborted(input.output.write(joined(lines)), input.signal);
+    await raceAbort(input.output.write(joined(lines)), input.signal);
     if (count >= max) return;
   }
 }

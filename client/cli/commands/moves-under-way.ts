@@ -3,7 +3,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isCopy, type PlannedMove } from '../../admin/core/spread-plan.ts';
 import { isHeldUp, type ReassignmentInfo } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
-import { nameOf, someOf } from '../../metadata/partition-names.ts';
+import { abbreviateList, formatPartition } from '../../metadata/cluster-view.ts';
 import type { Output } from '../output.ts';
 
 /** Of one move, and no reason to leave the others: it was placed anew, its topic is gone, or its broker has died. */
@@ -97,7 +97,7 @@ export class MovesUnderWay {
 
   #follow(found: readonly ReassignmentInfo[]): void {
     const before = this.#running;
-    this.#running = new Map(found.map((one) => [nameOf(one), one]));
+    this.#running = new Map(found.map((one) => [formatPartition(one), one]));
     let left = this.#running.size + this.#planned.length;
     const over = [...before].filter(([name]) => !this.#running.has(name));
     left += over.length;
@@ -126,7 +126,7 @@ export class MovesUnderWay {
   }
 
   async #begin({ topic, partition, from, to }: PlannedMove, signal: AbortSignal): Promise<void> {
-    const name = nameOf({ topic, partition });
+    const name = formatPartition({ topic, partition });
     const move = {
       topic,
       partition,
@@ -160,7 +160,7 @@ export class MovesUnderWay {
   }
 
   #statusLine(): string {
-    return `${someOf([...this.#running.keys()])} on the way, ${this.#planned.length} to begin`;
+    return `${abbreviateList([...this.#running.keys()])} on the way, ${this.#planned.length} to begin`;
   }
 }
 

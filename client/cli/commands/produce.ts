@@ -3,10 +3,10 @@ import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
-import { orAborted, pause, untilAborted } from '../../connection/waiting.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
+import { raceAbort, sleep, untilAborted } from '../../waiting.ts';
 import {
   choiceOption,
   clusterOptions,
@@ -145,7 +145,7 @@ async function writeAll(
       if (record.partition !== undefined && !firstLines.has(record.partition))
         firstLines.set(record.partition, at);
       const room = writeLine(writer, record, at);
-      if (room !== undefined) await orAborted(room, input.signal);
+      if (room !== undefined) await raceAbort(room, input.signal);
     }
     if (input.signal.aborted) return;
     if (performance.now() - toldMs < progressMs) continue;
@@ -162,7 +162,7 @@ async function* linesUntilFailure(
   const over = new AbortController();
   const signal = AbortSignal.any([input.signal, over.signal]);
   const failure = async (): Promise<void> => {
-    while (writer.failedCount === 0) await pause(clockOf(input), progressMs, signal);
+    while (writer.failedCount === 0) await sleep(clockOf(input), progressMs, signal);
     over.abort();
   };
   failure().catch(() => undefined);

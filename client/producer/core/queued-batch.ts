@@ -109,7 +109,7 @@ export class QueuedBatch<Waiters> {
   }
 
   /** Why it is not written yet, if an attempt was refused. */
-  get refusal(): HighwaterError | undefined {
+  get lastError(): HighwaterError | undefined {
     return this.state === 'over' ? undefined : this.failure;
   }
 

@@ -3,8 +3,8 @@ import { partsOf } from '../../../broker/api/metadata-parts.ts';
 import { registerMetadata } from '../../../broker/api/metadata-service.ts';
 import { snapshotUpdate } from '../../../broker/api/metadata-view.ts';
 import { allowAllAuthorizer } from '../../../broker/security/authorizer.ts';
-import { BrokerChannels } from '../../../client/connection/broker-channels.ts';
-import { MetadataWatch } from '../../../client/metadata/metadata-watch.ts';
+import { ConnectionPool } from '../../../client/connection/connection-pool.ts';
+import { MetadataWatcher } from '../../../client/metadata/metadata-watcher.ts';
 import { MetadataUpdate } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
@@ -44,8 +44,8 @@ describe('a client of a cluster that holds more than one message may', () => {
 
     const { connector } = bed.client;
     const machine = { clock: bed.clientClock, random: new SeededRandom(1), connector };
-    const channels = new BrokerChannels(connector, {});
-    const watch = new MetadataWatch({ machine, channels, brokers: [`s:${port}`] });
+    const channels = new ConnectionPool(connector, {});
+    const watch = new MetadataWatcher({ runtime: machine, channels, brokers: [`s:${port}`] });
     const seen: unknown[] = [];
     watch.onChange(() => {
       const held = watch.view.topicsByName.get('orders')?.partitions;

@@ -47,7 +47,7 @@ it('a topic that was created behind a lost connection', async () => {
 });
 
 it('a topic that is created and not seen yet', async () => {
-  for (const broker of cluster.brokers.values()) broker.tell = () => undefined;
+  for (const broker of cluster.brokers.values()) broker.pushMetadata = () => undefined;
   const error = rejection(hw.admin.createTopic({ name: 'bills' }, { signal: stop.signal }));
   await cluster.time.advance(200);
   stop.abort('enough');

@@ -50,7 +50,7 @@ it('a topic has as many replicas as ever while one of them moves, and lacks none
   const cluster = new FakeCluster(3);
   const [partition] = cluster.createTopic('orders').partitions;
   if (partition !== undefined) partition.replicas = nodes(1, 2);
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.reassign('orders', 0, nodes(1, 3));
   const client = await cluster.connect();
   const listed = () => cluster.run(client.admin.listTopics());

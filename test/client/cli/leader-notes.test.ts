@@ -56,7 +56,7 @@ it('a fenced node that is read from is told of once, and read when it is back', 
   cluster.hang(3);
   cluster.clientClock.after(20_000, () => {
     cluster.fenced.clear();
-    cluster.goOn(3);
+    cluster.unhang(3);
     cluster.changed();
   });
   expect(await runTyped(cluster, consumeCommand, 'orders --partition 0 --read-from 3')).toEqual({

@@ -16,7 +16,7 @@ async function saidWithout(...brokers: number[]): Promise<string> {
   const stop = new AbortController();
   for (const id of brokers) {
     cluster.clientClock.after(5_000, () => cluster.hang(id));
-    cluster.clientClock.after(90_000, () => cluster.goOn(id));
+    cluster.clientClock.after(90_000, () => cluster.unhang(id));
   }
   cluster.clientClock.after(120_000, () => stop.abort());
   return (await runTyped(cluster, consumeCommand, 'orders --follow', { signal: stop.signal })).err;

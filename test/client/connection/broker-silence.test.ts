@@ -1,6 +1,6 @@
 /** The patience that a broker was given while it did not answer ends when it is not needed any more. */
 import { expect, it } from 'vitest';
-import { BrokerSilence } from '../../../client/connection/broker-silence.ts';
+import { LivenessMonitor } from '../../../client/connection/liveness.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 const allowedMs = 2_000;
@@ -23,19 +23,19 @@ async function isGivenUpAfterAnswers(answers: {
   readonly count: number;
 }): Promise<boolean> {
   const cluster = new FakeCluster();
-  const { clock, connector } = cluster.clientMachine();
-  const silence = new BrokerSilence(clock, {}, allowedMs);
+  const { clock, connector } = cluster.clientRuntime();
+  const silence = new LivenessMonitor(clock, {}, allowedMs);
   const isGivenUp = async (): Promise<boolean> => {
-    silence.sent(clock.now());
+    silence.recordSend(clock.now());
     await cluster.time.advance(allowedMs);
-    return cluster.run(silence.isEndless(clock.now(), connector.connect('b1:9092', 'test')));
+    return cluster.run(silence.isUnresponsive(clock.now(), connector.connect('b1:9092', 'test')));
   };
   cluster.hang(1);
   expect(await isGivenUp()).toBe(true);
   for (let count = 0; count < answers.count; count++) {
-    silence.sent(clock.now());
+    silence.recordSend(clock.now());
     await cluster.time.advance(answers.tookMs);
-    silence.heard();
+    silence.recordResponse();
     await cluster.time.advance(1_000);
   }
   return isGivenUp();

@@ -18,7 +18,7 @@ afterEach(() => cluster.close());
 
 it('who is refused by all brokers does not wait for its time to end', async () => {
   const options = { brokers: cluster.addresses, connectTimeoutMs: 60_000 };
-  const error = rejection(openClient(cluster.clientMachine(), options));
+  const error = rejection(openClient(cluster.clientRuntime(), options));
   expect(await cluster.run(error, 1_000)).toMatchObject(refused);
 });
 
@@ -31,6 +31,6 @@ it('the refusal is told, and not the broker that is away, whichever was tried la
 it('a broker that knows the token before the others do is waited for', async () => {
   cluster.broker(3).denial = undefined;
   cluster.hang(3);
-  cluster.clientClock.after(3_000, () => cluster.goOn(3));
+  cluster.clientClock.after(3_000, () => cluster.unhang(3));
   await expect(cluster.connect()).resolves.toBeDefined();
 });

@@ -17,7 +17,7 @@ it.each([
   ];
   const [held] = topic.partitions;
   if (held !== undefined) held.isAckHeld = true;
-  cluster.broker(1).answersQuestions = false;
+  cluster.broker(1).respondsToProbes = false;
   const sent = waiting.send({ topic: 'orders', partition: 0 });
   for (let step = 0; step < 20; step++) {
     if (isOtherWriting) await cluster.run(other.send({ topic: 'orders', partition: 1 }));

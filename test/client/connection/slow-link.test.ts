@@ -1,7 +1,7 @@
 /** A leader that lives is not given up because everything takes long on its way. */
 import { afterEach, expect, it } from 'vitest';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());

@@ -13,7 +13,7 @@ beforeEach(async () => {
   topic = cluster.createTopic('orders');
   cluster.elect(topic, 0, 2);
   warned = [];
-  const machine = { ...cluster.clientMachine(), warn: (text: string) => void warned.push(text) };
+  const machine = { ...cluster.clientRuntime(), warn: (text: string) => void warned.push(text) };
   hw = await cluster.run(openClient(machine, { brokers: ['b1:9092'] }));
 });
 afterEach(async () => {
@@ -51,7 +51,7 @@ it('a broker that has answered meanwhile is told of again', async () => {
     await cluster.time.advance(120_000);
     cluster.hang(2);
     await cluster.time.advance(120_000);
-    cluster.goOn(2);
+    cluster.unhang(2);
     expect(warned).toHaveLength(times);
   }
 });
@@ -60,7 +60,7 @@ it('nothing is said of a short cut, of a broker that is fenced, or in an outage'
   follow();
   cluster.hang(2);
   await cluster.time.advance(8_000);
-  cluster.goOn(2);
+  cluster.unhang(2);
   await cluster.time.advance(60_000);
   cluster.fence(3);
   cluster.hang(3);
@@ -88,7 +88,7 @@ it('two short cuts are not told as a long one where nothing was tried between th
     void reader.batches().next();
     await cluster.time.advance(1_000);
     await reader.close();
-    cluster.goOn(2);
+    cluster.unhang(2);
     await cluster.time.advance(20_000);
   }
   expect(warned).toEqual([]);

@@ -18,7 +18,7 @@ afterEach(async () => {
 async function busyMember(sessionTimeoutMs = 2_000) {
   cluster = new FakeCluster(1);
   cluster.createTopic('orders');
-  const machine = cluster.clientMachine();
+  const machine = cluster.clientRuntime();
   const world = machine.clock as VirtualClock;
   const outside = cluster.time.clockFor('outside');
   let busyUntilMs = 0;

@@ -119,12 +119,12 @@ it('a record that fails when its partition has gone to another member is left to
     { deadLetter: { topic: 'failed' } },
   );
   await cluster.time.advance(1_000);
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(2_000);
   ends[0]?.();
   await cluster.time.advance(1_000);
   expect(events).not.toContain('dead-letter');
-  cluster.leave(1);
+  cluster.assignPartitions(1);
   await cluster.time.advance(1_000);
   ends[1]?.();
   await cluster.time.advance(1_000);
@@ -149,7 +149,7 @@ it('a record whose partition goes to another member between two attempts is not 
   const deadLetter = { topic: 'failed', retries: 3, retryPauseMs: 10_000 };
   const running = consumer.run(failing, { deadLetter });
   await cluster.time.advance(5_000);
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(60_000);
   expect(attempts).toBe(1);
   await cluster.run(Promise.all([consumer.close(), running]));
@@ -178,10 +178,10 @@ it('neither who closes nor the next member waits for an attempt that will not be
   await cluster.time.advance(1_000);
   expect(attempts).toBe(1);
   const leftMs = clock.now();
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(1_000);
   expect(released[0]).toBeLessThan(leftMs + 100);
-  cluster.leave(1);
+  cluster.assignPartitions(1);
   await cluster.time.advance(1_000);
   expect(attempts).toBe(2);
   const closedMs = clock.now();

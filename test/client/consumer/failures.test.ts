@@ -2,9 +2,8 @@
 import { expect, it } from 'vitest';
 import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { write } from '../reader/written-records.ts';
-import { nextRecord } from '../support/next-record.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
+import { nextRecord, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 const billing = { group: 'billing', topics: ['orders'], from: 'earliest' } as const;
@@ -12,7 +11,7 @@ const billing = { group: 'billing', topics: ['orders'], from: 'earliest' } as co
 /** A member of a topic with two records that has handled both, and waits for a third. */
 async function afterTwo(options: Partial<ConsumerOptions> = {}) {
   const { cluster, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 2);
+  await writeRecords({ cluster, hw }, 0, 2);
   const told: string[] = [];
   const consumer = hw.consumer({
     ...billing,
@@ -38,11 +37,11 @@ it('an automatic commit waits for its interval', async () => {
 
 it('an automatic commit that is refused is told, and made again', async () => {
   const { cluster, told } = await afterTwo();
-  cluster.takesCommits = false;
-  cluster.commitRefusal = 'PERMISSION_DENIED';
+  cluster.acceptsCommits = false;
+  cluster.commitError = 'PERMISSION_DENIED';
   await cluster.time.advance(1_500);
   expect(told).toEqual(['assigned', 'commit-failed PERMISSION_DENIED']);
-  cluster.takesCommits = true;
+  cluster.acceptsCommits = true;
   await cluster.time.advance(1_000);
   expect(cluster.commits).toEqual([2]);
 });
@@ -52,17 +51,17 @@ it.each([
   ['is left to the member that has it by then', 'STALE_GENERATION', []],
 ] as const)('the last commit of a partition that is let go %s', async (_, code, failures) => {
   const { cluster, told } = await afterTwo({ autoCommitIntervalMs: 600_000 });
-  cluster.takesCommits = false;
-  cluster.commitRefusal = code;
-  cluster.leave(0);
+  cluster.acceptsCommits = false;
+  cluster.commitError = code;
+  cluster.assignPartitions(0);
   await cluster.time.advance(35_000);
   expect(told).toEqual(['assigned', ...failures, 'released']);
 });
 
 it('the commit of a consumer that closes is told to have failed', async () => {
   const { cluster, consumer, told } = await afterTwo({ autoCommitIntervalMs: 600_000 });
-  cluster.takesCommits = false;
-  cluster.commitRefusal = 'PERMISSION_DENIED';
+  cluster.acceptsCommits = false;
+  cluster.commitError = 'PERMISSION_DENIED';
   await cluster.run(consumer.close());
   expect(told).toContain('commit-failed PERMISSION_DENIED');
 });
@@ -97,21 +96,23 @@ it('a consumer that is given up from the start joins no group', async () => {
 
 it('a member that may not ask where its partitions begin says so once, and the next loop asks again', async () => {
   const { cluster, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 1);
-  cluster.broker(1).refusal = 'PERMISSION_DENIED';
+  await writeRecords({ cluster, hw }, 0, 1);
+  cluster.broker(1).partitionError = 'PERMISSION_DENIED';
   const consumer = hw.consumer(billing);
   await cluster.time.advance(100);
-  cluster.dismiss(new HighwaterError('UNKNOWN_MEMBER', 'it is given its partitions again'));
+  cluster.failMemberStream(
+    new HighwaterError('UNKNOWN_MEMBER', 'it is given its partitions again'),
+  );
   await cluster.time.advance(100);
   const error = await cluster.run(rejection(nextRecord(consumer)), 1_000);
   expect(error.code).toBe('PERMISSION_DENIED');
-  cluster.broker(1).refusal = undefined;
+  cluster.broker(1).partitionError = undefined;
   expect((await cluster.run(nextRecord(consumer), 1_000)).text()).toBe('0');
 });
 
 it('a member that cannot learn where to begin again says why, and the next loop tries again', async () => {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 1);
+  await writeRecords({ cluster, hw }, 0, 1);
   const consumer = hw.consumer({ ...billing, onOutOfRange: 'earliest' });
   await cluster.time.advance(100);
   consumer.seek({ topic: 'orders', partition: 0, offset: 50n });
@@ -125,7 +126,7 @@ it('a member that cannot learn where to begin again says why, and the next loop 
 
 it('a member that its group has forgotten holds nothing, and joins again', async () => {
   const { cluster, told } = await afterTwo();
-  cluster.dismiss(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
+  cluster.failMemberStream(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
   await cluster.time.advance(100);
   expect(told).toEqual(['assigned', 'lost', 'assigned']);
 });
@@ -138,7 +139,7 @@ it.each([
   ['that its group refuses', new HighwaterError('PERMISSION_DENIED', 'not this group')],
 ])('a member %s says so, holds nothing, and does not come again', async (_, error) => {
   const { cluster, consumer, third } = await afterTwo();
-  cluster.dismiss(error);
+  cluster.failMemberStream(error);
   expect((await cluster.run(rejection(third), 100)).code).toBe(error.code);
   await cluster.time.advance(5_000);
   expect(consumer.assignment).toEqual([]);
@@ -150,18 +151,18 @@ it.each([
   ['ACK_TIMEOUT', 'maybe-written'],
 ] as const)('a commit that meets %s and is then refused is %s', async (first, outcome) => {
   const { cluster, consumer } = await afterTwo({ autoCommit: false });
-  cluster.takesCommits = false;
-  cluster.commitRefusal = first;
+  cluster.acceptsCommits = false;
+  cluster.commitError = first;
   const failed = rejection(consumer.commit());
   await cluster.time.advance(100);
-  cluster.commitRefusal = 'STALE_GENERATION';
+  cluster.commitError = 'STALE_GENERATION';
   expect(await cluster.run(failed, 1_000)).toMatchObject({ code: 'STALE_GENERATION', outcome });
 });
 
 it('a commit that is refused until its time is up says why, and that it was not written', async () => {
   const { cluster, consumer, told } = await afterTwo({ autoCommit: false });
-  cluster.takesCommits = false;
-  cluster.commitRefusal = 'COORDINATOR_LOADING';
+  cluster.acceptsCommits = false;
+  cluster.commitError = 'COORDINATOR_LOADING';
   cluster.latencyMs = 2;
   const error = await cluster.run(rejection(consumer.commit()), 60_000);
   expect(error).toMatchObject({ code: 'COORDINATOR_LOADING', outcome: 'not-written' });
@@ -178,7 +179,7 @@ it('a commit to a cluster that has fallen silent is not told that something was 
 it('a record is tried so many times more as was said, and then goes to the dead-letter topic', async () => {
   const { cluster, hw } = await ordersCluster();
   const consumer = hw.consumer(billing);
-  await write({ cluster, hw }, 0, 1);
+  await writeRecords({ cluster, hw }, 0, 1);
   await cluster.time.advance(100);
   // Not before: the stand-in gives a member every topic that there is.
   const failed = cluster.createTopic('failed');

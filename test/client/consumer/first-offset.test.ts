@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -28,7 +28,7 @@ it('a group that reads the latest skips nothing of partitions that were made aft
   const writer = await cluster.connect({ brokers: ['b2:9092', 'b3:9092'] });
   const producer = writer.producer();
   await cluster.run(producer.send({ topic: 'orders', partition: 1, value: 'v' }));
-  cluster.goOn(1);
+  cluster.unhang(1);
   expect((await cluster.run(nextRecord(consumer), 10_000)).text()).toBe('v');
 });
 

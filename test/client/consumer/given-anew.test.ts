@@ -34,7 +34,7 @@ it.each([
   if (known?.position === undefined) throw new Error('nothing was committed');
   const position = { ...known.position, offset: offset(committed) };
   cluster.committed.set(`${topicId}/0`, { ...known, position });
-  cluster.leave(1, 2);
+  cluster.assignPartitions(1, 2);
   await send('5');
   await cluster.time.advance(1_000);
   expect(handled).toEqual(again);
@@ -71,7 +71,7 @@ it('a handler beside others commits its own partition, whatever has become of th
   const place = { topicId, topic: '', partition: partitionNumber(1), note: '' };
   const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
   cluster.committed.set(`${topicId}/1`, { ...place, position });
-  cluster.leave(2, 1, 2);
+  cluster.assignPartitions(2, 1, 2);
   await cluster.time.advance(1_000);
   ends.get('own')?.();
   await cluster.time.advance(1_000);

@@ -9,7 +9,7 @@ import { Turns } from '../../../client/reader/turns.ts';
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
-import { orders } from '../support/orders-topic.ts';
+import { orders } from '../support/orders-cluster.ts';
 
 function partition(number: number): OwnedPartition {
   return new OwnedPartition(orders, number, 1, { offset: offset(0), epoch: undefined });

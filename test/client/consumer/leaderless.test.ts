@@ -1,8 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { numbers, withRecords, write } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, numbers, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -61,10 +60,10 @@ it.each(['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'] as const)(
   async (code) => {
     cluster = new FakeCluster(1);
     const hw = await withRecords(cluster, 1);
-    cluster.broker(1).refusal = code;
+    cluster.broker(1).partitionError = code;
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     await cluster.time.advance(40_000);
-    cluster.broker(1).refusal = undefined;
+    cluster.broker(1).partitionError = undefined;
     expect((await cluster.run(nextRecord(consumer), 5_000)).text()).toBe('0');
   },
 );
@@ -78,7 +77,7 @@ it('a new group reads the others beside a partition whose leader it does not rea
   void consumer.run((record) => void texts.push(record.text()));
   await cluster.time.advance(15_000);
   expect(texts).toEqual(numbers(0, 10));
-  cluster.goOn(2);
+  cluster.unhang(2);
   await cluster.time.advance(10_000);
   expect(texts).toEqual(numbers(0, 20));
 });
@@ -87,7 +86,7 @@ it('of two partitions without a leader, one that gets it does not wait for the o
   cluster = new FakeCluster();
   const topic = cluster.createTopic('orders', 2);
   const hw = await cluster.connect();
-  await write({ cluster, hw }, 0, 20, 2);
+  await writeRecords({ cluster, hw }, 0, 20, 2);
   for (const partition of [0, 1]) cluster.elect(topic, partition, undefined);
   await cluster.time.advance(10);
   const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });

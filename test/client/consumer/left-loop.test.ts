@@ -1,9 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import { liveHeapBytes } from '../../support/live-heap.ts';
-import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, withRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());

@@ -1,9 +1,8 @@
 /** Records that a member has handled are cut off, and others are written in their place. */
 import { afterEach, expect, it } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
-import { numbers, withRecords, write } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, numbers, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -17,7 +16,7 @@ it('the next loop is told of it where the one before was left in the middle of a
   for (let taken = 0; taken <= 25; taken++) await cluster.run(nextRecord(left));
   const topic = cluster.topics.get('orders');
   if (topic !== undefined) cluster.elect(topic, 0, 2, 1);
-  await write({ cluster, hw }, 100, 120);
+  await writeRecords({ cluster, hw }, 100, 120);
   await left.return?.();
   const error = await cluster.run(rejection(consumer[Symbol.asyncIterator]().next()));
   expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '20' } });
@@ -38,7 +37,7 @@ it.each([
     if (topic === undefined || partition === undefined) throw new Error('there is a topic');
     const older = [...partition.batches];
     cluster.elect(topic, 0, 2, cut);
-    await write({ cluster, hw }, 100, 110);
+    await writeRecords({ cluster, hw }, 100, 110);
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const records = consumer[Symbol.asyncIterator]();
     for (let taken = 0; taken < 20; taken++) await cluster.run(nextRecord(records));
@@ -80,7 +79,7 @@ it('a later member goes back to where its group began to read an epoch that is l
   if (topic === undefined || partition === undefined) throw new Error('there is a topic');
   const longer = [...partition.batches];
   cluster.elect(topic, 0, 2, 3);
-  await write({ cluster, hw }, 100, 110);
+  await writeRecords({ cluster, hw }, 100, 110);
   const join = () => hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
   // The second begins in the middle of that epoch.
   for (const count of [15, 5]) {
@@ -112,14 +111,14 @@ it('runs go on where the histories part, also where the member had passed over r
   const first = rejection(run());
   await cluster.time.advance(100);
   consumer.pause();
-  await write({ cluster, hw }, 10, 40);
+  await writeRecords({ cluster, hw }, 10, 40);
   partition.start = offset(20);
   consumer.resume();
   await cluster.time.advance(100);
   cluster.elect(topic, 0, 2, 1);
   expect((await cluster.run(first)).facts).toMatchObject({ divergedAt: '30' });
   const second = run();
-  await write({ cluster, hw }, 100, 110);
+  await writeRecords({ cluster, hw }, 100, 110);
   await cluster.time.advance(100);
   await cluster.run(Promise.all([second, consumer.close()]));
   expect(texts).toEqual([...numbers(0, 10), ...numbers(100, 110)]);

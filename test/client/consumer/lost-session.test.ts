@@ -1,9 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, withRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -52,7 +51,7 @@ it('a member whose coordinator stood still for a session, and kept it, goes on',
   cluster.hang(1);
   await cluster.time.advance(1_500);
   expect(events).toEqual(['assigned', 'lost']);
-  cluster.goOn(1);
+  cluster.unhang(1);
   await cluster.time.advance(3_000);
   await write(hw, ['3', '4']);
   await cluster.time.advance(1_000);
@@ -76,15 +75,15 @@ it('a member that stood still for a session itself, and was kept, goes on', asyn
 
 it('a partition begins behind a commit of before the session was lost that is still tried', async () => {
   const { hw, events, handled } = await member(1_000);
-  cluster.takesCommits = false;
+  cluster.acceptsCommits = false;
   cluster.hang(1);
   await write(hw, ['3']);
   await cluster.time.advance(1_500);
   expect(events).toEqual(['assigned', 'lost']);
   expect(handled).toEqual(['1', '2', '3']);
-  cluster.goOn(1);
+  cluster.unhang(1);
   await cluster.time.advance(2_000);
-  cluster.takesCommits = true;
+  cluster.acceptsCommits = true;
   await cluster.time.advance(2_000);
   await write(hw, ['4']);
   await cluster.time.advance(1_000);
@@ -102,7 +101,7 @@ it('a commit that was not sent before its session was lost is refused', async ()
   await cluster.time.advance(1_500);
   expect(events).toEqual(['assigned', 'lost']);
   expect(told).toEqual(['1', '2', '4 STALE_GENERATION']);
-  cluster.goOn(1);
+  cluster.unhang(1);
   await cluster.time.advance(3_000);
   expect(told).toEqual(['1', '2', '4 STALE_GENERATION', '3', '4']);
   expect(handled).toEqual(['1', '2', '3', '4', '4']);
@@ -112,11 +111,11 @@ it.each(['OVERLOADED', 'DISK_FULL'] as const)(
   'a commit that meets %s keeps the member in its group',
   async (code) => {
     const { hw, events, told } = await member(3_000);
-    cluster.commitRefusal = code;
-    cluster.takesCommits = false;
+    cluster.commitError = code;
+    cluster.acceptsCommits = false;
     await write(hw, ['3']);
     await cluster.time.advance(1_000);
-    cluster.takesCommits = true;
+    cluster.acceptsCommits = true;
     await cluster.time.advance(1_000);
     expect(told).toEqual(['1', '2', '3']);
     expect(events).toEqual(['assigned']);
@@ -143,10 +142,10 @@ it('a member whose coordinator falls silent is told of a lost connection, and to
 
 it('a member that is refused again and again is told of it once for each reason', async () => {
   const { events } = await member(6_000);
-  cluster.joinRefusal = 'COORDINATOR_LOADING';
-  cluster.dismiss(new HighwaterError('NOT_COORDINATOR', 'moved'));
+  cluster.joinError = 'COORDINATOR_LOADING';
+  cluster.failMemberStream(new HighwaterError('NOT_COORDINATOR', 'moved'));
   await cluster.time.advance(3_000);
-  cluster.joinRefusal = undefined;
+  cluster.joinError = undefined;
   await cluster.time.advance(1_000);
   expect(events).toEqual(['assigned', 'coordinator-lost', 'coordinator-lost', 'coordinator-found']);
 });
@@ -179,7 +178,7 @@ async function lostUncommitted() {
   await take(3);
   cluster.hang(1);
   await cluster.time.advance(1_500);
-  cluster.goOn(1);
+  cluster.unhang(1);
   await cluster.time.advance(3_000);
   return { consumer, take };
 }

@@ -1,7 +1,7 @@
 /** A topic is deleted and made again while its group reads it. */
 import { afterEach, expect, it } from 'vitest';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -18,7 +18,7 @@ it('a late commit of a record of the one before says nothing of the one that is 
   const before = await cluster.run(nextRecord(records));
   cluster.topics.delete('orders');
   cluster.createTopic('orders');
-  cluster.leave(1, 2);
+  cluster.assignPartitions(1, 2);
   await cluster.time.advance(10);
   await send('after');
   const after = await cluster.run(nextRecord(records));

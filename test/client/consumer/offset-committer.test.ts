@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import type { GroupLine } from '../../../client/consumer/group-line.ts';
+import type { CoordinatorClient } from '../../../client/consumer/group-line.ts';
 import { OffsetCommitter } from '../../../client/consumer/offset-committer.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { CommitOffsetsRequest } from '../../../proto/generated/highwater/v1/group.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { orders } from '../support/orders-topic.ts';
+import { orders } from '../support/orders-cluster.ts';
 
 it('a member lets go of very many partitions with their last commits before its session ends', async () => {
   let asked = 0;
@@ -13,7 +13,7 @@ it('a member lets go of very many partitions with their last commits before its 
       asked++;
       return offsets.map(() => undefined);
     },
-  } as unknown as GroupLine;
+  } as unknown as CoordinatorClient;
   const identity = { group: 'billing', member: 'm', generation: 1 };
   const committer = new OffsetCommitter(line, () => identity);
   const start = { offset: offset(0), epoch: undefined };

@@ -1,9 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, expect, it } from 'vitest';
-import { pause } from '../../../client/connection/waiting.ts';
-import { withRecords } from '../reader/written-records.ts';
+import { sleep } from '../../../client/waiting.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, withRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -102,7 +101,7 @@ it('handlers stay in the async context of their run, whoever resumes a partition
   const running = context.run('run', () =>
     consumer.run(async () => {
       contexts.push(context.getStore());
-      await pause(cluster.clientClock, 100);
+      await sleep(cluster.clientClock, 100);
     }),
   );
   const values = ['0', '1', '2'].map((value) => ({ topic: 'orders', value }));
@@ -125,12 +124,12 @@ it.each([
   const hw = await withRecords(cluster, 20, 2);
   const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
   await cluster.time.advance(100);
-  cluster.leave(1);
+  cluster.assignPartitions(1);
   await cluster.time.advance(100);
   const first = [{ topic: 'orders', partition: 0 }];
   consumer.pause(isOfAll ? undefined : first);
   if (isOfAll) consumer.resume(first);
-  cluster.leave(2);
+  cluster.assignPartitions(2);
   const read = new Set<number>();
   void consumer.run(({ partition }) => void read.add(partition));
   await cluster.time.advance(100);
@@ -144,14 +143,14 @@ it('a partition that is paused while a new beginning is looked for stays paused,
   const consumer = hw.consumer({ ...options, onOutOfRange: 'earliest' });
   await cluster.time.advance(100);
   consumer.seek({ topic: 'orders', partition: 0, offset: 50n });
-  cluster.takesCommits = false;
+  cluster.acceptsCommits = false;
   const texts: string[] = [];
   void (async () => {
     for await (const record of consumer) texts.push(record.text());
   })();
   await cluster.time.advance(100);
   consumer.pause();
-  cluster.takesCommits = true;
+  cluster.acceptsCommits = true;
   await cluster.time.advance(1_000);
   expect(texts).toEqual([]);
   consumer.resume();
@@ -169,7 +168,7 @@ it('of paused partitions the others go on where one has gone to another member m
   await cluster.time.advance(1_000);
   const paused = consumer.assignment;
   consumer.pause(paused);
-  cluster.leave(1);
+  cluster.assignPartitions(1);
   await cluster.run(hw.producer().send({ topic: 'orders', partition: 0, value: 'v' }));
   await cluster.time.advance(1_000);
   consumer.resume(paused);

@@ -1,8 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, withRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -14,11 +13,11 @@ it('partitions that are let go together are told together', async () => {
   const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
   await cluster.time.advance(1_000);
   expect(consumer.assignment).toHaveLength(20);
-  cluster.toldHeld.length = 0;
-  cluster.leave(12);
+  cluster.reportedOwned.length = 0;
+  cluster.assignPartitions(12);
   await cluster.time.advance(1_000);
   expect(consumer.assignment).toHaveLength(12);
-  expect(cluster.toldHeld).toEqual([12]);
+  expect(cluster.reportedOwned).toEqual([12]);
 });
 
 it('a partition that is given back goes on without waiting for the handler of another', async () => {
@@ -47,9 +46,9 @@ it('a partition that is given back goes on without waiting for the handler of an
   await cluster.run(write('first'));
   await cluster.time.advance(1_000);
   expect(ends).toHaveLength(2);
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(100);
-  cluster.leave(2);
+  cluster.assignPartitions(2);
   ends[1]?.();
   await cluster.run(write('second'));
   await cluster.time.advance(1_000);
@@ -66,7 +65,7 @@ it('partitions that are let go together wait by one timer, however many they are
   hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
   await cluster.time.advance(1_000);
   const before = cluster.time.pendingCount;
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(1_000);
   expect(cluster.time.pendingCount - before).toBeLessThan(10);
 });
@@ -78,9 +77,9 @@ it('a release that a lost session has overtaken commits nothing, and leaves the 
   const consumer = hw.consumer({ ...options, autoCommit: true, autoCommitIntervalMs: 600_000 });
   const records = consumer[Symbol.asyncIterator]();
   await cluster.run(nextRecord(records));
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(100);
-  cluster.dismiss(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
+  cluster.failMemberStream(new HighwaterError('UNKNOWN_MEMBER', 'too long silent'));
   await cluster.time.advance(100);
   expect((await cluster.run(nextRecord(records), 1_000)).text()).toBe('0');
   await cluster.time.advance(100);
@@ -96,9 +95,9 @@ it('a partition that is taken away while its beginning is looked for is neither 
   const events: string[] = [];
   hw.consumer({ group: 'billing', topics: ['orders'], onEvent: ({ kind }) => events.push(kind) });
   await cluster.time.advance(100);
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(100);
-  expect(cluster.toldHeld).toEqual([1, 0]);
+  expect(cluster.reportedOwned).toEqual([1, 0]);
   cluster.elect(topic, 0, 1);
   await cluster.time.advance(2_000);
   expect({ events, commits: cluster.commits }).toEqual({ events: [], commits: [] });
@@ -112,8 +111,8 @@ it('a partition that is given back while its beginning is looked for is taken on
   const events: string[] = [];
   hw.consumer({ group: 'billing', topics: ['orders'], onEvent: ({ kind }) => events.push(kind) });
   await cluster.time.advance(100);
-  cluster.leave(0);
-  cluster.leave(1);
+  cluster.assignPartitions(0);
+  cluster.assignPartitions(1);
   await cluster.time.advance(100);
   cluster.elect(topic, 0, 1);
   await cluster.time.advance(2_000);

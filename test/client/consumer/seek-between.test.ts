@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import { ReadBatch, type ReadRecord } from '../../../client/reader/read-record.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -37,7 +37,7 @@ it('a partition is not let go while a handler of before a seek is at work on it'
   void consumer.run(() => held);
   await cluster.time.advance(1_000);
   consumer.seek({ ...place, offset: 2n });
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(1_000);
   expect(events).toEqual(['assigned']);
   end();
@@ -51,7 +51,7 @@ it('a partition on its way to another member is not among the assigned, and a se
   const records = consumer[Symbol.asyncIterator]();
   await cluster.run(nextRecord(records));
   expect(consumer.assignment).toEqual([place]);
-  cluster.leave(0);
+  cluster.assignPartitions(0);
   await cluster.time.advance(1_000);
   expect(consumer.assignment).toEqual([]);
   expect(() => consumer.seek({ ...place, offset: 0n })).toThrow(
@@ -96,7 +96,7 @@ it('a topic that was deleted and made again is paused and sought, though a recor
   await cluster.time.advance(1_000);
   cluster.topics.clear();
   cluster.createTopic('orders');
-  cluster.leave(1);
+  cluster.assignPartitions(1);
   await cluster.time.advance(1_000);
   consumer.pause([place]);
   for (const value of ['passed over', 'new'])

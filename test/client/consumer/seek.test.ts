@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
-import { withRecords } from '../reader/written-records.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { withRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -34,11 +34,11 @@ function last(records: readonly ReadRecord[]): ReadRecord {
 
 it('a commit that was under way at a seek does not stand for those that follow', async () => {
   const { consumer, take, taken } = await memberAt(6);
-  cluster.takesCommits = false;
+  cluster.acceptsCommits = false;
   const before = consumer.commit(last(taken));
   await cluster.time.advance(100);
   consumer.seek({ topic: 'orders', partition: 0, offset: 2n });
-  cluster.takesCommits = true;
+  cluster.acceptsCommits = true;
   await cluster.run(before);
   const again = await take();
   expect(again.text()).toBe('2');
@@ -48,7 +48,7 @@ it('a commit that was under way at a seek does not stand for those that follow',
 
 it('a commit that was not sent at a seek is not sent in the place of those that follow', async () => {
   const { consumer, take, taken } = await memberAt(6);
-  cluster.takesCommits = false;
+  cluster.acceptsCommits = false;
   const [first] = taken;
   const commits = [consumer.commit(first)];
   await cluster.time.advance(100);
@@ -56,18 +56,18 @@ it('a commit that was not sent at a seek is not sent in the place of those that 
   consumer.seek({ topic: 'orders', partition: 0, offset: 2n });
   const again = await take();
   commits.push(consumer.commit(again));
-  cluster.takesCommits = true;
+  cluster.acceptsCommits = true;
   await cluster.run(Promise.all(commits));
   expect(cluster.commits).toEqual([1, 6, 3]);
 });
 
 it('a commit of less than what is under way takes nothing back', async () => {
   const { consumer, taken } = await memberAt(6);
-  cluster.takesCommits = false;
+  cluster.acceptsCommits = false;
   const commits = [consumer.commit(last(taken))];
   await cluster.time.advance(100);
   commits.push(consumer.commit(taken[2]));
-  cluster.takesCommits = true;
+  cluster.acceptsCommits = true;
   await cluster.run(Promise.all(commits));
   expect(cluster.commits).toEqual([6]);
 });

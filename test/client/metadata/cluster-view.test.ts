@@ -124,6 +124,6 @@ describe('the view of a cluster', () => {
 it('what a broker of an earlier version told is not made whole by changes from a later one', () => {
   const earlier = { isSnapshot: true, tellsMoves: false };
   const view = applyUpdate(applyUpdate(emptyView, update(1, earlier)), update(2, {}));
-  expect(view.tellsMoves).toBe(false);
-  expect(applyUpdate(view, update(2, { isSnapshot: true })).tellsMoves).toBe(true);
+  expect(view.reportsReassignments).toBe(false);
+  expect(applyUpdate(view, update(2, { isSnapshot: true })).reportsReassignments).toBe(true);
 });

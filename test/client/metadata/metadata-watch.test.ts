@@ -51,7 +51,7 @@ describe('a client', () => {
     await cluster.connect();
     const [before] = followed();
     const broker = [...cluster.brokers.values()].find((one) => one.id === before);
-    broker?.tellStale();
+    broker?.pushStaleMetadata();
     await cluster.time.advance(10);
     expect(followed()).toHaveLength(1);
     expect(followed()).not.toContain(before);
@@ -119,7 +119,7 @@ describe('a client', () => {
     const described = hw.admin.describeCluster();
     await cluster.time.advance(1_100);
     cluster.clientClock.pause();
-    cluster.goOn(before);
+    cluster.unhang(before);
     await cluster.time.advance(5_000);
     cluster.clientClock.resume();
     await cluster.run(described);

@@ -1,10 +1,9 @@
 import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
-import { all } from '../reader/written-records.ts';
 import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
 import { FakePartition } from '../support/fake-partition.ts';
-import { nextRecord } from '../support/next-record.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
+import { nextRecord, readAll } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -54,7 +53,7 @@ it.each([
   addUnheard();
   const other = await cluster.connect();
   const receipt = await cluster.run(other.producer().send({ ...place, value: 'a' }));
-  const read = all(hw, { topic: 'orders', follow: false, ...optionsOf(receipt.sessionToken) });
+  const read = readAll(hw, { topic: 'orders', follow: false, ...optionsOf(receipt.sessionToken) });
   await cluster.time.advance(10);
   cluster.changed();
   expect((await cluster.run(read)).map((record) => record.text())).toEqual(['a']);

@@ -36,7 +36,7 @@ describe('certainty in stages', () => {
     async (code) => {
       const { producer } = await open();
       const receipt = await cluster.run(producer.send({ topic: 'orders', value: 'v' }));
-      cluster.broker(1).refusal = code;
+      cluster.broker(1).partitionError = code;
       const refused = { code, outcome: 'maybe-written' };
       expect(await cluster.run(rejection(receipt.reached('all')))).toMatchObject(refused);
       expect(await cluster.run(rejection(producer.barrier({ replicas: 2 })))).toMatchObject(
@@ -61,7 +61,7 @@ describe('certainty in stages', () => {
     const sent = producer.send({ topic: 'orders', value: 'v' });
     const barrier = rejection(producer.barrier({ replicas: 1, timeoutMs: 500 }));
     expect(await cluster.run(barrier, 1_000)).toMatchObject({ code: 'ACK_TIMEOUT' });
-    cluster.goOn(1);
+    cluster.unhang(1);
     await cluster.run(sent);
   });
 

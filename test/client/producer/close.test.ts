@@ -40,13 +40,13 @@ it.each([
   [['NOT_ENOUGH_REPLICAS'], 'not-written'],
   [['ACK_TIMEOUT'], 'maybe-written'],
 ] as const)('a record that pauses after %s and further refusals is %s', async (first, outcome) => {
-  topic.partitions[0]?.refusals.push(...first, ...Array<'LEASE_LOST'>(20).fill('LEASE_LOST'));
+  topic.partitions[0]?.produceErrors.push(...first, ...Array<'LEASE_LOST'>(20).fill('LEASE_LOST'));
   const producer = hw.producer();
   const sent = rejection(producer.send(record));
   await cluster.run(producer.close({ timeoutMs: 500 }));
   expect(await sent).toMatchObject({ code: 'CLOSED', outcome });
   // The pauses grow, and are ended by nothing but their time.
-  const attempts = 21 - (topic.partitions[0]?.refusals.length ?? 0);
+  const attempts = 21 - (topic.partitions[0]?.produceErrors.length ?? 0);
   expect(attempts).toBeGreaterThan(3);
   expect(attempts).toBeLessThan(15);
 });

@@ -146,7 +146,7 @@ it('a producer id that takes a second to come is no news of a missing controller
 it('a writer says not written only if that is so of all records that failed', async () => {
   cluster = new FakeCluster();
   const [refusing, slow] = cluster.createTopic('orders', 2).partitions;
-  refusing?.refusals.push('INVALID_RECORD');
+  refusing?.produceErrors.push('INVALID_RECORD');
   if (slow !== undefined) slow.isAckHeld = true;
   const writer = (await cluster.connect()).producer({ deliveryTimeoutMs: 2_000 }).writer();
   for (const partition of [0, 1]) await writer.write({ topic: 'orders', partition, value: 'v' });
@@ -178,7 +178,7 @@ it('what waits for a first leader does not wait for a broker that hangs to tell 
 });
 
 it.each([
-  ['is acknowledged', (): void => cluster.goOn(1)],
+  ['is acknowledged', (): void => cluster.unhang(1)],
   ['is ended by a close', (producer: Producer) => producer.close()],
 ])('a late record that %s after all is counted once', async (_, end) => {
   cluster = new FakeCluster();
@@ -211,7 +211,7 @@ it('a record that is late behind one that was refused tells of that refusal, and
   const producer = (await cluster.connect()).producer({ deliveryTimeoutMs: 2_000 });
   await cluster.run(producer.send(record));
   const round = ['NOT_ENOUGH_REPLICAS', 'OUT_OF_ORDER_SEQUENCE'] as const;
-  partition?.refusals.push(...Array.from({ length: 100 }, () => round).flat());
+  partition?.produceErrors.push(...Array.from({ length: 100 }, () => round).flat());
   const sent = [1, 2].map(() => rejection(producer.sendBatch([record], { atomic: true })));
   const errors = await cluster.run(Promise.all(sent), 2_500);
   expect(errors.map(({ facts }) => facts['lastCode'])).toEqual([round[0], round[0]]);

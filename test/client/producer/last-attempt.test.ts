@@ -15,7 +15,9 @@ async function refused(options: ProducerOptions) {
   const [partition] = cluster.createTopic('orders').partitions;
   const producer = (await cluster.connect()).producer(options);
   await cluster.run(producer.send(record));
-  partition?.refusals.push(...Array.from({ length: 1_000 }, () => 'NOT_ENOUGH_REPLICAS' as const));
+  partition?.produceErrors.push(
+    ...Array.from({ length: 1_000 }, () => 'NOT_ENOUGH_REPLICAS' as const),
+  );
   cluster.latencyMs = 100;
   return producer;
 }

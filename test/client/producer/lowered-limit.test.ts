@@ -3,8 +3,8 @@ import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
+import { nextRecord } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
 
 let cluster: FakeCluster;
@@ -27,7 +27,7 @@ async function lowerBehind(send: () => void): Promise<void> {
   send();
   await cluster.time.advance(10);
   topic.config.set('max.message.bytes', '1024');
-  cluster.goOn(1);
+  cluster.unhang(1);
 }
 
 it.each(['none', 'gzip'] as const)(

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { BatchWaiters } from '../../../client/producer/batch-waiters.ts';
 import { PartitionProducer } from '../../../client/producer/partition-producer.ts';
-import { Session } from '../../../client/session/session.ts';
+import { Session } from '../../../client/session.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import { orders } from '../support/orders-topic.ts';
+import { orders } from '../support/orders-cluster.ts';
 
 const answer = {
   baseOffset: offset(0),

@@ -185,7 +185,7 @@ describe('when the leader', () => {
       producer.send({ topic: 'orders', partition: n % 4, value }),
     );
     await cluster.time.advance(5_000);
-    cluster.goOn(1);
+    cluster.unhang(1);
     await cluster.run(Promise.all(sends), 5_000);
     expect(topic.partitions.flatMap((partition) => partition.values())).toHaveLength(1 + count);
   });
@@ -241,7 +241,11 @@ describe('when the leader', () => {
   it('refuses for a while, every record waits and none is lost, doubled or late', async () => {
     cluster = new FakeCluster();
     const topic = cluster.createTopic('orders');
-    topic.partitions[0]?.refusals.push('NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS', 'LEASE_LOST');
+    topic.partitions[0]?.produceErrors.push(
+      'NOT_ENOUGH_REPLICAS',
+      'NOT_ENOUGH_REPLICAS',
+      'LEASE_LOST',
+    );
     const hw = await cluster.connect();
     const producer = hw.producer();
     await cluster.run(Promise.all(sendAll(producer, 0, 20)), 5_000);

@@ -26,7 +26,7 @@ it('a partition whose epochs are used up goes on under another id, however long 
   const send = (partition: number) => producer.send({ topic: 'orders', partition });
   await cluster.run(Promise.all([send(0), send(1)]));
   cluster.hasController = false;
-  partitions[0]?.refusals.push('INVALID_RECORD');
+  partitions[0]?.produceErrors.push('INVALID_RECORD');
   await cluster.run(rejection(send(0)));
   expect(await cluster.run(rejection(send(0)))).toMatchObject({ outcome: 'not-written' });
   await cluster.run(send(1), 10);
@@ -45,10 +45,10 @@ it('an id that was refused is asked for again by the next record, of whichever p
   cluster.createTopic('orders', 2);
   const producer = (await cluster.connect()).producer();
   const send = (partition: number) => producer.send({ topic: 'orders', partition });
-  cluster.givesProducerIds = false;
+  cluster.supportsProducerIds = false;
   const refused = await cluster.run(Promise.all([rejection(send(0)), rejection(send(1))]));
   expect(refused).toMatchObject([{ outcome: 'not-written' }, { outcome: 'not-written' }]);
-  cluster.givesProducerIds = true;
+  cluster.supportsProducerIds = true;
   expect(await cluster.run(send(1))).toMatchObject({ offset: 0n });
   expect(await cluster.run(send(0))).toMatchObject({ offset: 0n });
 });

@@ -137,7 +137,7 @@ describe('a producer', () => {
     const writer = hw.producer().writer();
     for (let n = 0; n < 1_000; n++) await writer.write({ topic: 'orders', value: String(n) });
     expect(await cluster.run(writer.flush())).toEqual({ written: 1_000, degraded: 0 });
-    topic.partitions[0]?.refusals.push('INVALID_TIMESTAMP');
+    topic.partitions[0]?.produceErrors.push('INVALID_TIMESTAMP');
     await writer.write({ topic: 'orders', value: 'refused' });
     const error = await cluster.run(rejection(writer.flush()));
     expect(error).toMatchObject({ code: 'INVALID_TIMESTAMP', outcome: 'not-written' });
@@ -247,7 +247,7 @@ describe('a producer', () => {
 
   it('without ids from the cluster fails clearly, and goes on where it asked for none', async () => {
     cluster = new FakeCluster();
-    cluster.givesProducerIds = false;
+    cluster.supportsProducerIds = false;
     cluster.createTopic('orders');
     const hw = await cluster.connect();
     const error = await cluster.run(rejection(hw.producer().send({ topic: 'orders' })));
@@ -260,7 +260,7 @@ describe('a producer', () => {
   it('tells a caller who gives up what the last attempt was refused with', async () => {
     cluster = new FakeCluster();
     const partition = cluster.createTopic('orders').partitions[0];
-    partition?.refusals.push(...Array.from({ length: 100 }, () => 'DISK_FULL' as const));
+    partition?.produceErrors.push(...Array.from({ length: 100 }, () => 'DISK_FULL' as const));
     const hw = await cluster.connect();
     const producer = hw.producer({ closeTimeoutMs: 100 });
     const stop = new AbortController();

@@ -34,8 +34,8 @@ it.each([
   const { cluster, topic, hw } = await ordersCluster();
   cluster.grow(topic, 2);
   await cluster.time.advance(1);
-  topic.partitions[0]?.refusals.push(first);
-  if (second !== undefined) topic.partitions[1]?.refusals.push(second);
+  topic.partitions[0]?.produceErrors.push(first);
+  if (second !== undefined) topic.partitions[1]?.produceErrors.push(second);
   const sent = hw.producer().sendBatch([0, 1].map((partition) => ({ topic: 'orders', partition })));
   expect(await cluster.run(rejection(sent))).toMatchObject({ code: first, outcome });
 });

@@ -29,7 +29,7 @@ async function writing(partitions: number) {
 }
 
 const faults = {
-  'is silent': { begin: () => cluster.hang(2), end: () => cluster.goOn(2) },
+  'is silent': { begin: () => cluster.hang(2), end: () => cluster.unhang(2) },
   refuses: { begin: () => cluster.network.crash('b2', true), end: () => cluster.start(2) },
 };
 

@@ -95,7 +95,7 @@ it('an atomic batch under way is given up with its signal, and may be written', 
     code: 'CANCELLED',
     outcome: 'maybe-written',
   });
-  cluster.goOn(1);
+  cluster.unhang(1);
 });
 
 it('who waits for a stronger level is given up at once with its signal', async () => {

@@ -2,9 +2,8 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { collect, nextRecord, numbers, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { collect, numbers, write } from './written-records.ts';
 
 let cluster: FakeCluster;
 let topic: FakeTopic;
@@ -14,7 +13,7 @@ beforeEach(async () => {
   cluster = new FakeCluster();
   topic = cluster.createTopic('orders', 2);
   hw = await cluster.connect();
-  await write({ cluster, hw }, 0, 20, 2);
+  await writeRecords({ cluster, hw }, 0, 20, 2);
 });
 afterEach(() => cluster.close());
 
@@ -44,7 +43,7 @@ it('a leader that hangs does not keep it from the others either', async () => {
   const { texts } = collect(hw, { topic: 'orders' });
   await cluster.time.advance(2_000);
   expect(texts).toEqual(numbers(0, 10));
-  cluster.goOn(2);
+  cluster.unhang(2);
 });
 
 it('from the latest it has not caught up without that one, and misses nothing after it has', async () => {
@@ -55,7 +54,7 @@ it('from the latest it has not caught up without that one, and misses nothing af
   expect(reader.isCaughtUp).toBe(false);
   cluster.elect(topic, 1, 3);
   await cluster.run(reader.caughtUp(), 2_000);
-  await write({ cluster, hw }, 30, 31, 2);
+  await writeRecords({ cluster, hw }, 30, 31, 2);
   expect((await cluster.run(first, 1_000)).text()).toBe('30');
 });
 
@@ -84,7 +83,7 @@ it('nothing is handed out while a leader is only a little slower than the others
   const { texts } = collect(hw, { topic: 'orders', follow: false });
   await cluster.time.advance(500);
   expect(texts).toEqual([]);
-  cluster.goOn(2);
+  cluster.unhang(2);
   await cluster.time.advance(100);
   expect(texts.toSorted()).toEqual(numbers(0, 20).toSorted());
 });

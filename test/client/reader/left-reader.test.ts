@@ -181,7 +181,7 @@ it('a reader that has failed leaves the brokers, however long its loop takes', a
 
 it('a reader that is closed leaves no timer that would keep its process', async () => {
   await open(1);
-  const machine = cluster.clientMachine();
+  const machine = cluster.clientRuntime();
   const world = machine.clock;
   let fired = 0;
   const clock: Clock = {

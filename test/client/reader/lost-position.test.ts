@@ -2,9 +2,8 @@
 import { afterEach, expect, it } from 'vitest';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { nextRecord } from '../support/next-record.ts';
+import { nextRecord, readAll, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { all, withRecords, write } from './written-records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -29,19 +28,19 @@ async function cutUnderSlowReader() {
 it('a loss is told once, though lost records still waited to be handed out', async () => {
   const { hw, told } = await cutUnderSlowReader();
   expect(await told()).toMatchObject({ code: 'POSITION_LOST' });
-  expect(await cluster.run(all(hw, { topic: 'orders', follow: false }))).toHaveLength(20);
+  expect(await cluster.run(readAll(hw, { topic: 'orders', follow: false }))).toHaveLength(20);
 });
 
 it('a loss is told to the next reader where the loop was left before it came to it', async () => {
   const { hw, records } = await cutUnderSlowReader();
   await records.return?.();
-  const reading = all(hw, { topic: 'orders', follow: false });
+  const reading = readAll(hw, { topic: 'orders', follow: false });
   expect(await cluster.run(rejection(reading))).toMatchObject({ code: 'POSITION_LOST' });
 });
 
 it('what the session has written since is not forgotten with it', async () => {
   const { hw, topic, told } = await cutUnderSlowReader();
-  await write({ cluster, hw }, 20, 40);
+  await writeRecords({ cluster, hw }, 20, 40);
   expect(await told()).toMatchObject({ code: 'POSITION_LOST' });
   expect(hw.session().positionOf(topic.topicId, partitionNumber(0))?.offset).toBe(40);
 });

@@ -1,12 +1,12 @@
 /** What a reader spends on trouble goes by the brokers that it asks, not by its partitions. */
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { BrokerChannels } from '../../../client/connection/broker-channels.ts';
-import { OffsetQuestions } from '../../../client/reader/offset-questions.ts';
+import { ConnectionPool } from '../../../client/connection/connection-pool.ts';
+import { ListOffsetsBatcher } from '../../../client/reader/offset-questions.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
+import { collect, numbers, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { collect, numbers, write } from './written-records.ts';
 
 const partitions = 500;
 let cluster: FakeCluster;
@@ -37,7 +37,7 @@ it('partitions whose broker is dead try it again together', async () => {
   cluster.network.crash('b2', true);
   expect(await eventsIn(3_000)).toBeLessThan(partitions);
   electAll(1);
-  await write({ cluster, hw }, 0, 20, 2);
+  await writeRecords({ cluster, hw }, 0, 20, 2);
   await cluster.time.advance(100);
   expect(texts.map(Number).sort((a, b) => a - b)).toEqual(numbers(0, 20).map(Number));
 });
@@ -48,33 +48,33 @@ it('partitions that have no leader to say where they begin wait together', async
   const { texts } = collect(hw, { topic: 'orders' });
   expect(await eventsIn(3_000)).toBeLessThan(partitions);
   electAll(1);
-  await write({ cluster, hw }, 0, 10);
+  await writeRecords({ cluster, hw }, 0, 10);
   await cluster.time.advance(1_000);
   expect(texts).toEqual(numbers(0, 10));
 });
 
 it('partitions whose leader refuses to say where they begin ask again in one call', async () => {
   const broker = cluster.broker(1);
-  broker.refusal = 'NOT_LEADER';
+  broker.partitionError = 'NOT_LEADER';
   const { texts } = collect(await cluster.connect(), { topic: 'orders' });
   await cluster.time.advance(1_000);
   expect(broker.offsetCalls).toBeLessThan(20);
-  broker.refusal = undefined;
-  await write({ cluster, hw: await cluster.connect() }, 0, 10);
+  broker.partitionError = undefined;
+  await writeRecords({ cluster, hw: await cluster.connect() }, 0, 10);
   await cluster.time.advance(1_000);
   expect(texts).toEqual(numbers(0, 10));
 });
 
 // A signal looks through all its listeners for each that is added or removed.
 it('questions of one call listen once for the end of their reader', async () => {
-  const machine = cluster.clientMachine();
-  const channels = new BrokerChannels(machine.connector, {});
-  const questions = new OffsetQuestions(channels, machine);
+  const machine = cluster.clientRuntime();
+  const channels = new ConnectionPool(machine.connector, {});
+  const questions = new ListOffsetsBatcher(channels, machine);
   const stop = new AbortController();
   const at = { kind: 'earliest', value: true } as const;
   const asked = topic.partitions.map((_, number) => {
     const query = { topicId: topic.topicId, topic: '', partition: partitionNumber(number), at };
-    return questions.ask('b1:9092', query, { level: 'leader', signal: stop.signal });
+    return questions.query('b1:9092', query, { level: 'leader', signal: stop.signal });
   });
   expect(getEventListeners(stop.signal, 'abort')).toHaveLength(1);
   stop.abort();

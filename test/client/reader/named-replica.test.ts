@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { collect, numbers, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { collect, numbers, withRecords, write } from './written-records.ts';
 
 let cluster: FakeCluster;
 beforeEach(() => {
@@ -37,7 +37,7 @@ it('goes on where its level has it read from the leader anyway', async () => {
   const { texts } = collect(hw, { topic: 'orders', readFrom: 3, level: 'leader' });
   await cluster.time.advance(50);
   cluster.reassign('orders', 0, others);
-  await write({ cluster, hw }, 10, 20);
+  await writeRecords({ cluster, hw }, 10, 20);
   await cluster.time.advance(50);
   expect(texts).toEqual(numbers(0, 20));
 });

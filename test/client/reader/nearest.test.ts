@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { collect, numbers, withRecords, write } from './written-records.ts';
+import { collect, numbers, withRecords, writeRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 beforeEach(() => {
@@ -15,7 +15,7 @@ const near = { topic: 'orders', readFrom: 'nearest', rack: 'rack-3' } as const;
 /** The brokers that partitions are read from, a moment later. */
 async function serving(): Promise<number[]> {
   await cluster.time.advance(100);
-  return [...cluster.brokers.values()].filter((one) => one.served > 0).map(({ id }) => id);
+  return [...cluster.brokers.values()].filter((one) => one.activeFetches > 0).map(({ id }) => id);
 }
 
 it('reads in its rack, elsewhere while that replica is away, and in its rack again', async () => {
@@ -25,24 +25,24 @@ it('reads in its rack, elsewhere while that replica is away, and in its rack aga
   cluster.network.crash('b3', true);
   cluster.fence(3);
   cluster.start(3);
-  await write({ cluster, hw }, 10, 20);
+  await writeRecords({ cluster, hw }, 10, 20);
   await cluster.time.advance(1_000);
   expect(await serving()).toEqual([expect.toBeOneOf([1, 2])]);
   cluster.fenced.clear();
   cluster.changed();
   expect(await serving()).toEqual([3]);
-  await write({ cluster, hw }, 20, 30);
+  await writeRecords({ cluster, hw }, 20, 30);
   await cluster.time.advance(100);
   expect(texts).toEqual(numbers(0, 30));
 });
 
 it('does not go back for other news to a replica that has failed it', async () => {
   collect(await withRecords(cluster, 10), near);
-  cluster.broker(3).refusal = 'OVERLOADED';
+  cluster.broker(3).partitionError = 'OVERLOADED';
   await cluster.time.advance(10_000);
   const before = await serving();
   expect(before).not.toContain(3);
-  cluster.broker(3).refusal = undefined;
+  cluster.broker(3).partitionError = undefined;
   cluster.changed();
   expect(await serving()).toEqual(before);
 });

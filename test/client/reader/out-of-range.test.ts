@@ -1,8 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
-import { valuesOf } from '../support/values-of.ts';
-import { collect, numbers, withRecords, write } from './written-records.ts';
+import { collect, numbers, valuesOf, withRecords, writeRecords } from '../support/records.ts';
 
 let cluster: FakeCluster;
 afterEach(() => cluster.close());
@@ -13,7 +12,7 @@ it('a reader that was passed by retention while its broker was away goes on once
   const { texts } = collect(hw, { topic: 'orders', readFrom: 2, onOutOfRange: 'earliest' });
   await cluster.time.advance(50);
   cluster.network.crash('b2', true);
-  await write({ cluster, hw }, 10, 40);
+  await writeRecords({ cluster, hw }, 10, 40);
   await cluster.time.advance(10_000);
   const topic = cluster.topics.get('orders');
   const [partition] = topic?.partitions ?? [];

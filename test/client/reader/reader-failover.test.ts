@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Session } from '../../../client/session/session.ts';
+import { Session } from '../../../client/session.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { emptyBatch } from '../../../proto/records/empty-batch.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { FakePartition } from '../support/fake-partition.ts';
+import { collect, numbers, readAll, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { all, collect, numbers, withRecords, write } from './written-records.ts';
 
 let cluster: FakeCluster;
 beforeEach(() => {
@@ -24,7 +24,7 @@ describe('a reader whose broker', () => {
     cluster.brokers.delete(nodeId(1));
     await cluster.time.advance(300);
     if (topic !== undefined) cluster.elect(topic, 0, 2);
-    await write({ cluster, hw }, 20, 40);
+    await writeRecords({ cluster, hw }, 20, 40);
     await cluster.time.advance(500);
     expect(texts).toEqual(numbers(0, 40));
   });
@@ -37,7 +37,7 @@ describe('a reader whose broker', () => {
     const topic = cluster.topics.get('orders');
     await cluster.time.advance(2_000);
     if (topic !== undefined) cluster.elect(topic, 0, 2);
-    await write({ cluster, hw }, 20, 30);
+    await writeRecords({ cluster, hw }, 20, 30);
     await cluster.time.advance(3_000);
     expect(texts).toEqual(numbers(0, 30));
   });
@@ -48,7 +48,7 @@ describe('a reader whose broker', () => {
     await cluster.time.advance(50);
     expect(texts).toEqual(numbers(0, 10));
     cluster.hang(3);
-    await write({ cluster, hw }, 10, 20);
+    await writeRecords({ cluster, hw }, 10, 20);
     await cluster.time.advance(15_000);
     expect(texts).toEqual(numbers(0, 20));
   });
@@ -62,7 +62,7 @@ describe('a reader whose broker', () => {
     for (const id of [2, 3]) {
       cluster.network.crash(`b${id}`, false);
       cluster.start(id);
-      cluster.goOn(id);
+      cluster.unhang(id);
     }
     await cluster.time.advance(15_000);
     expect(
@@ -85,7 +85,7 @@ describe('a reader whose broker', () => {
     const error = await cluster.run(rejection(failed), 10_000);
     expect(error).toMatchObject({ code: 'POSITION_LOST' });
     expect(error.facts).toMatchObject({ divergedAt: '20', topic: 'orders', partition: '0' });
-    const again = await cluster.run(all(hw, { topic: 'orders', follow: false }), 10_000);
+    const again = await cluster.run(readAll(hw, { topic: 'orders', follow: false }), 10_000);
     expect(again.map((record) => record.text())).toEqual(numbers(0, 20));
   });
 
@@ -122,7 +122,7 @@ describe('a reader whose broker', () => {
     const topic = cluster.topics.get('orders');
     if (topic === undefined) throw new Error('there is a topic');
     cluster.elect(topic, 0, 2);
-    await write({ cluster, hw: await cluster.connect() }, 30, 40);
+    await writeRecords({ cluster, hw: await cluster.connect() }, 30, 40);
     const reader = hw.reader({ topic: 'orders', follow: false, prefetchBytesMax: 1 });
     const records = reader[Symbol.asyncIterator]();
     await cluster.run(records.next());
@@ -144,7 +144,7 @@ describe('a reader whose broker', () => {
       emptyBatch({ baseOffset: 0, lastOffset: 39, leaderEpoch: 2, maxTimestamp: 0 }),
     );
     cluster.changed();
-    const reading = all(hw, { topic: 'orders', follow: false });
+    const reading = readAll(hw, { topic: 'orders', follow: false });
     expect(await cluster.run(rejection(reading), 10_000)).toMatchObject({ code: 'POSITION_LOST' });
   });
 
@@ -160,7 +160,7 @@ describe('a reader whose broker', () => {
     topic?.partitions.push(new FakePartition());
     if (topic !== undefined) cluster.elect(topic, 3, 1);
     await cluster.time.advance(1_000);
-    await write({ cluster, hw }, 30, 60, 3);
+    await writeRecords({ cluster, hw }, 30, 60, 3);
     await cluster.time.advance(60_000);
     expect(texts.map(Number).sort((a, b) => a - b)).toEqual(numbers(0, 60).map(Number));
   });
@@ -180,7 +180,7 @@ describe('a reader whose broker', () => {
     }
     if (topic !== undefined) cluster.elect(topic, 0, 2);
     await cluster.time.advance(10_000);
-    await write({ cluster, hw }, 30, 60);
+    await writeRecords({ cluster, hw }, 30, 60);
     await cluster.time.advance(10_000);
     expect(texts).toEqual(numbers(10, 60));
   });

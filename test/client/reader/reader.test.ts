@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
-import { Session } from '../../../client/session/session.ts';
+import { Session } from '../../../client/session.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
+import { numbers, readAll, withRecords, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { all, numbers, withRecords, write } from './written-records.ts';
 
 let cluster: FakeCluster;
 beforeEach(() => {
@@ -16,7 +16,7 @@ afterEach(() => cluster.close());
 describe('a reader', () => {
   it('reads all partitions to what is the end, with keys, headers and offsets', async () => {
     const hw = await withRecords(cluster, 90, 3);
-    const records = await cluster.run(all(hw, { topic: 'orders', follow: false }));
+    const records = await cluster.run(readAll(hw, { topic: 'orders', follow: false }));
     expect(records).toHaveLength(90);
     const one = records.find((record) => record.text() === '42');
     expect(one).toMatchObject({ topic: 'orders', partition: 1, offset: 12n, timestamp: 1_042 });
@@ -26,7 +26,7 @@ describe('a reader', () => {
 
   it('asks each leader once where a topic begins and ends, however many partitions it has', async () => {
     const hw = await withRecords(cluster, 600, 60);
-    const records = await cluster.run(all(hw, { topic: 'orders', follow: false }));
+    const records = await cluster.run(readAll(hw, { topic: 'orders', follow: false }));
     expect(records).toHaveLength(600);
     expect([...cluster.brokers.values()].map(({ offsetCalls }) => offsetCalls)).toEqual([1, 1, 1]);
   });
@@ -34,9 +34,9 @@ describe('a reader', () => {
   it('begins and ends where it is told, also inside a batch', async () => {
     const hw = await withRecords(cluster, 50);
     const read = async (options: Partial<ReaderOptions>) =>
-      (await cluster.run(all(hw, { topic: 'orders', partition: 0, to: 'latest', ...options }))).map(
-        (record) => record.text(),
-      );
+      (
+        await cluster.run(readAll(hw, { topic: 'orders', partition: 0, to: 'latest', ...options }))
+      ).map((record) => record.text());
     expect(await read({ from: { offset: 13n }, to: { offset: 27n } })).toEqual(numbers(13, 27));
     expect(await read({ from: { last: 4 } })).toEqual(numbers(46, 50));
     expect(await read({ from: { last: 400 } })).toEqual(numbers(0, 50));
@@ -48,7 +48,8 @@ describe('a reader', () => {
 
   it('waits for no offset that is not written yet, unless it follows', async () => {
     const hw = await withRecords(cluster, 20, 2);
-    const read = (to: bigint) => all(hw, { topic: 'orders', follow: false, to: { offset: to } });
+    const read = (to: bigint) =>
+      readAll(hw, { topic: 'orders', follow: false, to: { offset: to } });
     expect(await cluster.run(read(4n))).toHaveLength(8);
     expect(await cluster.run(read(1_000n))).toHaveLength(20);
   });
@@ -58,9 +59,9 @@ describe('a reader', () => {
     const [partition] = cluster.topics.get('orders')?.partitions ?? [];
     if (partition !== undefined) partition.watermark = offset(10);
     const options = { topic: 'orders', follow: false } as const;
-    expect(await cluster.run(all(hw, options))).toHaveLength(20);
-    expect(await cluster.run(all(hw, { ...options, level: 'any' }))).toHaveLength(10);
-    expect(await cluster.run(all(hw, { ...options, session: new Session() }))).toHaveLength(10);
+    expect(await cluster.run(readAll(hw, options))).toHaveLength(20);
+    expect(await cluster.run(readAll(hw, { ...options, level: 'any' }))).toHaveLength(10);
+    expect(await cluster.run(readAll(hw, { ...options, session: new Session() }))).toHaveLength(10);
   });
 
   it('ends where nothing is left of what it should read', async () => {
@@ -68,7 +69,7 @@ describe('a reader', () => {
     const [partition] = cluster.topics.get('orders')?.partitions ?? [];
     if (partition !== undefined) partition.start = offset(20);
     const options = { topic: 'orders', follow: false, onOutOfRange: 'earliest' } as const;
-    const records = all(hw, { ...options, from: { offset: 3n } });
+    const records = readAll(hw, { ...options, from: { offset: 3n } });
     expect(await cluster.run(records, 10_000)).toEqual([]);
   });
 
@@ -78,12 +79,12 @@ describe('a reader', () => {
     partition?.starts.set(nodeId(2), offset(10));
     for (const onOutOfRange of ['fail', 'earliest'] as const) {
       const near = { readFrom: 'nearest', rack: 'rack-2', onOutOfRange } as const;
-      const records = all(hw, { topic: 'orders', follow: false, ...near });
+      const records = readAll(hw, { topic: 'orders', follow: false, ...near });
       expect(await cluster.run(records, 10_000)).toHaveLength(20);
     }
     // Where nobody else may be asked, what that replica has is all there is.
     const there = { readFrom: 2, follow: false, onOutOfRange: 'earliest' } as const;
-    const records = all(hw, { topic: 'orders', ...there });
+    const records = readAll(hw, { topic: 'orders', ...there });
     expect(await cluster.run(records, 10_000)).toHaveLength(10);
   });
 
@@ -97,7 +98,7 @@ describe('a reader', () => {
     ];
     const codes = [];
     for (const options of wrong) {
-      const read = all(hw, { topic: 'orders', ...options });
+      const read = readAll(hw, { topic: 'orders', ...options });
       codes.push((await cluster.run(rejection(read))).code);
     }
     expect(codes).toEqual([
@@ -112,14 +113,16 @@ describe('a reader', () => {
     const hw = await withRecords(cluster, 10);
     const before = cluster.topics.get('orders');
     if (before !== undefined) cluster.elect(before, 0, 2);
-    await write({ cluster, hw }, 10, 20);
-    const last = (await cluster.run(all(hw, { topic: 'orders', follow: false }))).at(-1);
+    await writeRecords({ cluster, hw }, 10, 20);
+    const last = (await cluster.run(readAll(hw, { topic: 'orders', follow: false }))).at(-1);
     cluster.topics.delete('orders');
     cluster.createTopic('orders');
     await cluster.time.advance(10);
-    await write({ cluster, hw }, 0, 30);
+    await writeRecords({ cluster, hw }, 0, 30);
     const from = { offset: (last?.offset ?? 0n) + 1n, leaderEpoch: last?.leaderEpoch ?? 0 };
-    const error = await cluster.run(rejection(all(hw, { topic: 'orders', from, follow: false })));
+    const error = await cluster.run(
+      rejection(readAll(hw, { topic: 'orders', from, follow: false })),
+    );
     expect(error).toMatchObject({ code: 'POSITION_LOST', facts: { divergedAt: '0' } });
   });
 
@@ -133,7 +136,7 @@ describe('a reader', () => {
     await cluster.run(reader.caughtUp());
     expect(texts).toEqual(numbers(0, 10));
     expect(reader.isCaughtUp).toBe(true);
-    await write({ cluster, hw }, 10, 20);
+    await writeRecords({ cluster, hw }, 10, 20);
     await cluster.time.advance(10);
     expect(texts).toEqual(numbers(0, 20));
   });
@@ -183,7 +186,7 @@ describe('a reader', () => {
     const reader = hw.reader({ topic: 'orders', prefetchBytesMax });
     const first = reader[Symbol.asyncIterator]().next();
     await cluster.time.advance(200);
-    cluster.goOn(2);
+    cluster.unhang(2);
     await cluster.run(first);
     // No further credit can have brought anything by then.
     await cluster.time.advance(cluster.latencyMs);

@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
+import { collect, numbers, readAll, writeRecords } from '../support/records.ts';
 import { rejection } from '../support/rejection.ts';
-import { all, collect, numbers, write } from './written-records.ts';
 
 /** A reader that has read ten records from broker 1, and follows. */
 async function following() {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 10);
+  await writeRecords({ cluster, hw }, 0, 10);
   const reading = collect(hw, { topic: 'orders' });
   await cluster.time.advance(50);
   return { cluster, topic, hw, ...reading };
@@ -20,17 +20,17 @@ it('a broker that has not heard of the topic gets its time, however long it was 
   cluster.network.crash('b1', true);
   await cluster.time.advance(20_000);
   cluster.start(1);
-  cluster.broker(1).refusal = 'UNKNOWN_TOPIC';
+  cluster.broker(1).partitionError = 'UNKNOWN_TOPIC';
   await cluster.time.advance(3_000);
-  cluster.broker(1).refusal = undefined;
-  await write({ cluster, hw }, 10, 20);
+  cluster.broker(1).partitionError = undefined;
+  await writeRecords({ cluster, hw }, 10, 20);
   await cluster.time.advance(2_000);
   expect(texts).toEqual(numbers(0, 20));
 });
 
 it('a broker that never hears of the partition is given up', async () => {
   const { cluster, failed } = await following();
-  cluster.broker(1).refusal = 'UNKNOWN_PARTITION';
+  cluster.broker(1).partitionError = 'UNKNOWN_PARTITION';
   cluster.broker(1).endFetches(new HighwaterError('CONNECTION_LOST', 'gone'));
   expect(await cluster.run(rejection(failed), 15_000)).toMatchObject({
     code: 'UNKNOWN_PARTITION',
@@ -43,7 +43,7 @@ it.each([
   ['its end missing', (bytes: Buffer) => bytes.subarray(0, -1)],
 ])('a batch that comes with %s is not handed out, and is asked for again', async (_, spoil) => {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 30);
+  await writeRecords({ cluster, hw }, 0, 30);
   const batches = topic.partitions[0]?.batches ?? [];
   const [, whole] = batches;
   if (whole === undefined) throw new Error('there are three batches');
@@ -58,7 +58,7 @@ it.each([
 
 it('a reader that follows waits for a leader to say where to go on behind what is not kept', async () => {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 10);
+  await writeRecords({ cluster, hw }, 0, 10);
   cluster.elect(topic, 0, undefined);
   const beyond = { topic: 'orders', from: { offset: 50n }, readFrom: 2 };
   const { texts } = collect(hw, { ...beyond, onOutOfRange: 'earliest' });
@@ -71,7 +71,7 @@ it('a reader that follows waits for a leader to say where to go on behind what i
 
 it('one that has an end fails instead, for want of a leader', async () => {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 10);
+  await writeRecords({ cluster, hw }, 0, 10);
   cluster.elect(topic, 0, undefined);
   const beyond = { topic: 'orders', from: { offset: 50n }, to: { offset: 60n }, readFrom: 2 };
   const { failed } = collect(hw, { ...beyond, onOutOfRange: 'earliest' });
@@ -80,7 +80,7 @@ it('one that has an end fails instead, for want of a leader', async () => {
 
 it('what neither a replica nearby nor the leader keeps is told, and not asked for without end', async () => {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 20);
+  await writeRecords({ cluster, hw }, 0, 20);
   for (const partition of topic.partitions) partition.start = offset(10);
   const nearby = { topic: 'orders', readFrom: 'nearest', rack: 'rack-3' } as const;
   const { failed } = collect(hw, { ...nearby, from: { offset: 5n } });
@@ -89,9 +89,9 @@ it('what neither a replica nearby nor the leader keeps is told, and not asked fo
 
 it('a place of an epoch that the client has not heard of yet is read from', async () => {
   const { cluster, topic, hw } = await ordersCluster();
-  await write({ cluster, hw }, 0, 10);
+  await writeRecords({ cluster, hw }, 0, 10);
   cluster.elect(topic, 0, 2);
   const from = { offset: 8n, leaderEpoch: 2 };
-  const records = await cluster.run(all(hw, { topic: 'orders', from, to: { offset: 10n } }));
+  const records = await cluster.run(readAll(hw, { topic: 'orders', from, to: { offset: 10n } }));
   expect(records.map((record) => record.text())).toEqual(['8', '9']);
 });

@@ -1,6 +1,6 @@
 /** A program that makes topics and deletes them again, for weeks. */
 import { afterEach, expect, it } from 'vitest';
-import { Session } from '../../../client/session/session.ts';
+import { Session } from '../../../client/session.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';

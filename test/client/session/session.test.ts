@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Session } from '../../../client/session/session.ts';
+import { Session } from '../../../client/session.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

@@ -1,20 +1,45 @@
-import type { Client, ClientOptions } from '../../../client/client.ts';
-import { openClient } from '../../../client/client.ts';
-import type { ClientMachine } from '../../../client/connection/broker-channels.ts';
-import type { JournalEvent } from '../../../proto/generated/highwater/v1/admin.ts';
-import type { OffsetCommit } from '../../../proto/generated/highwater/v1/group.ts';
-import type { MetadataUpdate } from '../../../proto/generated/highwater/v1/metadata.ts';
-import type { ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { type NodeId, nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, partitionEpoch, revision } from '../../../proto/model/offset.ts';
-import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import { groupPage } from '../../../broker/api/group-page.ts';
+import { type Client, type ClientOptions, openClient } from '../../../client/client.ts';
+import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
+import { adminService, type JournalEvent } from '../../../proto/generated/highwater/v1/admin.ts';
+import { type FetchResponse, fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
+import { groupService, type OffsetCommit } from '../../../proto/generated/highwater/v1/group.ts';
+import {
+  type MetadataUpdate,
+  metadataService,
+} from '../../../proto/generated/highwater/v1/metadata.ts';
+import {
+  type PartitionOutcome,
+  type ProduceRequest,
+  type ProduceResponse,
+  produceService,
+} from '../../../proto/generated/highwater/v1/produce.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import {
+  type NodeId,
+  nodeId,
+  partitionNumber,
+  producerId,
+  topicId,
+} from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import {
+  brokerEpoch,
+  type Offset,
+  partitionEpoch,
+  producerEpoch,
+  revision,
+} from '../../../proto/model/offset.ts';
+import { checkProducedBatch } from '../../../proto/records/produce-check.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { RpcServer, RpcStream } from '../../../proto/runtime/rpc.ts';
+import { type MemoryRpcHost, MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
-import { FakeBroker } from './fake-broker.ts';
+import { FakeFetchStream, failureOf } from './fake-fetch-stream.ts';
 import { FakePartition } from './fake-partition.ts';
 
-/** A topic of the stand-in. */
 export interface FakeTopic {
   readonly topicId: ReturnType<typeof topicId>;
   readonly name: string;
@@ -23,12 +48,13 @@ export interface FakeTopic {
 }
 
 /**
- * Brokers that keep their promises, over in-memory calls on virtual time: a peer for the client to be
- * tested against. All replicas of a partition share one log, so that failover is a matter of one line.
+ * A scriptable cluster for client tests, on an in-memory network with virtual time. All replicas of
+ * a partition share one log, so a failover is one call. Tests inject faults through the public
+ * fields.
  */
 export class FakeCluster {
   readonly time = new VirtualTime();
-  /** Of one packet from a host to another. */
+  /** One-way network latency. */
   latencyMs = 0.1;
   readonly network = new MemoryRpcNetwork({ latencyMs: () => this.latencyMs });
   readonly random = new SeededRandom(1);
@@ -39,53 +65,55 @@ export class FakeCluster {
   readonly leaving = new Set<NodeId>();
   /** Where each broker listens. */
   readonly #hosts = new Map<NodeId, string>();
-  /** What groups have committed, by `topicId/partition`. */
+  /** Committed offsets of all groups, by `topicId/partition`. */
   readonly committed = new Map<string, OffsetCommit>();
   /** Each offset that was committed, in order. */
   readonly commits: number[] = [];
   /** The generation that each member knew when it joined, in order. */
   readonly knownGenerations: number[] = [];
-  /** How many partitions members said that they hold, in order. */
-  readonly toldHeld: number[] = [];
-  /** Leaves the member that joined last this many partitions of each topic, given in these generations or the first. */
-  leave: (partitions: number, ...given: readonly number[]) => void = () => undefined;
-  /** Ends the stream of the member that joined last with this. */
-  dismiss: (error: HighwaterError) => void = () => undefined;
-  /** The names of the groups that each broker tells of. */
+  /** The partition count of each ownership report from a member, in order. */
+  readonly reportedOwned: number[] = [];
+  /**
+   * Assigns the newest member the first `partitions` of each topic. `given` lists the generation in
+   * which each was assigned (default 1).
+   */
+  assignPartitions: (partitions: number, ...given: readonly number[]) => void = () => undefined;
+  /** Fails the newest member's stream. */
+  failMemberStream: (error: HighwaterError) => void = () => undefined;
+  /** The groups that each broker returns from ListGroups. */
   readonly listed = new Map<number, readonly string[]>();
-  /** Of each request to create a topic, in order. */
+  /** The request ID of each CreateTopic request, in order. */
   readonly requestIds: string[] = [];
-  /** What its clients have warned of, each behind its code. */
+  /** Client warnings, as `code: text`. */
   readonly warnings: string[] = [];
-  /** What the active controller has recorded. */
+  /** The controller's event journal. */
   events: readonly JournalEvent[] = [];
   /** The broker that coordinates every group. */
   coordinator = 1;
-  /** Who joins is refused with this. */
-  joinRefusal: ErrorCode | undefined;
-  /** Commits are refused for the time being while this is false. */
-  takesCommits = true;
-  /** With this. */
-  commitRefusal: ErrorCode = 'COORDINATOR_LOADING';
-  commitsAsked = 0;
+  /** While set, joins fail with this code. */
+  joinError: ErrorCode | undefined;
+  /** While false, commits fail with `commitError`. */
+  acceptsCommits = true;
+  commitError: ErrorCode = 'COORDINATOR_LOADING';
+  commitRequests = 0;
   readonly clientClock: VirtualClock;
   clusterId = '11111111-1111-4111-8111-111111111111';
   revision = 1;
-  /** While this is false no change is made, and nobody knows whether the metadata is the latest. */
+  /** While false, requests that need the controller fail with CONTROLLER_NOT_AVAILABLE. */
   hasController = true;
-  /** Brokers of an earlier version say only who holds a partition or is to hold it. */
+  /** False imitates older brokers, which do not report adding and removing replicas. */
   tellsMoves = true;
-  /** Moves of replicas go on and never end while this is false. */
-  endsMoves = true;
-  /** What a removal has to move waits for its turn while this is false. */
-  takesRemovals = true;
-  /** InitProducer is refused with this. */
-  givesProducerIds = true;
+  /** While false, reassignments never complete. */
+  completesReassignments = true;
+  /** While false, removing a broker starts no reassignments. */
+  startsRemovals = true;
+  /** While false, InitProducer fails with UNSUPPORTED_VERSION. */
+  supportsProducerIds = true;
   nextProducer = 1;
-  /** The epoch that ids are given with. */
+  /** The epoch returned with new producer IDs. */
   firstProducerEpoch = 0;
-  #machines = 0;
-  #topicsMade = 0;
+  #runtimeCount = 0;
+  #topicCount = 0;
   readonly #clients: Client[] = [];
 
   constructor(brokers = 3) {
@@ -93,7 +121,7 @@ export class FakeCluster {
     for (let id = 1; id <= brokers; id++) this.start(id);
   }
 
-  /** Starts a broker, or starts it again after a crash, perhaps elsewhere. */
+  /** Starts or restarts a broker, optionally under another host name. */
   start(id: number, name = `b${id}`): void {
     this.#hosts.set(nodeId(id), name);
     const clock = this.time.clockFor(`broker ${id}`);
@@ -108,7 +136,7 @@ export class FakeCluster {
   }
 
   createTopic(name: string, partitions = 1, config: Record<string, string> = {}): FakeTopic {
-    const uuid = `00000000-0000-4000-8000-${String(++this.#topicsMade).padStart(12, '0')}`;
+    const uuid = `00000000-0000-4000-8000-${String(++this.#topicCount).padStart(12, '0')}`;
     const topic: FakeTopic = {
       topicId: topicId(uuid),
       name,
@@ -120,7 +148,7 @@ export class FakeCluster {
     return topic;
   }
 
-  /** Gives a topic more partitions, up to so many. */
+  /** Adds partitions until the topic has `count`. */
   grow({ partitions }: FakeTopic, count: number): void {
     while (partitions.length < count) {
       const partition = new FakePartition();
@@ -130,13 +158,13 @@ export class FakeCluster {
     this.changed();
   }
 
-  /** Tells every broker that the metadata has changed. */
+  /** Publishes a new metadata revision through every broker. */
   changed(): void {
     this.revision++;
-    for (const broker of this.brokers.values()) broker.tell();
+    for (const broker of this.brokers.values()) broker.pushMetadata();
   }
 
-  /** Another leader, told to all; `lose` drops that many of the last batches. */
+  /** Elects a leader and publishes the change. `lose` truncates that many batches. */
   elect(topic: FakeTopic, partition: number, leader: number | undefined, lose = 0): void {
     const found = topic.partitions[partition];
     found?.elect(leader === undefined ? undefined : nodeId(leader), lose);
@@ -148,10 +176,10 @@ export class FakeCluster {
     this.changed();
   }
 
-  /** Moves what a broker leads to another, if there is one; returns how much there was. */
+  /** Transfers a broker's leaderships, if another broker is live. Returns how many it had. */
   drain(id: NodeId): number {
     this.leaving.add(id);
-    const other = [...this.brokers.keys()].find((one) => one !== id && !this.fenced.has(one));
+    const other = [...this.brokers.keys()].find((node) => node !== id && !this.fenced.has(node));
     const led = [...this.topics.values()]
       .flatMap((topic) => topic.partitions)
       .filter(({ leader }) => leader === id);
@@ -166,7 +194,7 @@ export class FakeCluster {
     this.changed();
   }
 
-  /** Moves what a broker holds to others that can take it; returns how much there was. */
+  /** Reassigns a broker's replicas where possible. Returns how many it had. */
   remove(id: NodeId): number {
     this.leaving.add(id);
     this.changed();
@@ -176,32 +204,32 @@ export class FakeCluster {
         if (!replicas.includes(id)) continue;
         count++;
         const other = [...this.brokers.keys()].find(
-          (one) => !replicas.includes(one) && !this.fenced.has(one),
+          (node) => !replicas.includes(node) && !this.fenced.has(node),
         );
-        if (other === undefined || !this.takesRemovals) continue;
-        const target = replicas.map((one) => (one === id ? other : one));
+        if (other === undefined || !this.startsRemovals) continue;
+        const target = replicas.map((node) => (node === id ? other : node));
         this.reassign(name, number, target);
       }
     return count;
   }
 
-  /** Moves a partition, at once if moves end. */
+  /** Starts a reassignment, which completes at once unless `completesReassignments` is false. */
   reassign(name: string, partition: number, replicas: readonly NodeId[]): void {
     const found = this.topics.get(name)?.partitions[partition];
     if (found === undefined) return;
-    found.target = this.endsMoves ? undefined : replicas;
-    if (this.endsMoves) found.replicas = replicas;
+    found.target = this.completesReassignments ? undefined : replicas;
+    if (this.completesReassignments) found.replicas = replicas;
     this.changed();
   }
 
-  /** Nothing passes between the client and a broker, and nobody is told. */
+  /** Silently holds all traffic between the client and a broker. */
   hang(id: number): void {
     this.network.hold('client', `b${id}`);
     this.network.hold(`b${id}`, 'client');
   }
 
-  /** What waited comes through, and the broker answers again. */
-  goOn(id: number): void {
+  /** Undoes `hang` and delivers the held traffic. */
+  unhang(id: number): void {
     this.network.release('client', `b${id}`);
     this.network.release(`b${id}`, 'client');
   }
@@ -255,31 +283,419 @@ export class FakeCluster {
     return [...this.brokers.keys()].map((id) => `b${id}:9092`);
   }
 
-  /** A machine in the network of this cluster, on its clock. */
-  clientMachine(): ClientMachine {
+  /** A client runtime on this cluster's network and clock. */
+  clientRuntime(): ClientRuntime {
     return {
       clock: this.clientClock,
-      random: this.random.fork(`client ${this.#machines++}`),
+      random: this.random.fork(`client ${this.#runtimeCount++}`),
       connector: this.network.host('client', this.clientClock).connector,
       warn: (text, { code }) => this.warnings.push(`${code}: ${text}`),
     };
   }
 
-  /** A client of this cluster, on its clock. */
+  /** Connects a client, which `close` will close. */
   async connect(options: Partial<ClientOptions> = {}): Promise<Client> {
-    const machine = this.clientMachine();
-    const client = await this.run(openClient(machine, { brokers: this.addresses, ...options }));
+    const runtime = this.clientRuntime();
+    const client = await this.run(openClient(runtime, { brokers: this.addresses, ...options }));
     this.#clients.push(client);
     return client;
   }
 
-  /** Lets time pass until the promise settles. */
+  /** Advances virtual time until the promise settles. */
   run<Value>(promise: Promise<Value>, maxMs = 300_000): Promise<Value> {
     return this.time.complete(promise, maxMs);
   }
 
-  /** Closes all clients; a test that ends cleanly leaves nothing behind. */
   async close(): Promise<void> {
     await this.run(Promise.all(this.#clients.map((client) => client.close())));
   }
+}
+
+/** Serves the public gRPC services from the cluster's shared state. */
+export class FakeBroker {
+  readonly id: NodeId;
+  readonly clock: Clock;
+  /** Produce requests received. */
+  requests = 0;
+  /** ListOffsets requests received. */
+  offsetCalls = 0;
+  /** Partitions currently being fetched from this broker. */
+  activeFetches = 0;
+  /** While set, every partition lookup fails with this code. */
+  partitionError: ErrorCode | undefined;
+  /** While set, WatchMetadata and CreateTopic fail with this code. */
+  denial: 'UNAUTHENTICATED' | 'PERMISSION_DENIED' | undefined;
+  /** While false, GetMetadata hangs, and so do health probes. */
+  respondsToProbes = true;
+  readonly #cluster: FakeCluster;
+  readonly #server: RpcServer;
+  readonly #watching = new Set<RpcStream<MetadataUpdate>>();
+  readonly #fetching = new Set<RpcStream<FetchResponse>>();
+
+  constructor(
+    cluster: FakeCluster,
+    id: NodeId,
+    machine: { readonly clock: Clock; readonly host: MemoryRpcHost },
+  ) {
+    this.#cluster = cluster;
+    this.id = id;
+    this.clock = machine.clock;
+    this.#server = machine.host.createServer();
+    this.#registerMetadata();
+    registerQuorumService(this.#server, cluster);
+    this.#registerProduce();
+    this.#registerFetch();
+    registerGroupService(this.#server, cluster, id);
+    registerEventService(this.#server, cluster);
+    void this.#server.listen(`b${id}`, 9092);
+  }
+
+  /** Pushes the current metadata to every watcher. */
+  pushMetadata(): void {
+    for (const stream of this.#watching) stream.send(this.#cluster.metadata(true));
+  }
+
+  /** Pushes metadata marked as stale, as after losing contact with the controllers. */
+  pushStaleMetadata(): void {
+    for (const stream of this.#watching)
+      stream.send({ ...this.#cluster.metadata(true), stale: true });
+  }
+
+  /** Ends every fetch stream with this error. */
+  endFetches(error: HighwaterError): void {
+    for (const stream of this.#fetching) stream.cancel(error);
+    this.#fetching.clear();
+  }
+
+  get watcherCount(): number {
+    return this.#watching.size;
+  }
+
+  find(name: { topicId: string; topic: string; partition: number }): {
+    topic: FakeTopic;
+    partition: FakePartition;
+  } {
+    if (this.partitionError !== undefined)
+      throw new HighwaterError(this.partitionError, 'not here');
+    const topic = [...this.#cluster.topics.values()].find(
+      (entry) => entry.topicId === name.topicId || entry.name === name.topic,
+    );
+    if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', 'no such topic');
+    const partition = topic.partitions[name.partition];
+    if (partition === undefined) throw new HighwaterError('UNKNOWN_PARTITION', 'no such partition');
+    return { topic, partition };
+  }
+
+  #registerMetadata(): void {
+    const cluster = this.#cluster;
+    this.#server.unary(metadataService.getMetadata, async ({ linearizable }) => {
+      if (!this.respondsToProbes) await new Promise<never>(() => undefined);
+      if (linearizable && !cluster.hasController)
+        throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
+      return cluster.metadata(true);
+    });
+    this.#server.stream(metadataService.watchMetadata, (stream) => ({
+      onMessage: () => {
+        if (this.denial !== undefined)
+          return stream.cancel(new HighwaterError(this.denial, 'not you'));
+        this.#watching.add(stream);
+        stream.send(cluster.metadata(true));
+      },
+      onClose: () => {
+        this.#watching.delete(stream);
+        stream.end();
+      },
+    }));
+    this.#server.unary(adminService.createTopic, async (request) => {
+      if (this.denial !== undefined) throw new HighwaterError(this.denial, 'not you');
+      cluster.requestIds.push(request.requestId);
+      const topic = cluster.createTopic(request.name, request.partitions);
+      return { topicId: topic.topicId, revision: revision(cluster.revision) };
+    });
+    this.#server.unary(adminService.describeTopic, async ({ name }) => {
+      const { topic } = this.find({ topicId: '', topic: name, partition: 0 });
+      const described = cluster
+        .metadata(true)
+        .topics.find(({ topicId }) => topicId === topic.topicId);
+      const rest = { elr: [], semiSyncMembers: [], progress: [], waitingFor: '' };
+      const partitions = (described?.partitions ?? []).map((entry) => ({ ...entry, ...rest }));
+      return { topicId: topic.topicId, name, partitions, settings: [] };
+    });
+    this.#server.unary(adminService.deleteRecords, async ({ topic, partition, beforeOffset }) => {
+      const found = this.find({ topicId: '', topic, partition });
+      found.partition.start = beforeOffset;
+      return { logStartOffset: beforeOffset };
+    });
+    this.#server.unary(adminService.reassignPartition, async (request) => {
+      const { partition } = this.find({ topicId: '', ...request });
+      const expected = request.expectedReplicas.join();
+      const found = partition.target ?? partition.replicas ?? [...cluster.brokers.keys()];
+      if (expected !== '' && expected !== found.join()) {
+        const message = `${request.topic}/${request.partition} was placed anew`;
+        throw new HighwaterError('INVALID_REASSIGNMENT', message);
+      }
+      if (request.replicas.some((id) => cluster.fenced.has(id)))
+        throw new HighwaterError('INVALID_REASSIGNMENT', 'a broker is fenced');
+      if (partition.replicas?.join() === request.replicas.join())
+        throw new HighwaterError('INVALID_REASSIGNMENT', 'replicas are there already');
+      cluster.reassign(request.topic, request.partition, request.replicas);
+      return { revision: revision(cluster.revision) };
+    });
+    this.#server.unary(adminService.drainBroker, async (request) => ({
+      leadersLeft: cluster.drain(request.nodeId),
+      revision: revision(cluster.revision),
+    }));
+    this.#server.unary(adminService.removeBroker, async (request) => ({
+      replicasLeft: cluster.remove(request.nodeId),
+      revision: revision(cluster.revision),
+    }));
+  }
+
+  #registerProduce(): void {
+    const cluster = this.#cluster;
+    this.#server.unary(produceService.initProducer, async () => {
+      if (!cluster.supportsProducerIds)
+        throw new HighwaterError('UNSUPPORTED_VERSION', 'no producer ids here');
+      if (!cluster.hasController)
+        throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered');
+      return {
+        producerId: producerId(cluster.nextProducer++),
+        producerEpoch: producerEpoch(cluster.firstProducerEpoch),
+      };
+    });
+    this.#server.unary(produceService.awaitStored, async (request) => {
+      const { partition } = this.find(request);
+      if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
+      if (!partition.holds(request.endOffset, request.leaderEpoch))
+        throw new HighwaterError('LEADERSHIP_LOST', 'another epoch');
+      const wanted = request.replicas > 0 ? request.replicas : request.acks === 'all' ? 3 : 2;
+      const isReached = (): boolean => partition.replicasStored >= wanted;
+      if (!isReached())
+        await new Promise<void>((resolve) => this.clock.after(request.timeoutMs, resolve));
+      const storedBy = [1, 2, 3].slice(0, partition.replicasStored).map(nodeId);
+      return { reached: isReached(), storedBy, isrSize: 3 };
+    });
+    this.#server.stream(produceService.produceStream, (stream) => ({
+      onMessage: (request) => this.#produce(request, stream),
+      onClose: () => stream.end(),
+    }));
+  }
+
+  #produce(request: ProduceRequest, stream: RpcStream<ProduceResponse>): void {
+    this.requests++;
+    const { requestId, acks } = request;
+    const outcomes: PartitionOutcome[] = [];
+    let missing = request.partitions.length;
+    let at = 0;
+    request.partitions.forEach((write, index) => {
+      const bytes = Buffer.from(request.batches[0] ?? []).subarray(at, at + write.batchBytes);
+      at += write.batchBytes;
+      const { topicId, partition: number } = write;
+      const respond = (outcome: PartitionOutcome['outcome']): void => {
+        outcomes[index] = { topicId, partition: number, outcome };
+        if (--missing > 0) return;
+        const isFailed = outcomes.some((entry) => entry.outcome?.kind === 'failure');
+        if (acks !== 'none' || isFailed) stream.send({ requestId, partitions: outcomes });
+      };
+      try {
+        const { topic, partition } = this.find(write);
+        const injected = partition.produceErrors.shift();
+        if (injected !== undefined) throw new HighwaterError(injected, injected);
+        if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
+        const maxBatchBytes = Number(topic.config.get('max.message.bytes') ?? limits.maxBatchBytes);
+        const rules = { maxBatchBytes, nowMs: this.clock.wall() };
+        const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
+        if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);
+        const {
+          base,
+          last,
+          isDuplicate: isDuplicate,
+        } = partition.append(bytes, write.expectedOffset);
+        const epoch = partition.epoch;
+        const acknowledge = (): void =>
+          respond({
+            kind: 'receipt',
+            value: {
+              baseOffset: base,
+              lastOffset: last,
+              leaderEpoch: epoch,
+              storedBy: [this.id],
+              isrSize: 3,
+              degraded: partition.isDegraded,
+              duplicate: isDuplicate,
+            },
+          });
+        if (!partition.isAckHeld) return acknowledge();
+        const timeout = this.clock.after(request.timeoutMs, () => {
+          partition.heldAcks.splice(partition.heldAcks.indexOf(held), 1);
+          respond({ kind: 'failure', value: failureOf(new HighwaterError('ACK_TIMEOUT', 'late')) });
+        });
+        const held = (): void => {
+          timeout.cancel();
+          acknowledge();
+        };
+        partition.heldAcks.push(held);
+      } catch (caught) {
+        respond({ kind: 'failure', value: failureOf(caught) });
+      }
+    });
+  }
+
+  #registerFetch(): void {
+    this.#server.stream(fetchService.fetchStream, (stream) => {
+      this.#fetching.add(stream);
+      return new FakeFetchStream(this, stream).handlers;
+    });
+    this.#server.unary(fetchService.listOffsets, async (request) => {
+      this.offsetCalls++;
+      const partitions = request.partitions.map((query) => {
+        const { topicId, partition: number } = query;
+        try {
+          const { partition } = this.find(query);
+          if (partition.leader !== this.id) throw new HighwaterError('NOT_LEADER', 'not here');
+          const at =
+            query.at?.kind === 'earliest' ? partition.start : this.#findOffset(partition, query.at);
+          if (at === undefined) return { topicId, partition: number };
+          const position = { offset: at, leaderEpoch: partition.epochBefore(at) };
+          return { topicId, partition: number, position };
+        } catch (caught) {
+          return { topicId, partition: number, failure: failureOf(caught) };
+        }
+      });
+      return { partitions };
+    });
+  }
+
+  #findOffset(
+    partition: FakePartition,
+    at: { readonly kind: string; readonly value: unknown } | undefined,
+  ): Offset | undefined {
+    if (at?.kind !== 'timestamp') return partition.watermark ?? partition.end;
+    return partition.batches.find(({ header }) => header.maxTimestamp >= Number(at.value))?.header
+      .baseOffset;
+  }
+}
+
+/** A group coordinator that assigns all partitions to each joining member and never expires it. */
+export function registerGroupService(server: RpcServer, cluster: FakeCluster, id: number): void {
+  server.unary(groupService.findCoordinator, async () => ({
+    nodeId: nodeId(cluster.coordinator),
+    host: `b${cluster.coordinator}`,
+    port: 9092,
+  }));
+  server.unary(groupService.listGroups, async (request) => {
+    const names = cluster.listed.get(id) ?? [];
+    const groups = names.map((group) => ({ group, state: 'empty', members: 0 }));
+    return { ...groupPage(groups, request), leftOut: [] };
+  });
+  // The coordinator hosts no replica, so it reports no high watermarks.
+  server.unary(groupService.describeGroup, async ({ group }) => ({
+    ...groupService.describeGroup.response.decode(Buffer.alloc(0)),
+    group,
+    lags: Array.from(cluster.committed.values(), ({ topicId, partition, position }) => ({
+      topicId,
+      topic: '',
+      partition,
+      member: '',
+      committedOffset: position?.offset,
+    })),
+  }));
+  server.unary(groupService.deleteGroup, async ({ group }) => {
+    if (cluster.committed.size === 0)
+      throw new HighwaterError('UNKNOWN_GROUP', `no group ${group}`);
+    cluster.committed.clear();
+    return {};
+  });
+  server.stream(groupService.join, (stream) => ({
+    onMessage: ({ message }) => {
+      if (message?.kind === 'leave') stream.end();
+      if (message?.kind === 'heartbeat') stream.send({ message: { kind: 'heartbeat', value: {} } });
+      if (message?.kind === 'owned')
+        cluster.reportedOwned.push(
+          message.value.partitions.reduce((sum, { partitions }) => sum + partitions.length, 0),
+        );
+      if (message?.kind !== 'hello') return;
+      if (cluster.joinError !== undefined)
+        return stream.cancel(new HighwaterError(cluster.joinError, 'not now'));
+      cluster.knownGenerations.push(message.value.generation);
+      const assign = (generation: number, count: number, given: readonly number[] = []): void => {
+        const partitions = Array.from(cluster.topics.values(), (topic) => {
+          const assigned = topic.partitions.slice(0, count);
+          return {
+            topicId: topic.topicId,
+            topic: topic.name,
+            partitions: assigned.map((_, index) => partitionNumber(index)),
+            given: assigned.map((_, index) => given[index] ?? 1),
+          };
+        });
+        stream.send({ message: { kind: 'assignment', value: { generation, partitions } } });
+      };
+      cluster.assignPartitions = (count, ...given) => assign(2, count, given);
+      cluster.failMemberStream = (error) => stream.cancel(error);
+      assign(1, Number.POSITIVE_INFINITY);
+    },
+    onClose: () => stream.end(),
+  }));
+  server.unary(groupService.commitOffsets, async ({ offsets }) => {
+    cluster.commitRequests++;
+    if (!cluster.acceptsCommits) throw new HighwaterError(cluster.commitError, 'not yet');
+    for (const entry of offsets) {
+      cluster.committed.set(`${entry.topicId}/${entry.partition}`, entry);
+      cluster.commits.push(Number(entry.position?.offset));
+    }
+    return { results: offsets.map(({ topicId, partition }) => ({ topicId, partition })) };
+  });
+  server.unary(groupService.fetchOffsets, async ({ partitions }) => ({
+    offsets:
+      partitions.length === 0
+        ? [...cluster.committed.values()]
+        : partitions.flatMap((entry) =>
+            entry.partitions.flatMap(
+              (partition) => cluster.committed.get(`${entry.topicId}/${partition}`) ?? [],
+            ),
+          ),
+  }));
+}
+
+/** Serves the events recorded so far, without following new ones. */
+export function registerEventService(server: RpcServer, cluster: FakeCluster): void {
+  server.stream(adminService.watchEvents, (stream) => ({
+    onMessage: ({ fromSequence }) => {
+      if (!cluster.hasController)
+        return stream.cancel(
+          new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no active controller answered'),
+        );
+      const events = cluster.events.filter(({ sequence }) => sequence >= fromSequence);
+      stream.send({ events, caughtUp: true });
+    },
+    onClose: () => stream.end(),
+  }));
+}
+
+/** Node 1 stays the active controller despite transfers, and voter changes never complete. */
+export function registerQuorumService(server: RpcServer, cluster: FakeCluster): void {
+  server.unary(adminService.describeCluster, async () => ({
+    ...adminService.describeCluster.response.decode(Buffer.alloc(0)),
+    controller: nodeId(1),
+    brokers: cluster.metadata(true).brokers.map((broker) => ({
+      ...broker,
+      address: '',
+      state: broker.fenced ? 'fenced' : 'active',
+      leaders: 0,
+      replicas: 0,
+    })),
+    voters: Array.from(cluster.brokers.keys(), (id) => ({
+      nodeId: id,
+      address: '',
+      storageId: '',
+      isActive: id === 1,
+      isLearner: false,
+      hasLostStorage: false,
+    })),
+  }));
+  server.unary(adminService.changeVoter, () => new Promise(() => undefined));
+  server.unary(adminService.transferController, async (request) => ({
+    nodeId: request.nodeId,
+    revision: revision(cluster.revision),
+  }));
 }

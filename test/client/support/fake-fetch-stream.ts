@@ -1,32 +1,41 @@
+import type { Failure } from '../../../proto/generated/highwater/v1/common.ts';
 import type {
   FetchResponse,
   FetchStreamRequest,
   PartitionRead,
 } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcStream, RpcStreamHandlers } from '../../../proto/runtime/rpc.ts';
-import type { FakeBroker } from './fake-broker.ts';
-import { failureOf } from './fake-failure.ts';
 import type { FakePartition } from './fake-partition.ts';
 
-interface Followed {
+/** The part of FakeBroker that a fetch stream uses. */
+interface FetchBroker {
+  readonly id: NodeId;
+  readonly clock: Clock;
+  activeFetches: number;
+  find(read: PartitionRead): { partition: FakePartition };
+}
+
+interface Subscription {
   read: PartitionRead;
   next: Offset;
   partition: FakePartition;
-  isToldCaughtUp: boolean;
+  hasSentCaughtUp: boolean;
   unwatch: () => void;
 }
 
-/** A broker's side of a fetch stream: a batch a message, as long as there is credit. */
+/** The broker side of a fetch stream. Sends one batch per message while it has credit. */
 export class FakeFetchStream {
-  readonly #broker: FakeBroker;
+  readonly #broker: FetchBroker;
   readonly #stream: RpcStream<FetchResponse>;
-  readonly #followed = new Map<string, Followed>();
+  readonly #subscriptions = new Map<string, Subscription>();
   #credit = 0;
   #level: FetchStreamRequest['level'] = 'session';
 
-  constructor(broker: FakeBroker, stream: RpcStream<FetchResponse>) {
+  constructor(broker: FetchBroker, stream: RpcStream<FetchResponse>) {
     this.#broker = broker;
     this.#stream = stream;
   }
@@ -40,7 +49,7 @@ export class FakeFetchStream {
       this.#pump();
     },
     onClose: () => {
-      for (const key of [...this.#followed.keys()]) this.#stop(key);
+      for (const key of [...this.#subscriptions.keys()]) this.#stop(key);
       this.#stream.end();
     },
   };
@@ -75,12 +84,12 @@ export class FakeFetchStream {
       this.#stop(key);
       const watcher = (): void => this.#broker.clock.soon(() => this.#pump());
       partition.watchers.add(watcher);
-      this.#broker.served++;
-      this.#followed.set(key, {
+      this.#broker.activeFetches++;
+      this.#subscriptions.set(key, {
         read,
         partition,
         next: read.offset,
-        isToldCaughtUp: false,
+        hasSentCaughtUp: false,
         unwatch: () => partition.watchers.delete(watcher),
       });
     } catch (caught) {
@@ -89,32 +98,34 @@ export class FakeFetchStream {
   }
 
   #stop(key: string): void {
-    this.#followed.get(key)?.unwatch();
-    if (this.#followed.delete(key)) this.#broker.served--;
+    this.#subscriptions.get(key)?.unwatch();
+    if (this.#subscriptions.delete(key)) this.#broker.activeFetches--;
   }
 
   #pump(): void {
-    for (const [key, followed] of this.#followed) {
+    for (const [key, subscription] of this.#subscriptions) {
       while (this.#credit > 0) {
-        const { partition, read } = followed;
-        const batch = partition.batches.find(({ header }) => header.lastOffset >= followed.next);
-        const isBeyond = read.endOffset !== undefined && followed.next >= read.endOffset;
+        const { partition, read } = subscription;
+        const batch = partition.batches.find(
+          ({ header }) => header.lastOffset >= subscription.next,
+        );
+        const isBeyond = read.endOffset !== undefined && subscription.next >= read.endOffset;
         if (batch === undefined || isBeyond) break;
-        followed.next = offset(batch.header.lastOffset + 1);
+        subscription.next = offset(batch.header.lastOffset + 1);
         this.#credit -= batch.bytes.length;
-        followed.isToldCaughtUp = followed.next >= partition.end;
+        subscription.hasSentCaughtUp = subscription.next >= partition.end;
         this.#send(read, {
-          next: followed.next,
+          next: subscription.next,
           bytes: [batch.bytes],
-          caughtUp: followed.isToldCaughtUp,
+          caughtUp: subscription.hasSentCaughtUp,
           epoch: batch.header.leaderEpoch,
         });
       }
-      const { read } = followed;
-      if (read.endOffset !== undefined && followed.next >= read.endOffset) this.#stop(key);
-      else if (followed.next >= followed.partition.end && !followed.isToldCaughtUp) {
-        followed.isToldCaughtUp = true;
-        this.#send(read, { next: followed.next, bytes: [], caughtUp: true });
+      const { read } = subscription;
+      if (read.endOffset !== undefined && subscription.next >= read.endOffset) this.#stop(key);
+      else if (subscription.next >= subscription.partition.end && !subscription.hasSentCaughtUp) {
+        subscription.hasSentCaughtUp = true;
+        this.#send(read, { next: subscription.next, bytes: [], caughtUp: true });
       }
     }
   }
@@ -135,7 +146,7 @@ export class FakeFetchStream {
         {
           topicId,
           partition,
-          batchBytes: part.bytes.reduce((sum, one) => sum + one.length, 0),
+          batchBytes: part.bytes.reduce((sum, batch) => sum + batch.length, 0),
           highWatermark: offset(0),
           logStartOffset: offset(0),
           nextOffset: part.next,
@@ -148,4 +159,15 @@ export class FakeFetchStream {
       batches: part.bytes,
     });
   }
+}
+
+/** Converts an error to its wire form. */
+export function failureOf(caught: unknown): Failure {
+  const { code, message, outcome, facts } = HighwaterError.from(caught);
+  return {
+    code,
+    message,
+    maybeWritten: outcome === 'maybe-written',
+    facts: new Map(Object.entries(facts)),
+  };
 }

@@ -11,7 +11,6 @@ import { stampBatch } from '../../../proto/records/batch-stamp.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
-/** A stored batch: stamped bytes and their head. */
 export interface StoredBatch {
   readonly bytes: Buffer;
   readonly header: BatchHeader;
@@ -19,26 +18,26 @@ export interface StoredBatch {
 
 const settings = { expiryMs: Number.MAX_SAFE_INTEGER / 4, maxProducers: 10_000 };
 
-/** The one log of a partition that all its replicas share at once, and who leads it. */
+/** A partition's leadership and its log, which all replicas share. */
 export class FakePartition {
   leader: NodeId | undefined;
-  /** Who holds it; every broker if absent. */
+  /** Undefined means every broker. */
   replicas: readonly NodeId[] | undefined;
-  /** Who is to hold it, while it moves. */
+  /** The target replicas during a reassignment. */
   target: readonly NodeId[] | undefined;
   epoch: LeaderEpoch = leaderEpoch(1);
   batches: StoredBatch[] = [];
-  /** What the next writes are refused with, in order. */
-  readonly refusals: ErrorCode[] = [];
+  /** Error codes for the next writes, consumed in order. */
+  readonly produceErrors: ErrorCode[] = [];
   /** While set, writes are stored and not acknowledged. */
   isAckHeld = false;
   /** While set, receipts say that the leader alone has acknowledged. */
   isDegraded = false;
-  /** What lay below is not kept any more. */
+  /** The log start offset. */
   start: Offset = offset(0);
-  /** The same for replicas that have deleted more. */
+  /** Per-replica overrides of `start`. */
   readonly starts = new Map<NodeId, Offset>();
-  /** Told as the latest offset where it is behind the end. */
+  /** The high watermark, if it is below the log end offset. */
   watermark: Offset | undefined;
   /** Replicas that have stored everything. */
   replicasStored = 3;
@@ -52,15 +51,18 @@ export class FakePartition {
     return last === undefined ? offset(0) : offset(last.header.lastOffset + 1);
   }
 
-  /** Appends a batch or recognises it; throws what a leader answers. */
-  append(bytes: Buffer, expectedOffset?: Offset): { base: Offset; last: Offset; again: boolean } {
+  /** Appends or deduplicates a batch. Throws the errors that a real leader returns. */
+  append(
+    bytes: Buffer,
+    expectedOffset?: Offset,
+  ): { base: Offset; last: Offset; isDuplicate: boolean } {
     const header = readBatchHeader(bytes, 0);
     if (header.kind !== 'batch' || !crcMatches(bytes, header))
       throw new HighwaterError('CORRUPT_BATCH', 'not a whole batch');
     const verdict = this.#producers.check(header);
     if (verdict.kind === 'duplicate') {
       const { baseOffset, lastOffset } = verdict.batch;
-      return { base: offset(baseOffset), last: offset(lastOffset), again: true };
+      return { base: offset(baseOffset), last: offset(lastOffset), isDuplicate: true };
     }
     if (verdict.kind === 'reject') throw new HighwaterError(verdict.code, 'the sequence');
     if (expectedOffset !== undefined && expectedOffset !== this.end)
@@ -75,10 +77,10 @@ export class FakePartition {
     if (this.epochStarts.at(-1)?.epoch !== this.epoch)
       this.epochStarts.push({ epoch: this.epoch, start: base });
     for (const watcher of this.watchers) watcher();
-    return { base, last: stamped.lastOffset, again: false };
+    return { base, last: stamped.lastOffset, isDuplicate: false };
   }
 
-  /** Another leader; `lose` drops that many of the last batches. */
+  /** Starts a new leader epoch. `lose` truncates that many batches. */
   elect(leader: NodeId | undefined, lose = 0): void {
     this.leader = leader;
     this.epoch = leaderEpoch(this.epoch + 1);
@@ -88,22 +90,22 @@ export class FakePartition {
     for (const { header } of this.batches) this.#producers.apply(header, 0);
   }
 
-  /** Whether what ends there was written in that epoch. */
+  /** Whether the record before `end` was written in `epoch`. */
   holds(end: Offset, epoch: LeaderEpoch): boolean {
     const found = this.batches.find(({ header }) => header.lastOffset >= end - 1);
     return found?.header.leaderEpoch === epoch;
   }
 
-  /** Of the record before an offset; 0 if there is none. */
+  /** The leader epoch of the record before an offset, or 0. */
   epochBefore(at: Offset): LeaderEpoch {
     const found = this.batches.findLast(({ header }) => header.baseOffset < at);
     return leaderEpoch(found?.header.leaderEpoch ?? 0);
   }
 
-  /** Where the history of an epoch ended below an offset, if it did. */
+  /** The end offset of `epoch`, if that is below `at`. */
   divergedAt(at: Offset, epoch: LeaderEpoch): Offset | undefined {
     if (epoch >= this.epoch) return undefined;
-    const next = this.epochStarts.find((one) => one.epoch > epoch && one.start <= this.end);
+    const next = this.epochStarts.find((entry) => entry.epoch > epoch && entry.start <= this.end);
     const end = next?.start ?? this.end;
     return end < at ? end : undefined;
   }

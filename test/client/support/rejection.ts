@@ -1,10 +1,10 @@
 import { expect } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 
-/** What a promise that must fail is rejected with. */
+/** Returns the promise's error, and fails the test if it resolves. */
 export function rejection(promise: Promise<unknown>): Promise<HighwaterError> {
   return promise.then(
-    () => expect.unreachable('it must fail'),
+    () => expect.unreachable('expected the promise to reject'),
     (error: unknown) => HighwaterError.from(error),
   );
 }

@@ -14,7 +14,7 @@ export interface Typed {
  * verb meets there.
  */
 export async function runTyped(
-  cluster: Pick<FakeCluster, 'addresses' | 'clientMachine' | 'run'>,
+  cluster: Pick<FakeCluster, 'addresses' | 'clientRuntime' | 'run'>,
   verb: Command,
   line: string,
   input: string | Partial<Pick<CommandHost, 'stdin' | 'signal' | 'out'>> = '',
@@ -37,7 +37,7 @@ export async function runTyped(
     err: sink('err'),
     signal: new AbortController().signal,
     ...given,
-    machine: cluster.clientMachine(),
+    machine: cluster.clientRuntime(),
     environment: { HIGHWATER_BROKERS: cluster.addresses.join(',') },
   });
   return { code: await cluster.run(running), ...text };

@@ -76,7 +76,7 @@ async function keepCalling(
   random: FuzzRandom,
   report: { readonly obeyed: Set<string>; readonly faults: string[] },
 ): Promise<void> {
-  const { connector } = cluster.clientMachine(`caller-${random.below(2 ** 30)}`);
+  const { connector } = cluster.clientRuntime(`caller-${random.below(2 ** 30)}`);
   const channels = cluster.addresses.map((address) => connector.connect(address, 'control'));
   for (let left = callsEach; left > 0; left--) {
     if (random.below(200) === 0) await restartOne(cluster, random);

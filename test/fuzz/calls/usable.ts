@@ -2,7 +2,7 @@
 
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { groupNames } from './plausible-values.ts';
 
 /** Throws unless `kept` has its records, every topic is read and written, and the groups take a member. */

@@ -22,7 +22,7 @@ async function atFollower() {
   const [follower, leader] = cluster.brokers.map(addressOf) as [string, string];
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[3, 2]] }), 30_000);
   await time.advance(200);
-  const channel = cluster.clientMachine('w').connector.connect(follower, 'control');
+  const channel = cluster.clientRuntime('w').connector.connect(follower, 'control');
   return { time, channel, facts: { leader: '3', leaderEpoch: '1', address: leader } };
 }
 

@@ -15,7 +15,7 @@ async function withoutController() {
   const { time } = world;
   cluster.node(1)?.kill();
   await time.advance(2_000);
-  const { connector } = cluster.clientMachine('own');
+  const { connector } = cluster.clientRuntime('own');
   const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
   const giveUp = async <Request, Response>(
     method: UnaryMethod<Request, Response>,
@@ -67,7 +67,7 @@ it('a commit that was given up while its topic was asked about does not take bac
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
-  const channel = cluster.clientMachine('own').connector.connect('host-2:9092', 'control');
+  const channel = cluster.clientRuntime('own').connector.connect('host-2:9092', 'control');
   const commitAt = (at: number, topics: string[], signal: AbortSignal) => {
     const position = { offset: offset(at), leaderEpoch: leaderEpoch(1) };
     const offsets = topics.map((topic) => ({ ...place, topic, position }));

@@ -42,7 +42,7 @@ export function calmCluster(
 
 /** A client of a cluster whose nodes may still be starting. */
 export function clientOf(cluster: SimCluster): Promise<Client> {
-  return openClient(cluster.clientMachine('c'), {
+  return openClient(cluster.clientRuntime('c'), {
     brokers: cluster.addresses,
     connectTimeoutMs: 20_000,
   });

@@ -97,7 +97,7 @@ export class ClusterClients {
 
   /** Waits for the cluster to be formed, makes the topics and lets everybody begin. */
   async start(): Promise<void> {
-    const client = await openClient(this.#cluster.clientMachine('founder'), {
+    const client = await openClient(this.#cluster.clientRuntime('founder'), {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: formMs,
     });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 /** Broker 2 leads, has taken one record at the level, and is then cut off from 3 and 4. */

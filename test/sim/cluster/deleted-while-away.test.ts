@@ -1,7 +1,7 @@
 /** Records are deleted while a replica is away, and it is back in time for the next election. */
 import { expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('they stay deleted, though it is preferred and has as much as those in sync', async () => {

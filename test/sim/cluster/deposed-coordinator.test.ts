@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
-import { nextRecord } from '../../client/support/next-record.ts';
+import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -49,7 +49,7 @@ it('it does not end a static member for the process that this one has replaced e
 
 it('it does not refuse a deletion for good because of members that it remembers', async () => {
   const { cluster, run, deposed } = await withDeposed();
-  const channel = cluster.clientMachine('w').connector.connect(`host-${deposed}:9092`, 'control');
+  const channel = cluster.clientRuntime('w').connector.connect(`host-${deposed}:9092`, 'control');
   const answer = channel.unary(groupService.deleteGroup, { group: 'g' }, { deadlineMs: 20_000 });
   expect(await run(rejection(answer))).toMatchObject({ retriable: true });
 });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 /** Such a leader has the first of four records, and a client reaches no other broker for another half second. */
@@ -11,7 +11,7 @@ async function withDeposedLeader() {
   const { world, cluster, client } = await runningCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
   const open = (host: string) =>
-    run(openClient(cluster.clientMachine(`c-${host}`), { brokers: [`${host}:9092`] }));
+    run(openClient(cluster.clientRuntime(`c-${host}`), { brokers: [`${host}:9092`] }));
   const config = { 'min.insync.replicas': '1' };
   await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]], config }));
   await run(client.producer().send({ topic: 't', value: 'a' }));

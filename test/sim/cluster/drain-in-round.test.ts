@@ -10,9 +10,13 @@ async function withTopic(replicas: readonly number[]) {
   const { world, cluster, client } = await runningCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 40_000);
   await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
-  const clientMachine = () => cluster.clientMachine('operator');
+  const clientRuntime = () => cluster.clientRuntime('operator');
   const drain = (through: number) =>
-    runTyped({ addresses: [`host-${through}:9092`], clientMachine, run }, clusterDrainCommand, '2');
+    runTyped(
+      { addresses: [`host-${through}:9092`], clientRuntime: clientRuntime, run },
+      clusterDrainCommand,
+      '2',
+    );
   return { world, cluster, client, drain, leader: () => cluster.partitions()[0]?.state.leader };
 }
 

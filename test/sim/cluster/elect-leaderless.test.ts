@@ -1,7 +1,7 @@
 /** `cluster elect --leaderless`, where one node is lost for good and another only restarts. */
 import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
-import { pause } from '../../../client/connection/waiting.ts';
+import { sleep } from '../../../client/waiting.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { runTyped } from '../../client/support/run-typed.ts';
 import { runningCluster } from './calm-cluster.ts';
@@ -13,9 +13,9 @@ async function threeBrokers() {
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
   let commands = 0;
   const type = (line: string, through = (connector: RpcConnector) => connector) => {
-    const machine = cluster.clientMachine(`operator-${commands++}`);
-    const clientMachine = () => ({ ...machine, connector: through(machine.connector) });
-    const place = { addresses: [...cluster.addresses], clientMachine, run };
+    const machine = cluster.clientRuntime(`operator-${commands++}`);
+    const clientRuntime = () => ({ ...machine, connector: through(machine.connector) });
+    const place = { addresses: [...cluster.addresses], clientRuntime, run };
     return runTyped(place, clusterElectCommand, `--leaderless ${line}`);
   };
   return { time, cluster, client, run, type };
@@ -104,7 +104,7 @@ it('does not elect another where the one that has most goes down after it has an
   const typed = await type('--unclean --without 2', (connector) =>
     beforeUnclean(connector, () => {
       cluster.node(3)?.kill();
-      return pause(time.clock, 2_000);
+      return sleep(time.clock, 2_000);
     }),
   );
   expect(cluster.partitions().map(({ state }) => state.leader)).toEqual([none]);

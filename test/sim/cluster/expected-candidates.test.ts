@@ -14,9 +14,9 @@ it('gives up no node that was not named', async () => {
     cluster.node(id)?.kill();
     await world.time.advance(2_000);
   }
-  const machine = cluster.clientMachine('operator');
-  const clientMachine = () => ({ ...machine, connector: dropping(machine.connector) });
-  const operator = { addresses: ['host-1:9092'], clientMachine, run };
+  const machine = cluster.clientRuntime('operator');
+  const clientRuntime = () => ({ ...machine, connector: dropping(machine.connector) });
+  const operator = { addresses: ['host-1:9092'], clientRuntime, run };
   const elect = (lost: string) =>
     runTyped(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
   expect((await elect('2')).err).toContain('broker 3,4 has not answered');

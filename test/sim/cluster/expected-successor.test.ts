@@ -14,7 +14,7 @@ it('a producer connects to the successor while the lead moves, and only once', a
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]] }), 30_000);
   const leader = () =>
     [...cluster.image.topics.values()].at(-1)?.partitions.get(partitionNumber(0))?.leader;
-  const machine = cluster.clientMachine('p');
+  const machine = cluster.clientRuntime('p');
   /** Who led at each connection that was made for records. */
   const leaders: (number | undefined)[] = [];
   const connector: RpcConnector = {

@@ -1,6 +1,6 @@
 /** Replicas hold the same records, so their disks fill together: reading and deleting have to go on. */
 import { expect, it } from 'vitest';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 

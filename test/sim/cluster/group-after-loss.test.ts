@@ -1,6 +1,6 @@
 /** An operator goes on with a replica of the log of groups that is behind. */
 import { expect, it } from 'vitest';
-import { nextRecord } from '../../client/support/next-record.ts';
+import { nextRecord } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 /** A static member was started again while the survivor was down; it runs, and the other brokers are lost. */

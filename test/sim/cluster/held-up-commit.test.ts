@@ -8,7 +8,7 @@ import {
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { nextRecord } from '../../client/support/next-record.ts';
+import { nextRecord } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('the member keeps its partitions meanwhile, and the commit is done once they are back', async () => {
@@ -44,7 +44,7 @@ it('it is not called unwritten by a coordinator that stops meanwhile', async () 
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
-  const [connector, options] = [cluster.clientMachine('w').connector, { deadlineMs: 30_000 }];
+  const [connector, options] = [cluster.clientRuntime('w').connector, { deadlineMs: 30_000 }];
   const any = connector.connect(cluster.addresses[0] ?? '', 'control');
   const found = await run(any.unary(groupService.findCoordinator, { group: 'g' }, options));
   const channel = connector.connect(`${found.host}:${found.port}`, 'control');

@@ -23,7 +23,7 @@ async function clusterWith(replicas: readonly number[]) {
   const place = {
     addresses: [...cluster.addresses],
     // Machines of one name draw the same request ids.
-    clientMachine: () => cluster.clientMachine(`operator-${commands++}`),
+    clientRuntime: () => cluster.clientRuntime(`operator-${commands++}`),
     run,
   };
   const type = (verb: Command, line: string) => runTyped(place, verb, line);

@@ -22,7 +22,7 @@ it.each([
 ])('changes of many %s are refused beyond a bound, and small ones not', async (_, large, count) => {
   const { world, cluster, client } = await runningCluster(['controller', 'broker'], 3_000);
   const { time } = world;
-  const channel = cluster.clientMachine('own').connector.connect('host-2:9092', 'control');
+  const channel = cluster.clientRuntime('own').connector.connect('host-2:9092', 'control');
   const ask = (request: typeof plain): Promise<string> =>
     channel.unary(adminService.createTopic, request, { deadlineMs: 30_000 }).then(
       () => 'done',

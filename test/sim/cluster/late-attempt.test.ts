@@ -9,7 +9,7 @@ async function overtaken(first: Change, next: Change) {
   const { world, cluster } = await runningCluster(['broker', 'broker', 'controller'], 3_000);
   const { time, network } = world;
   const brokers = cluster.addresses.slice(0, 1);
-  const client = await time.complete(openClient(cluster.clientMachine('near'), { brokers }), 500);
+  const client = await time.complete(openClient(cluster.clientRuntime('near'), { brokers }), 500);
   network.cut(nodeId(1), nodeId(3));
   const answered = first(client.admin).catch((caught: unknown) => caught);
   await time.advance(10);

@@ -4,7 +4,7 @@ import { type Client, openClient } from '../../../client/client.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
-import { nextRecord } from '../../client/support/next-record.ts';
+import { nextRecord } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 type Change = (groups: Client['groups']) => Promise<unknown>;
@@ -22,8 +22,8 @@ async function behindProxy() {
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   for (const value of 'abc') await run(client.producer().send({ topic: 't', value }));
 
-  const machine = cluster.clientMachine('operator');
-  const proxy = cluster.clientMachine('proxy').connector.connect('host-2:9092', 'control');
+  const machine = cluster.clientRuntime('operator');
+  const proxy = cluster.clientRuntime('proxy').connector.connect('host-2:9092', 'control');
   let isHeld = false;
   const connect = (address: string, purpose: string): RpcChannel => {
     const channel = machine.connector.connect(address, purpose);

@@ -18,7 +18,7 @@ it('opens no round: what the leader has acknowledged alone in between stays', as
   await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   // This one knows no more than the leader does.
   const brokers = cluster.addresses.slice(leader - 1, leader);
-  const near = await time.complete(openClient(cluster.clientMachine('near'), { brokers }), 1_000);
+  const near = await time.complete(openClient(cluster.clientRuntime('near'), { brokers }), 1_000);
   const producer = near.producer({ acks: 'leader' });
   const write = () => time.complete(producer.send({ topic: 't', value: 'v' }), 1_000);
   const state = () => cluster.partitions()[0]?.state;

@@ -14,7 +14,7 @@ it('its stream ends once the leave is committed, and not before', async () => {
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
-  const { connector } = cluster.clientMachine('w');
+  const { connector } = cluster.clientRuntime('w');
   const any = connector.connect(cluster.addresses[0] ?? '', 'control');
   const { nodeId, host, port } = await run(
     any.unary(groupService.findCoordinator, { group: 'g' }, { deadlineMs: 30_000 }),

@@ -10,7 +10,7 @@ it('is refused, and the controller goes on', async () => {
   // Each of these is six characters in JSON.
   const name = '\u0001'.repeat(200_000);
   const request = { requestId: '', name: 't', set: new Map([[name, '1']]), reset: [name] };
-  const { connector } = cluster.clientMachine('own');
+  const { connector } = cluster.clientRuntime('own');
   const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
   const answer = channel.unary(adminService.alterTopic, request, { deadlineMs: 10_000 });
   await expect(time.complete(answer, 30_000)).rejects.toMatchObject({ code: 'INVALID_CONFIG' });

@@ -11,7 +11,7 @@ async function written() {
   for (const node of cluster.nodes) node.start();
   const write = async (): Promise<void> => {
     const brokers = cluster.addresses;
-    const client = await openClient(cluster.clientMachine('c'), {
+    const client = await openClient(cluster.clientRuntime('c'), {
       brokers,
       connectTimeoutMs: 20_000,
     });
@@ -63,7 +63,7 @@ it('a broker whose topic was changed to flush=ack since does not lead with what 
   await time.advance(3_000);
   const change = async (): Promise<void> => {
     const brokers = cluster.addresses;
-    const client = await openClient(cluster.clientMachine('d'), {
+    const client = await openClient(cluster.clientRuntime('d'), {
       brokers,
       connectTimeoutMs: 20_000,
     });

@@ -64,7 +64,7 @@ export async function goOnWith(
 
 async function addAgain(cluster: SimCluster): Promise<void> {
   const { world } = cluster;
-  const client = await openClient(cluster.clientMachine('recovery'), {
+  const client = await openClient(cluster.clientRuntime('recovery'), {
     brokers: cluster.addresses,
     connectTimeoutMs: recoverMs,
   });

@@ -19,7 +19,7 @@ it('is not taken for the voter that it was: nothing that was acknowledged is for
   behind.kill();
   const create = async (): Promise<void> => {
     const brokers = cluster.addresses;
-    const client = await openClient(cluster.clientMachine('c'), {
+    const client = await openClient(cluster.clientRuntime('c'), {
       brokers,
       connectTimeoutMs: 20_000,
     });

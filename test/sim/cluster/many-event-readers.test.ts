@@ -9,7 +9,7 @@ it('long pages of events are made one at a time, and every reader gets its own',
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[2]] }), 30_000);
   for (let change = 0; change < 30; change++)
     await time.complete(client.admin.alterTopic('t', { 'retention.ms': 1e9 + change }), 30_000);
-  const channel = cluster.clientMachine('own').connector.connect('host-2:9092', 'control');
+  const channel = cluster.clientRuntime('own').connector.connect('host-2:9092', 'control');
   const moments = new Set<number>();
   const readers = 50;
   for (let reader = 0; reader < readers; reader++)

@@ -16,7 +16,7 @@ export async function moveAwayAndBack(rules?: NodeRules) {
   const move = async (): Promise<void> => {
     await world.sleep(2_000);
     const brokers = cluster.addresses.slice(0, 1);
-    const client = await openClient(cluster.clientMachine('c'), { brokers });
+    const client = await openClient(cluster.clientRuntime('c'), { brokers });
     await client.admin.createTopic({ name: 't', assignment: [[leader.id, late.id]] });
     const producer = client.producer({ acks: 'all' });
     for (let sent = 0; sent < records; sent++) await producer.send({ topic: 't', value: 'v' });

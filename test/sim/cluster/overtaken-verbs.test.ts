@@ -16,9 +16,9 @@ async function withTopic(assignment: readonly (readonly number[])[]) {
   const { time, network } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   await run(client.admin.createTopic({ name: 't', assignment }));
-  const clientMachine = () => cluster.clientMachine('operator');
+  const clientRuntime = () => cluster.clientRuntime('operator');
   const typed = (verb: Command, line: string) =>
-    runTyped({ addresses: ['host-4:9092'], clientMachine, run }, verb, line);
+    runTyped({ addresses: ['host-4:9092'], clientRuntime: clientRuntime, run }, verb, line);
   const delay = (from: number, to: number, latencyMs: number) =>
     network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
   const states = () => cluster.partitions().map(({ state }) => state);

@@ -14,7 +14,7 @@ it('a member keeps its partitions for its whole session, and no longer', async (
   const run = <Result>(work: Promise<Result>) => time.complete(work, 30_000);
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.producer().send({ topic: 't', value: 'a' }));
-  const machine = cluster.clientMachine('m');
+  const machine = cluster.clientRuntime('m');
   const clock = machine.clock as VirtualClock;
   const own = await run(openClient(machine, { brokers: cluster.addresses }));
   const options = {

@@ -9,7 +9,7 @@ it('sends a new producer on to another broker for its id', async () => {
   const write = async () => {
     await world.sleep(2_000);
     const brokers = cluster.addresses.slice(1);
-    const client = await openClient(cluster.clientMachine('c'), { brokers });
+    const client = await openClient(cluster.clientRuntime('c'), { brokers });
     await client.admin.createTopic({ name: 't', assignment: [[2]] });
     await client.admin.remove(3);
     await world.sleep(200);

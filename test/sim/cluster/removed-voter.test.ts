@@ -19,7 +19,7 @@ it('finds the voters of today after a restart', async () => {
   await time.advance(5_000);
   const replace = async (): Promise<void> => {
     const brokers = cluster.addresses;
-    const client = await openClient(cluster.clientMachine('c'), {
+    const client = await openClient(cluster.clientRuntime('c'), {
       brokers,
       connectTimeoutMs: 20_000,
     });

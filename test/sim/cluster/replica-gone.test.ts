@@ -18,7 +18,7 @@ async function waiting() {
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[3, 2]] }), 30_000);
   await time.advance(200);
   const address = cluster.addresses.filter((one) => one.startsWith(follower.host)).join();
-  const channel = cluster.clientMachine('w').connector.connect(address, 'control');
+  const channel = cluster.clientRuntime('w').connector.connect(address, 'control');
   const place = { topicId: noTopicId, topic: 't', partition: partitionNumber(0) };
   const partitions = [{ ...place, offset: offset(0), maxBytes: 0 }];
   const request = { maxWaitMs: 60_000, minBytes: 1, maxBytes: 0, level: 'any' } as const;

@@ -17,7 +17,7 @@ async function writing() {
   const { admin } = client;
   const run = <Result>(work: Promise<Result>) => time.complete(work, 60_000);
   await run(admin.createTopic({ name: 't', assignment: [[2, 3]] }));
-  const machine = cluster.clientMachine('p');
+  const machine = cluster.clientRuntime('p');
   const opening = openClient(machine, { brokers: cluster.addresses });
   const own = await run(opening);
   const producer = own.producer();

@@ -14,7 +14,7 @@ it('acknowledges nothing alone where it has been replaced, once it is let serve 
   const leader = nodeId((active % 3) + 1);
   // It knows no more than the leader does.
   const brokers = cluster.addresses.slice(leader - 1, leader);
-  const client = await time.complete(openClient(cluster.clientMachine('near'), { brokers }), 1_000);
+  const client = await time.complete(openClient(cluster.clientRuntime('near'), { brokers }), 1_000);
   const topic = { name: 't', assignment: [[leader, active]], config: { flush: 'os' } };
   await time.complete(client.admin.createTopic(topic), 30_000);
   const producer = client.producer({ acks: 'leader' });

@@ -22,8 +22,8 @@ async function withSilentSuccessor() {
   for (const replica of cluster.node(3)?.replicas ?? []) replica.step({ kind: 'stop' });
   cluster.node(2)?.kill();
   await time.advance(2_000);
-  const clientMachine = () => cluster.clientMachine('operator');
-  const operator = { addresses: ['host-4:9092'], clientMachine, run };
+  const clientRuntime = () => cluster.clientRuntime('operator');
+  const operator = { addresses: ['host-4:9092'], clientRuntime, run };
   const elect = (line: string) => runTyped(operator, clusterElectCommand, line);
   return { time, cluster, state, elect };
 }

@@ -2,7 +2,7 @@
 
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import type { ClientMachine } from '../../../client/connection/broker-channels.ts';
+import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import type { MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
@@ -93,7 +93,7 @@ export class SimCluster {
   }
 
   /** The machine of one more client. */
-  clientMachine(name: string): ClientMachine {
+  clientRuntime(name: string): ClientRuntime {
     const random: Machine['random'] = this.world.random.fork(name);
     const clock = this.world.time.clockFor(name);
     this.#clientClocks.set(name, clock);

@@ -71,7 +71,7 @@ export class SimGroup {
   /** What the coordinator has committed is what was told to be. */
   async auditCommits(): Promise<void> {
     const { name } = this.#options;
-    const machine = this.#cluster.clientMachine(`audit ${name}`);
+    const machine = this.#cluster.clientRuntime(`audit ${name}`);
     const client = await openClient(machine, { brokers: this.#cluster.addresses });
     const { partitions } = await client.groups.describe(name);
     for (const { topic, partition, committed } of partitions)
@@ -86,7 +86,7 @@ export class SimGroup {
     for (let life = 1; !this.#isOver; life++) {
       const host = `${name}-${number}.${life}`;
       const random = world.random.fork(`life of ${host}`);
-      const machine = this.#cluster.clientMachine(host);
+      const machine = this.#cluster.clientRuntime(host);
       const lived = this.#live(host, machine, random);
       const isToCrash = random.below(2) === 0;
       const ended = await this.#endOf(lived, 1 + random.below(2 * plan.lifeMs));
@@ -117,7 +117,7 @@ export class SimGroup {
 
   async #live(
     host: string,
-    machine: ReturnType<SimCluster['clientMachine']>,
+    machine: ReturnType<SimCluster['clientRuntime']>,
     random: SeededRandom,
   ): Promise<void> {
     const { name, topics, plan } = this.#options;

@@ -40,7 +40,7 @@ export class SimOperator {
     const everyMs = this.#swarm.moving?.everyMs ?? this.#swarm.operatorEveryMs;
     if (everyMs === 0) return;
     const { world } = this.#cluster;
-    this.#client = await openClient(this.#cluster.clientMachine('operator'), {
+    this.#client = await openClient(this.#cluster.clientRuntime('operator'), {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: 120_000,
     });

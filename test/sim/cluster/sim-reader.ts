@@ -85,7 +85,7 @@ export class SimReader {
     const { number, topic } = this.#options;
     let { readFrom } = this.#options;
     const { world } = this.#cluster;
-    const client = await openClient(this.#cluster.clientMachine(`reader-${number}`), {
+    const client = await openClient(this.#cluster.clientRuntime(`reader-${number}`), {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: 120_000,
     });

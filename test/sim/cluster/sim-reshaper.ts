@@ -51,7 +51,7 @@ export class SimReshaper {
 
   async run(): Promise<void> {
     const { world } = this.#cluster;
-    this.#client = await openClient(this.#cluster.clientMachine('reshaper'), {
+    this.#client = await openClient(this.#cluster.clientRuntime('reshaper'), {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: 120_000,
     });

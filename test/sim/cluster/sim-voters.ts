@@ -27,7 +27,7 @@ export class SimVoters {
 
   async run(): Promise<void> {
     const { world } = this.#cluster;
-    this.#client = await openClient(this.#cluster.clientMachine('voters'), {
+    this.#client = await openClient(this.#cluster.clientRuntime('voters'), {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: 120_000,
     });

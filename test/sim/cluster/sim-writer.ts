@@ -69,7 +69,7 @@ export class SimWriter {
   }
 
   async run(): Promise<void> {
-    const machine = this.#cluster.clientMachine(`writer-${this.#number}`);
+    const machine = this.#cluster.clientRuntime(`writer-${this.#number}`);
     this.#client = await openClient(machine, {
       brokers: this.#cluster.addresses,
       connectTimeoutMs: 120_000,

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { type Client, openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 const keyed = { topic: 't', key: 'kk', value: 'a' };
@@ -25,7 +25,7 @@ async function withTopic() {
   };
   /** Each draws where it begins. */
   const open = (brokers = cluster.addresses): Promise<Client>[] =>
-    Array.from({ length: 8 }, (_, at) => openClient(cluster.clientMachine(`c${at}`), { brokers }));
+    Array.from({ length: 8 }, (_, at) => openClient(cluster.clientRuntime(`c${at}`), { brokers }));
   return { time: world.time, cluster, admin: client.admin, run, cutOff, grow, open };
 }
 

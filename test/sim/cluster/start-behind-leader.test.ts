@@ -1,6 +1,6 @@
 /** A replica has deleted more than the winner of an unclean election ever had. */
 import { expect, it } from 'vitest';
-import { valuesOf } from '../../client/support/values-of.ts';
+import { valuesOf } from '../../client/support/records.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it.each(['delete', 'compact,delete'])('it copies all of that log, at %s', async (policy) => {

@@ -11,7 +11,7 @@ it('starts with the room that was kept for its stop', async () => {
   if (node === undefined) throw new Error('there is a node');
   node.start();
   await time.advance(3_000);
-  const opening = openClient(cluster.clientMachine('c'), { brokers: cluster.addresses });
+  const opening = openClient(cluster.clientRuntime('c'), { brokers: cluster.addresses });
   const client = await time.complete(opening, 30_000);
   const topic = { name: 't', partitions: 1, replicationFactor: 1 };
   await time.complete(client.admin.createTopic(topic), 30_000);

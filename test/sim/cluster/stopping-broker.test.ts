@@ -16,7 +16,7 @@ async function following(assignment = [[3, 4]]) {
   const { time } = world;
   const [followed] = cluster.brokers as [SimNode];
   const brokers = cluster.addresses.filter((address) => address.startsWith(followed.host));
-  const follower = await time.complete(openClient(cluster.clientMachine('f'), { brokers }), 30_000);
+  const follower = await time.complete(openClient(cluster.clientRuntime('f'), { brokers }), 30_000);
   await time.complete(client.admin.createTopic({ name: 't', assignment }), 30_000);
   return { time, cluster, client, followed, follower, brokers };
 }
@@ -30,7 +30,7 @@ it('a client that follows a broker which stops hears at once of a lead that move
   const send = (partition: number) => producer.send({ topic: 't', partition, value: 'v' });
   await time.complete(Promise.all([send(0), send(1)]), 30_000);
   // A stream that has not said what it wants makes that broker wait for as long as it may.
-  const channel = cluster.clientMachine('w').connector.connect(brokers.join(), 'control');
+  const channel = cluster.clientRuntime('w').connector.connect(brokers.join(), 'control');
   channel.stream(adminService.watchEvents, { onMessage() {}, onClose() {} });
   await time.advance(20);
 
@@ -51,7 +51,7 @@ it('a change that a stopping broker was passing on is soon made through another'
 
 it('who waits for a revision at a broker that stops is told at once to ask elsewhere', async () => {
   const { time, cluster, followed, brokers } = await following();
-  const channel = cluster.clientMachine('w').connector.connect(brokers.join(), 'control');
+  const channel = cluster.clientRuntime('w').connector.connect(brokers.join(), 'control');
   const request = { topics: [], minRevision: revision(1_000), linearizable: false };
   const waiting = channel.unary(metadataService.getMetadata, request, { deadlineMs: 10_000 });
   const refused = expect(waiting).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });

@@ -1,6 +1,6 @@
 /** A commit is taken, its answer is lost, and the group has changed before it is sent again. */
 import { expect, it } from 'vitest';
-import { nextRecord } from '../../client/support/next-record.ts';
+import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { runningCluster } from './calm-cluster.ts';
 

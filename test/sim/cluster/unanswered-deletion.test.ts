@@ -7,7 +7,7 @@ import { runningCluster } from './calm-cluster.ts';
 it('it is not called unwritten because the next attempt is refused', async () => {
   const { world, cluster, client } = await runningCluster(['controller', 'broker'], 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
-  const other = await run(openClient(cluster.clientMachine('d'), { brokers: cluster.addresses }));
+  const other = await run(openClient(cluster.clientRuntime('d'), { brokers: cluster.addresses }));
   await run(client.admin.createTopic({ name: 't', partitions: 1 }));
   await run(client.producer().send({ topic: 't', value: 'v' }));
 

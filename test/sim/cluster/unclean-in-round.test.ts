@@ -24,8 +24,8 @@ it.each(['t/0 --unclean', 't --leaderless --without 2,3 --unclean'])(
     await time.runUntil(() => state()?.leader === undefined, 5_000);
     await time.advance(10);
 
-    const clientMachine = () => cluster.clientMachine('operator');
-    const operator = { addresses: ['host-4:9092'], clientMachine, run };
+    const clientRuntime = () => cluster.clientRuntime('operator');
+    const operator = { addresses: ['host-4:9092'], clientRuntime, run };
     expect(await runTyped(operator, clusterElectCommand, line)).toMatchObject({ code: 0 });
     expect((await send()).offset).toBe(2n);
     expect(state()).toMatchObject({ leader: 3, uncleanEpoch: undefined });

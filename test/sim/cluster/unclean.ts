@@ -64,7 +64,7 @@ export class UncleanOperator {
     this.#cluster = cluster;
     this.#plan = plan;
     this.#random = cluster.world.random.fork('unclean operator');
-    this.#client = openClient(cluster.clientMachine('unclean operator'), {
+    this.#client = openClient(cluster.clientRuntime('unclean operator'), {
       brokers: cluster.addresses,
       connectTimeoutMs: 120_000,
     });

@@ -11,7 +11,7 @@ it('a group that was reset to an offset is read from the position that FetchOffs
   const producer = client.producer();
   for (const value of ['a', 'b', 'c']) await run(producer.send({ topic: 't', value }));
   await run(client.groups.reset('g', { topic: 't', to: { offset: 2n } }));
-  const { connector } = cluster.clientMachine('w');
+  const { connector } = cluster.clientRuntime('w');
   const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
   const options = { deadlineMs: 30_000 };
 

@@ -30,7 +30,7 @@ it('a new client does not stay with such brokers where another one knows the clu
   await world.time.advance(1_000);
   // Each draws where it begins.
   const opening = Array.from({ length: 12 }, (_, at) =>
-    openClient(cluster.clientMachine(`c${at}`), { brokers: cluster.addresses }),
+    openClient(cluster.clientRuntime(`c${at}`), { brokers: cluster.addresses }),
   );
   const ends = await world.time.complete(Promise.allSettled(opening), 60_000);
   expect(ends.filter(({ status }) => status === 'rejected')).toEqual([]);
@@ -42,7 +42,7 @@ it('nor where one name stands for them all', async () => {
   world.network.cutBoth(nodeId(1), nodeId(2));
   cluster.node(2)?.start();
   await world.time.advance(1_000);
-  const machine = cluster.clientMachine('new');
+  const machine = cluster.clientRuntime('new');
   const behind = ['host-2:9092', 'host-3:9092'];
   const connect = (address: string, purpose: string) =>
     machine.connector.connect(behind.shift() ?? address, purpose);
@@ -57,7 +57,7 @@ it('a verb does not conclude from it that no controller is active', async () => 
   cluster.node(2)?.start();
   const place = {
     addresses: [...cluster.addresses],
-    clientMachine: () => cluster.clientMachine('operator'),
+    clientRuntime: () => cluster.clientRuntime('operator'),
     run: <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000),
   };
   const { err } = await runTyped(place, clusterDescribeCommand, '');

@@ -36,18 +36,18 @@ it('a removal ends with a failure where nobody else can take a replica, and name
 });
 
 it('a removal ends where all that has begun waits for a node, though there is one that could take the rest', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.reassign('orders', 0, [1, 3].map(nodeId));
   cluster.start(4);
   cluster.fence(3);
-  cluster.takesRemovals = false;
+  cluster.startsRemovals = false;
   const { code, err } = await remove('2');
   expect(code).toBe(1);
   expect(err).toMatch(/take:\n {2}orders\/0: .*waits for 3\n[^ ]/);
 });
 
 it('a removal that somebody else has ended is not begun anew', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.clientClock.after(5_000, () => cluster.undoDrain(2));
   const { code, out, err } = await remove('2 --json');
   expect(code).toBe(1);
@@ -57,7 +57,7 @@ it('a removal that somebody else has ended is not begun anew', async () => {
 });
 
 it('who interrupts a removal is told that it goes on, and how to end it', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   const stop = new AbortController();
   cluster.clientClock.after(60_000, () => stop.abort());
   const { code, err } = await remove('2', stop.signal);
@@ -67,7 +67,7 @@ it('who interrupts a removal is told that it goes on, and how to end it', async 
 
 it('a removal waits for what moves where a broker of an earlier version does not tell of it', async () => {
   cluster.tellsMoves = false;
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   const stop = new AbortController();
   cluster.clientClock.after(60_000, () => stop.abort());
   expect(await remove('2', stop.signal)).toMatchObject({ code: 130 });

@@ -47,7 +47,7 @@ it.each([
   ['for one look, as in a hand-over, raises no alarm', 500, 0],
   ['for longer is told once', 3_000, 1],
 ])('a partition without a leader %s', async (_, forMs, told) => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   const topic = cluster.topics.get('orders');
   invariant(topic !== undefined, 'it was created');
   const stop = new AbortController();
@@ -59,7 +59,7 @@ it.each([
 });
 
 it('who interrupts it is told what goes on, which is no more than was allowed at a time', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   const stop = new AbortController();
   cluster.clientClock.after(90_000, () => stop.abort());
   const { code, err } = await spread('--moves 2', stop.signal);
@@ -70,7 +70,7 @@ it('who interrupts it is told what goes on, which is no more than was allowed at
 });
 
 it('who interrupts it is told to cancel only what can be cancelled', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.reassign('orders', 0, [nodeId(1)]);
   const interrupted = (): Promise<{ readonly err: string }> => {
     const stop = new AbortController();
@@ -83,7 +83,7 @@ it('who interrupts it is told to cancel only what can be cancelled', async () =>
 });
 
 it('moves to a broker that has died end the command, which names it', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.clientClock.after(5_000, () => cluster.fence(3));
   const { code, err } = await spread('--moves 2');
   expect(code).toBe(1);
@@ -92,9 +92,9 @@ it('moves to a broker that has died end the command, which names it', async () =
 });
 
 it('a move that waits for its broker does not hold up the others', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.reassign('orders', 0, [3, 2].map(nodeId));
-  cluster.endsMoves = true;
+  cluster.completesReassignments = true;
   cluster.start(4);
   cluster.fence(3);
   const { code, err } = await spread('--moves 1');
@@ -104,10 +104,10 @@ it('a move that waits for its broker does not hold up the others', async () => {
 });
 
 it('waits for what was under way before it begins more than was allowed', async () => {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.reassign('orders', 0, [3, 2].map(nodeId));
   cluster.clientClock.after(5_000, () => {
-    cluster.endsMoves = true;
+    cluster.completesReassignments = true;
     cluster.reassign('orders', 0, [3, 2].map(nodeId));
   });
   const { code, err } = await spread('--moves 1');
@@ -117,11 +117,11 @@ it('waits for what was under way before it begins more than was allowed', async 
 
 /** Another's move holds the verb up for a while; as that ends, somebody does something. */
 function whileItWaits(act: () => void): void {
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   cluster.createTopic('bills').partitions[0]?.elect(nodeId(1));
   cluster.reassign('bills', 0, [1, 2].map(nodeId));
   cluster.clientClock.after(5_000, () => {
-    cluster.endsMoves = true;
+    cluster.completesReassignments = true;
     cluster.reassign('bills', 0, [1, 2].map(nodeId));
     act();
   });
@@ -177,7 +177,7 @@ it('nothing is moved where a broker of an earlier version does not tell what mov
   expect(new Set(places())).toEqual(new Set(['1,2']));
 
   cluster.tellsMoves = true;
-  cluster.endsMoves = false;
+  cluster.completesReassignments = false;
   const [partition] = partitions();
   if (partition !== undefined) partition.target = [3, 2].map(nodeId);
   // The client has heard of no change since.

@@ -1,50 +1,55 @@
 /**
- * What a session has written and seen, by partition: every read carries it, and a replica that has not
- * reached it waits or sends the reader on. So a session reads its own writes and never reads backwards,
- * whichever replica answers and after any failover (rule 6.10).
+ * Session consistency (rule 6.10). Every fetch carries the session's position, and a replica that
+ * has not reached it waits or redirects the reader.
  *
- * A token is the whole of it as a text, for another service to go on with. Invariant: a position is
- * replaced only by one at a greater offset. One in a later epoch at a smaller offset would hide that
- * what lay between was lost; the next read must say so with POSITION_LOST.
+ * Invariant: a position never moves to a lower offset. Accepting a lower offset from a later epoch
+ * would hide the loss of the records in between, which the next read must report as POSITION_LOST.
  */
-import { HighwaterError } from '../../proto/model/errors.ts';
+import { HighwaterError } from '../proto/model/errors.ts';
 import {
   isUuid,
   type PartitionNumber,
   partitionNumber,
   type TopicId,
   topicId,
-} from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
-import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { invalidRequest } from '../connection/checked-input.ts';
+} from '../proto/model/ids.ts';
+import { limits } from '../proto/model/limits.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../proto/model/offset.ts';
+import { invalidRequest } from './validation.ts';
 
-/** Everything below `offset`, the last of it in `leaderEpoch`. */
+/** An exclusive end offset, with the leader epoch of the record before it. */
 export interface SessionPosition {
   readonly offset: Offset;
   readonly leaderEpoch: LeaderEpoch;
 }
 
-/** What is known of one topic. */
 interface SessionTopic {
-  /** It was there: of another, in a token from elsewhere, the client may not have heard yet. */
+  /**
+   * Whether this client has seen the topic exist. A merged token may name a topic that is not in
+   * the metadata yet, and that must not be treated as deleted.
+   */
   isSeen: boolean;
   readonly partitions: Map<PartitionNumber, SessionPosition>;
 }
 
 const tokenVersion = 1;
-/** A token longer than this names more partitions than one reader reads; each takes at most so many letters. */
-const tokenLengthMax = limits.maxReadPartitions * 128;
+/** Allows 128 characters for each partition that one reader can read. */
+const maxTokenLength = limits.maxReadPartitions * 128;
 
+/**
+ * Tracks the furthest position written or read in each partition. Readers that use a session see
+ * its writes and never see an older state of the log, on any replica and across failovers. Pass a
+ * {@link token} to extend that guarantee to another process.
+ */
 export class Session {
   readonly #topics = new Map<TopicId, SessionTopic>();
 
-  /** A session that goes on where the token was taken; a fresh one without. */
+  /** Creates an empty session, or one that continues from `token`. */
   constructor(token?: string) {
     if (token !== undefined) this.merge(token);
   }
 
-  /** How far this session has come, as a text without spaces. */
+  /** Serializes the session's positions as a URL-safe string. */
   token(): string {
     const positions: unknown[] = [];
     for (const [topicId, { partitions }] of this.#topics) {
@@ -54,25 +59,37 @@ export class Session {
     return Buffer.from(JSON.stringify([tokenVersion, positions])).toString('base64url');
   }
 
-  /** Takes in what another session has written and seen. Throws INVALID_REQUEST if it is no token. */
+  /**
+   * Advances this session to include everything in another session's token.
+   * @throws `INVALID_REQUEST` if the token is malformed.
+   */
   merge(token: string): void {
-    for (const { topicId, partition, position } of readToken(token))
-      this.#advance(this.#topicOf(topicId), partition, position);
+    for (const { topicId, partition, position } of parseToken(token))
+      this.#advance(this.#getOrAddTopic(topicId), partition, position);
   }
 
-  /** Takes note of a write that was acknowledged, or of records that were read. */
+  /**
+   * Records an acknowledged write or a read.
+   * @internal
+   */
   advance(topicId: TopicId, partition: PartitionNumber, position: SessionPosition): void {
-    const topic = this.#topicOf(topicId);
+    const topic = this.#getOrAddTopic(topicId);
     topic.isSeen = true;
     this.#advance(topic, partition, position);
   }
 
-  /** What a read of the partition must not be behind of. */
+  /**
+   * The position that a replica must reach before serving this session.
+   * @internal
+   */
   positionOf(topicId: TopicId, partition: PartitionNumber): SessionPosition | undefined {
     return this.#topics.get(topicId)?.partitions.get(partition);
   }
 
-  /** The highest partition of a topic that this session has written or seen; the first if there is none. */
+  /**
+   * The highest partition of the topic that has a position, or 0.
+   * @internal
+   */
   lastPartitionOf(topicId: TopicId): number {
     let last = 0;
     for (const partition of this.#topics.get(topicId)?.partitions.keys() ?? [])
@@ -80,14 +97,20 @@ export class Session {
     return last;
   }
 
-  /** After the loss was told of all behind a place: later reads of the partition start without it. */
-  forget(topicId: TopicId, partition: PartitionNumber, keptTo = 0): void {
+  /**
+   * Drops a position beyond `divergedAt`, after its loss was reported to the user.
+   * @internal
+   */
+  forget(topicId: TopicId, partition: PartitionNumber, divergedAt = 0): void {
     const partitions = this.#topics.get(topicId)?.partitions;
     const known = partitions?.get(partition);
-    if (known !== undefined && known.offset > keptTo) partitions?.delete(partition);
+    if (known !== undefined && known.offset > divergedAt) partitions?.delete(partition);
   }
 
-  /** The topics have changed: what was written to one that is deleted would make tokens longer for ever. */
+  /**
+   * Drops deleted topics, so that tokens do not grow forever.
+   * @internal
+   */
   forgetDeleted(topics: { has(topicId: TopicId): boolean }): void {
     for (const [topicId, topic] of this.#topics) {
       if (topics.has(topicId)) topic.isSeen = true;
@@ -95,7 +118,7 @@ export class Session {
     }
   }
 
-  #topicOf(topicId: TopicId): SessionTopic {
+  #getOrAddTopic(topicId: TopicId): SessionTopic {
     let topic = this.#topics.get(topicId);
     if (topic === undefined) {
       topic = { isSeen: false, partitions: new Map() };
@@ -118,10 +141,13 @@ export class Session {
   }
 }
 
-/** Refuses what is no session. A token would be met only by the first acknowledgement, which then nobody is told. */
-export function checkSession(session: Session | undefined): void {
+/**
+ * Catches a token passed in place of a session. It would otherwise throw while the first
+ * acknowledgement is processed, and that send would never settle.
+ */
+export function validateSession(session: Session | undefined): void {
   if (session === undefined || session instanceof Session) return;
-  throw invalidRequest('session: expected a session, which hw.session(token) makes of a token');
+  throw invalidRequest('session: expected a Session; to use a token, pass client.session(token)');
 }
 
 interface TokenEntry {
@@ -130,10 +156,10 @@ interface TokenEntry {
   readonly position: SessionPosition;
 }
 
-function readToken(token: string): TokenEntry[] {
+function parseToken(token: string): TokenEntry[] {
   let value: unknown;
   try {
-    if (token.length > tokenLengthMax) throw new Error('it is too long');
+    if (token.length > maxTokenLength) throw new Error('the token is too long');
     value = JSON.parse(Buffer.from(token, 'base64url').toString());
   } catch (cause) {
     throw invalidToken(cause);
@@ -143,8 +169,8 @@ function readToken(token: string): TokenEntry[] {
   return value[1].map((entry: unknown): TokenEntry => {
     if (!Array.isArray(entry) || entry.length !== 3) throw invalidToken();
     const [key, at, epoch] = entry as readonly unknown[];
-    const isGood = typeof key === 'string' && isKey(key) && isCount(at) && isCount(epoch);
-    if (!isGood) throw invalidToken();
+    const isValid = typeof key === 'string' && isKey(key) && isCount(at) && isCount(epoch);
+    if (!isValid) throw invalidToken();
     return {
       topicId: topicId(key.slice(0, 36)),
       partition: partitionNumber(Number(key.slice(37))),
@@ -162,5 +188,9 @@ function isCount(value: unknown): value is number {
 }
 
 function invalidToken(cause?: unknown): HighwaterError {
-  return new HighwaterError('INVALID_REQUEST', 'this is not a session token', { cause });
+  return new HighwaterError(
+    'INVALID_REQUEST',
+    'invalid session token: expected a string from session.token() or receipt.sessionToken',
+    { cause },
+  );
 }

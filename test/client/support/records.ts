@@ -1,10 +1,10 @@
 import type { Client } from '../../../client/client.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
-import type { FakeCluster } from '../support/fake-cluster.ts';
+import type { FakeCluster } from './fake-cluster.ts';
 
-/** Everything that a reader gives until it ends. */
-export async function all(hw: Client, options: ReaderOptions): Promise<ReadRecord[]> {
+/** Reads a bounded reader to its end. */
+export async function readAll(hw: Client, options: ReaderOptions): Promise<ReadRecord[]> {
   const records: ReadRecord[] = [];
   for await (const record of hw.reader(options)) records.push(record);
   return records;
@@ -23,7 +23,7 @@ export function collect(
   return { texts, failed };
 }
 
-/** A client of a topic with so many records. */
+/** Creates the topic `orders`, writes `count` numbered records and returns the client. */
 export async function withRecords(
   cluster: FakeCluster,
   count: number,
@@ -31,12 +31,12 @@ export async function withRecords(
 ): Promise<Client> {
   cluster.createTopic('orders', partitions);
   const hw = await cluster.connect();
-  await write({ cluster, hw }, 0, count, partitions);
+  await writeRecords({ cluster, hw }, 0, count, partitions);
   return hw;
 }
 
-/** One batch for each ten records. */
-export async function write(
+/** Writes numbered records to `orders` in batches of ten. */
+export async function writeRecords(
   { cluster, hw }: { readonly cluster: FakeCluster; readonly hw: Client },
   from: number,
   to: number,
@@ -57,6 +57,23 @@ export async function write(
   await cluster.run(producer.close());
 }
 
-/** The values of these records. */
+/** The values that `writeRecords` writes for a range. */
 export const numbers = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, n) => String(from + n));
+
+/** Takes one record from an iterator, or from a new iteration of a consumer or reader. */
+export async function nextRecord(
+  records: AsyncIterable<ReadRecord> | AsyncIterator<ReadRecord>,
+): Promise<ReadRecord> {
+  const loop = Symbol.asyncIterator in records ? records[Symbol.asyncIterator]() : records;
+  const step = await loop.next();
+  if (step.done === true) throw new Error('the loop ended');
+  return step.value;
+}
+
+/** Reads a bounded reader to its end and returns the values as strings. */
+export async function valuesOf(records: AsyncIterable<ReadRecord>): Promise<string[]> {
+  const values: string[] = [];
+  for await (const { value } of records) values.push(String(value));
+  return values;
+}

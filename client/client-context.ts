@@ -1,0 +1,16 @@
+import type { AdminCalls } from './admin/admin-calls.ts';
+import type { ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
+import type { MetadataWatcher } from './metadata/metadata-watcher.ts';
+import type { ListOffsetsBatcher } from './reader/offset-questions.ts';
+import type { Session } from './session.ts';
+
+/** The components that the producers, consumers, readers and admin API of one client share. */
+export interface ClientContext {
+  readonly runtime: ClientRuntime;
+  readonly channels: ConnectionPool;
+  readonly metadata: MetadataWatcher;
+  readonly calls: AdminCalls;
+  readonly offsets: ListOffsetsBatcher;
+  /** The default session of the client's producers and readers. */
+  readonly session: Session;
+}

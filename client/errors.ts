@@ -1,0 +1,43 @@
+/** Converts and combines the failures of individual attempts into the error a caller sees. */
+import type { Failure } from '../proto/generated/highwater/v1/common.ts';
+import { asMaybeWritten, HighwaterError, isErrorCode } from '../proto/model/errors.ts';
+
+/**
+ * The error that ends a series of attempts. If an earlier attempt may have been applied, the
+ * outcome is `maybe-written` whatever the last error says.
+ */
+export function finalError(mayHaveBeenApplied: boolean, caught: unknown): HighwaterError {
+  const error = HighwaterError.from(caught);
+  return !mayHaveBeenApplied || error.mayHaveBeenApplied ? error : asMaybeWritten(error);
+}
+
+/** True for authentication and authorization errors, which are raised before a request runs. */
+export function isDenial({ code }: HighwaterError): boolean {
+  return code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
+}
+
+/** Prefers the later error, unless only the earlier one came from a broker. */
+export function moreInformativeError(
+  previous: HighwaterError | undefined,
+  error: HighwaterError,
+): HighwaterError {
+  return previous !== undefined && isNoResponse(error) && !isNoResponse(previous)
+    ? previous
+    : error;
+}
+
+function isNoResponse({ code }: HighwaterError): boolean {
+  return code === 'CONNECTION_LOST' || code === 'DEADLINE_EXCEEDED';
+}
+
+/** Converts a wire failure. A code from a newer broker becomes INTERNAL, with `facts.code` set. */
+export function failureToError(failure: Failure): HighwaterError {
+  const outcome = failure.maybeWritten ? 'maybe-written' : 'not-written';
+  const facts = Object.fromEntries(failure.facts);
+  if (isErrorCode(failure.code))
+    return new HighwaterError(failure.code, failure.message, { facts, outcome });
+  return new HighwaterError('INTERNAL', failure.message, {
+    facts: { ...facts, code: failure.code },
+    outcome,
+  });
+}

@@ -1,0 +1,40 @@
+/** Looks up a topic or partition that is missing from the cached metadata. */
+import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { ClientContext } from '../client-context.ts';
+
+/** The responding broker may not yet know a topic that was just created through another. */
+const graceMs = 1_000;
+export const topicLookupTimeoutMs = 10_000;
+
+export interface TopicLookupOptions {
+  /** The partition that the caller needs. Defaults to 0. */
+  readonly partition?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Defaults to `topicLookupTimeoutMs`. */
+  readonly timeoutMs?: number;
+}
+
+/**
+ * Resolves once the cached metadata contains the topic, or throws UNKNOWN_TOPIC. If the partition
+ * was missing, the metadata is then at least as recent as this call.
+ */
+export async function awaitTopic(
+  { runtime, metadata, calls }: ClientContext,
+  topic: string,
+  { partition = 0, signal, timeoutMs = topicLookupTimeoutMs }: TopicLookupOptions = {},
+): Promise<void> {
+  const isKnown = (): boolean => metadata.view.topicsByName.has(topic);
+  if (metadata.view.topicsByName.get(topic)?.partitions[partition] !== undefined) return;
+  const { revision } = await calls.call(
+    metadataService.getMetadata,
+    { topics: [topic], minRevision: metadata.view.revision, linearizable: true },
+    { timeoutMs, ...(signal === undefined ? {} : { signal }) },
+  );
+  await calls.seen(revision, timeoutMs, signal);
+  await metadata.waitFor(isKnown, runtime.clock.now() + graceMs, signal);
+  if (!isKnown())
+    throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(topic)} does not exist`, {
+      facts: { topic },
+    });
+}

@@ -1,0 +1,116 @@
+/**
+ * Validates arguments of the public API, which JavaScript callers can pass with any type. Failures
+ * are INVALID_REQUEST errors.
+ */
+
+import { HighwaterError } from '../proto/model/errors.ts';
+import { parseHostPort } from '../proto/model/host-port.ts';
+import { type NodeId, nodeId, type PartitionNumber, partitionNumber } from '../proto/model/ids.ts';
+import { limits } from '../proto/model/limits.ts';
+import { nearestWord } from '../proto/model/nearest-word.ts';
+import { type Offset, offset } from '../proto/model/offset.ts';
+
+export function invalidRequest(message: string): HighwaterError {
+  return new HighwaterError('INVALID_REQUEST', message);
+}
+
+/** The upper limit matters: a larger ID would be truncated to 32 bits and name another node. */
+export function validateNodeId(value: number): NodeId {
+  if (!Number.isSafeInteger(value) || value < 1 || value > limits.maxNodeId)
+    throw invalidRequest(`node ${value}: expected a whole number from 1 to ${limits.maxNodeId}`);
+  return nodeId(value);
+}
+
+export function validatePartition(value: number): PartitionNumber {
+  if (!Number.isSafeInteger(value) || value < 0 || value >= limits.maxTopicPartitions)
+    throw invalidRequest(`partition ${value}: expected a whole number from 0`);
+  return partitionNumber(value);
+}
+
+/** Accepts a bigint from 0 to 2^53 - 1. */
+export function validateOffset(value: bigint): Offset {
+  const number = Number(value);
+  if (typeof value !== 'bigint' || value < 0n || !Number.isSafeInteger(number))
+    throw invalidRequest(`offset ${String(value)}: expected a bigint from 0n`);
+  return offset(number);
+}
+
+export function validateChoice<Choice extends string>(
+  value: Choice,
+  choices: readonly NoInfer<Choice>[],
+  label: string,
+): Choice {
+  if (choices.includes(value)) return value;
+  throw invalidRequest(`${label} ${formatValue(value)}: expected one of ${choices.join(', ')}`);
+}
+
+/**
+ * Checks that `options` is an object with a valid `signal`, if any. An invalid signal would
+ * otherwise fail only after the request was sent.
+ */
+export function validateOptions<Options extends object>(options: Options, label: string): Options {
+  if (typeof options !== 'object' || options === null)
+    throw invalidRequest(`${label}: expected an object, not ${formatValue(options)}`);
+  const { signal }: { readonly signal?: unknown } = options;
+  if (signal === undefined || isSignal(signal)) return options;
+  throw invalidRequest(`${label}: signal ${formatValue(signal)}: expected an AbortSignal`);
+}
+
+/** Avoids `instanceof`, because test environments may have their own AbortSignal class. */
+function isSignal(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && 'aborted' in value;
+}
+
+/** A misspelled option would otherwise silently leave its default in effect. */
+export function rejectUnknownOptions<Options extends object>(
+  options: Options,
+  known: Readonly<Record<keyof Options, unknown>>,
+  label: string,
+): void {
+  const error = findUnknownOption(options, known, label);
+  if (error !== undefined) throw error;
+}
+
+/** Like `rejectUnknownOptions`, but returns the error instead of throwing it. */
+export function findUnknownOption<Options extends object>(
+  options: Options,
+  known: Readonly<Record<keyof Options, unknown>>,
+  label: string,
+): HighwaterError | undefined {
+  const found = Object.entries(options).find(
+    ([name, value]) => value !== undefined && !Object.hasOwn(known, name),
+  );
+  if (found === undefined) return undefined;
+  const [name] = found;
+  const expected =
+    nearestWord(name, Object.keys(known)) ?? `one of ${Object.keys(known).join(', ')}`;
+  return invalidRequest(`${label}: unknown option ${formatValue(name)}; expected ${expected}`);
+}
+
+export function validateList(value: readonly unknown[], label: string): void {
+  if (!Array.isArray(value))
+    throw invalidRequest(`${label}: expected a list, not ${formatValue(value)}`);
+}
+
+export function validateStrings(value: readonly string[], label: string): readonly string[] {
+  if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
+  throw invalidRequest(`${label} ${formatValue(value)}: expected a list of strings`);
+}
+
+/** Formats a value for an error message, quoting strings. */
+export function formatValue(value: unknown): string {
+  return typeof value === 'string' ? JSON.stringify(value) : String(value);
+}
+
+/** Accepts an integer of at least `min` that fits an unsigned 32-bit field. */
+export function validateCount(value: number, min: number, label: string): number {
+  if (!Number.isSafeInteger(value) || value < min || value > 0xffff_ffff)
+    throw invalidRequest(`${label} ${value}: expected a whole number from ${min}`);
+  return value;
+}
+
+/** Rejects URLs: the scheme would be treated as part of a host name that never resolves. */
+export function isHostPort(address: string): boolean {
+  const { host = '', port = 0 } = parseHostPort(address) ?? {};
+  return /^[^\s/]+$/.test(host) && port > 0;
+}
