@@ -177,7 +177,10 @@ async function describeTopic(
 function waitOf({ brokers }: MetadataImage, topic: TopicImage, state: PartitionState): string {
   const { partition, leader, adding, removing, isr, elr } = state;
   if (leader === undefined) {
-    const which = isr.length + elr.length === 0 ? 'an unclean election' : 'an election';
+    const members = new Set([...isr, ...elr, ...state.semiSyncMembers]);
+    const down = [...members].filter((node) => brokers.get(node)?.state === 'fenced');
+    const awaited = down.length === 0 ? '' : ` (broker ${down.join(', ')} down)`;
+    const which = isr.length + elr.length === 0 ? 'an unclean election' : `an election${awaited}`;
     // Who has answered what is known to the controllers alone.
     return `${which}: cluster elect ${topic.name}/${partition} --dry-run tells what each replica has`;
   }

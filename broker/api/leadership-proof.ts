@@ -5,7 +5,8 @@
  * A round of the controllers, begun after the question, tells how far was committed. If the metadata up
  * to there still names this replica as leader of its epoch, nobody had led a later one by then, so nobody
  * had acknowledged anything that this replica does not have. Its watermark must have reached the start of
- * its epoch, since what earlier leaders acknowledged lies below that.
+ * its epoch, since what earlier leaders acknowledged lies below that. It must also have reached the
+ * log end as of the request, because `semi-sync` and `leader` writes are acknowledged above it.
  *
  * All questions that come while a round is under way share the next one.
  *
@@ -15,7 +16,7 @@
 import { partitionOf } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { Revision } from '../../proto/model/offset.ts';
+import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
@@ -35,7 +36,7 @@ export interface LeadershipProofOptions {
 /** The replica that is asked. */
 export type ProvedReplica = Pick<
   Partition,
-  'topicId' | 'partition' | 'leadership' | 'latestOffset' | 'onceChanged'
+  'topicId' | 'partition' | 'leadership' | 'latestOffset' | 'logEndOffset' | 'onceChanged'
 >;
 
 export interface AskedProof {
@@ -50,6 +51,9 @@ export type Prover = Pick<LeadershipProof, 'ask'>;
 
 interface Question {
   readonly replica: ProvedReplica;
+  /** The log end offset and leader epoch when the request arrived. */
+  readonly logEnd: Offset;
+  readonly leaderEpoch: LeaderEpoch | undefined;
   readonly giveUpMs: number;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
@@ -77,7 +81,15 @@ export class LeadershipProof {
     const giveUpMs = this.#options.clock.now() + proofMsMax;
     let question: Question;
     const done = new Promise<void>((resolve, reject) => {
-      question = { replica, giveUpMs, resolve, reject, stopWaiting: () => round.delete(question) };
+      question = {
+        replica,
+        logEnd: replica.logEndOffset,
+        leaderEpoch: replica.leadership?.epoch,
+        giveUpMs,
+        resolve,
+        reject,
+        stopWaiting: () => round.delete(question),
+      };
       round.add(question);
     });
     const withdraw = (): void => {
@@ -124,10 +136,15 @@ export class LeadershipProof {
     // Deposed while it waited, it has a watermark and does not know any more where the log ends.
     if (proved === undefined || replica.leadership !== proved)
       return reject(new HighwaterError('NOT_LEADER', 'the replica leads no more'));
-    if (replica.latestOffset !== undefined) return resolve();
+    // After a re-election, everything acknowledged before the request is below the new epoch's start.
+    const required = proved.epoch === question.leaderEpoch ? question.logEnd : proved.epochStart;
+    if (replica.latestOffset !== undefined && replica.latestOffset >= required) return resolve();
     if (clock.now() >= giveUpMs)
       return reject(
-        new HighwaterError('NOT_CAUGHT_UP', 'the leader does not know yet where its log ends'),
+        new HighwaterError(
+          'NOT_CAUGHT_UP',
+          `the high watermark did not reach offset ${required} within ${proofMsMax} ms; a follower may be down or lagging`,
+        ),
       );
     const watch = watchMoves([replica], clock, giveUpMs - clock.now());
     let isWanted = true;

@@ -52,6 +52,8 @@ export interface LogLimits {
   readonly journalFileBytes: number;
   /** Journal files; when all are in use a round flushes in place. */
   readonly maxJournalFiles: number;
+  /** Total size of the copies of batches that were truncated after an unclean start. */
+  readonly maxTruncatedBytes: number;
   /** Bytes of one log that may be in the journal and not in their segment; beyond it they are written. */
   readonly maxWriteBehindBytes: number;
   /** How often changed logs are checkpointed. */
@@ -84,6 +86,7 @@ export const defaultLogLimits: LogLimits = {
   maxWriteBytes: 2 * MiB,
   journalFileBytes: 64 * MiB,
   maxJournalFiles: 4,
+  maxTruncatedBytes: 64 * MiB,
   maxWriteBehindBytes: MiB / 8,
   checkpointMs: 5_000,
   retentionCheckMs: 300_000,

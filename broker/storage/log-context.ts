@@ -17,6 +17,7 @@ import type { LogFolders } from './log-folders.ts';
 import type { LogStore } from './log-store.ts';
 import type { ReadBufferPool } from './read-buffers.ts';
 import type { TailCache } from './tail-cache.ts';
+import { TailQuarantine } from './tail-quarantine.ts';
 import type { WaitingViews } from './waiting-views.ts';
 
 export interface LogContext {
@@ -51,6 +52,8 @@ export interface LogContext {
   readonly logsPath: string;
   /** Folder for bytes that were cut and are kept for repair. */
   readonly keptPath: string;
+  /** Present if the node started after an unclean shutdown. */
+  readonly tailQuarantine: TailQuarantine | undefined;
   /** Every rule holds, unless a test breaks one. */
   readonly rules: LogRules;
   /** An error after which nothing may be acknowledged any more: the node ends (rule B5.2). */

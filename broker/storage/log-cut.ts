@@ -55,6 +55,8 @@ export async function cutLog(
       await space.withReservation(bytes, () =>
         keepCopyFrom(filesOf(life), end, { keptPath, name }),
       );
+    } else if (end.offset < state.recoveredEnd && !isDamaged) {
+      await context.tailQuarantine?.keep(life.key, life.folder, end);
     }
     await prepareCut(life);
     if (context.rules.cutsEpochs) state.epochs = truncateEpochs(state.epochs, end.offset);
@@ -118,6 +120,8 @@ async function carryOut(life: LogLifecycle, left: LogBounds, changes: LogChanges
   const { state, context } = life;
   const { end } = left;
   state.recoveryPoint = end;
+  state.verifiedEnd = offset(0);
+  if (state.recoveredEnd > end.offset) state.recoveredEnd = end.offset;
   state.oldestTimestamp = -1; // It may have been that of a batch that goes.
   state.compactedBeyond = undefined;
   if (state.highWatermark > end.offset) state.highWatermark = end.offset;

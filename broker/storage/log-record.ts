@@ -4,9 +4,10 @@
  * | bytes | field |
  * |---|---|
  * | 1 | version, 1 |
- * | 1 | flags: 1 flush=os, 2 truncation under way, 4 damaged, 8 left in the page cache |
+ * | 1 | flags: 1 flush=os, 2 truncation under way, 4 damaged, 8 left in the page cache, 16 has a verified end |
  * | 8 × 9 | log start, watermark, recovery point, its segment's base, its byte position in it, bytes of all segments, largest timestamp of the oldest segment, journal sequence from which entries count, verified epoch |
  * | 8 × 2 | if damaged: offset of the first bad batch, log end before the cut |
+ * | 8 | if flagged: the verified end |
  * | 4 | number of epochs, then per epoch 4 epoch and 8 start offset |
  * | 4 | CRC-32C of all before |
  *
@@ -49,13 +50,18 @@ export interface LogMetadata {
   readonly journalFence: number;
   /** -1 if no epoch has been verified. */
   readonly verifiedEpoch: number;
+  /**
+   * The stored end when the epoch was verified, if that is above the recovery point. A log that
+   * recovers to less is damaged: its verified epoch would win elections over complete logs.
+   */
+  readonly verifiedEnd?: Offset | undefined;
   readonly epochs: EpochHistory;
   readonly damage: LogDamage | undefined;
   /** A process ended while the page cache alone had some of what counted as stored; not used since. */
   readonly reliedOnPageCache: boolean;
 }
 
-const flags = { os: 1, truncating: 2, damaged: 4, cached: 8 } as const;
+const flags = { os: 1, truncating: 2, damaged: 4, cached: 8, verifiedEnd: 16 } as const;
 const version = 1;
 
 /** The record of a log that has just been created, with its first offset. */
@@ -102,6 +108,7 @@ export function encodeLogMetadata(record: LogMetadata): Buffer {
     record.verifiedEpoch,
   ];
   if (record.damage !== undefined) numbers.push(record.damage.at, record.damage.logEndBefore);
+  if (record.verifiedEnd !== undefined) numbers.push(record.verifiedEnd);
 
   const bytes = Buffer.allocUnsafe(2 + 8 * numbers.length + 4 + 12 * record.epochs.length + 4);
   bytes[0] = version;
@@ -109,6 +116,7 @@ export function encodeLogMetadata(record: LogMetadata): Buffer {
     (record.flushMode === 'os' ? flags.os : 0) |
     (record.isTruncating ? flags.truncating : 0) |
     (record.damage === undefined ? 0 : flags.damaged) |
+    (record.verifiedEnd === undefined ? 0 : flags.verifiedEnd) |
     (record.reliedOnPageCache ? flags.cached : 0);
   let at = 2;
   for (const number of numbers) at = bytes.writeBigInt64BE(BigInt(number), at);
@@ -165,6 +173,7 @@ export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
     oldestTimestamp,
     journalFence,
     verifiedEpoch,
+    verifiedEnd: (set & flags.verifiedEnd) === 0 ? undefined : offset(number()),
     epochs: decodeEpochs(bytes.subarray(at, end)),
     damage,
     reliedOnPageCache: (set & flags.cached) !== 0,
@@ -172,11 +181,12 @@ export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
 }
 
 /** Which of the numbers are offsets, by their place; of the others -1 means none. */
-const offsetNumbers: readonly number[] = [0, 1, 2, 3, 9, 10];
+const offsetNumbers: readonly number[] = [0, 1, 2, 3, 9, 10, 11];
 
 /** True if the length is what the fields say, and every number is what it may be. */
 function isWellFormed(bytes: Buffer, end: number): boolean {
-  const count = ((bytes[1] ?? 0) & flags.damaged) === 0 ? 9 : 11;
+  const set = bytes[1] ?? 0;
+  const count = 9 + (set & flags.damaged ? 2 : 0) + (set & flags.verifiedEnd ? 1 : 0);
   const epochsAt = 2 + 8 * count;
   if (end < epochsAt + 4 || end !== epochsAt + 4 + 12 * bytes.readUInt32BE(epochsAt)) return false;
   for (let index = 0; index < count; index++) {

@@ -66,14 +66,17 @@ export async function recoverLog(
   const isReachable = stored !== 'damaged' && !input.hadMissingFiles && reaches(files, known);
   const from = isReachable ? known : fromOldest(known, files);
   const found = await scan(context, from, files, known);
-  const isKnownGood = isReachable && !input.isJournalDamaged;
+  const lostVerified =
+    context.rules.checksVerifiedEnd && found.end.offset < (known.verifiedEnd ?? 0);
+  const isComplete = isReachable && !lostVerified;
+  const isKnownGood = isComplete && !input.isJournalDamaged;
   const verdict = await classifyLogEnd(context, { input, found, files, isKnownGood });
-  const suspicion = isReachable
+  const suspicion = isComplete
     ? input.isJournalDamaged
       ? 'the journal is damaged'
       : undefined
     : 'the files end below what the record says was stored';
-  const kept = isReachable ? known : shortened(from, found.epochs);
+  const kept = isComplete ? known : shortened(from, found.epochs);
   const outcome = { key, known: kept, files, found, verdict, suspicion };
   return finish(context, place, outcome).catch(async (error: unknown) => {
     // The disk cannot read a place below what was checked: the good part ends there.
@@ -203,6 +206,7 @@ async function finish(
     logStartOffset,
     highWatermark,
     recoveryPoint: found.end,
+    verifiedEnd: undefined,
     isTruncating: false,
     bytes: bytesOf(left),
     epochs: found.epochs,

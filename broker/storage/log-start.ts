@@ -39,6 +39,7 @@ import { recoverAll, tellRecovery } from './recovery-round.ts';
 import { maxConcurrentIndexScans } from './segment-index.ts';
 import { findStrays } from './stray-folders.ts';
 import { TailCache } from './tail-cache.ts';
+import { TailQuarantine } from './tail-quarantine.ts';
 import { WaitingViews } from './waiting-views.ts';
 
 /** What a log directory is built on. The stores are opened below the data directory by the caller. */
@@ -294,6 +295,18 @@ async function buildContext(
     views: new WaitingViews(limits.maxUnstoredBytes / 2),
     logsPath: `${path}/logs`,
     keptPath: `${path}/kept`,
+    tailQuarantine:
+      directory.cleanShutdown === undefined
+        ? new TailQuarantine({
+            fs,
+            clock,
+            logger,
+            space,
+            handles: parts.handles,
+            path: `${path}/truncated`,
+            maxBytes: limits.maxTruncatedBytes,
+          })
+        : undefined,
     onFatal,
     fatalError: () => fatal.error,
   };

@@ -5,7 +5,7 @@
  * in a crash has its watermark lowered to what is left; the recovery point is never above the log end.
  */
 import type { FlushMode } from '../../proto/model/acks.ts';
-import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { CompactionProgress } from './cleaner/compaction-mark.ts';
 import { type EpochHistory, latestEpoch } from './core/epoch-history.ts';
 import type { ProducerState } from './core/producer-state.ts';
@@ -24,6 +24,10 @@ export class LogState {
   #latestEpoch: LeaderEpoch | undefined;
   /** Set by replication, durable before it counts; -1 if none. */
   verifiedEpoch: number;
+  /** The stored end when the epoch was verified. Reset by a truncation. */
+  verifiedEnd = offset(0);
+  /** Records below this offset were already in the log when the node started. */
+  recoveredEnd: Offset;
   damage: LogDamage | undefined;
   /** Undefined while the log is idle: then the stored snapshot covers all of the log. */
   producers: ProducerState | undefined;
@@ -50,6 +54,7 @@ export class LogState {
     this.highWatermark = record.highWatermark < end ? record.highWatermark : end;
     this.epochs = record.epochs.filter((entry) => entry.startOffset <= end);
     this.verifiedEpoch = record.verifiedEpoch;
+    this.recoveredEnd = end;
     this.damage = record.damage;
     this.journalFence = record.journalFence;
     this.bytes = record.bytes;
@@ -82,6 +87,7 @@ export class LogState {
       oldestTimestamp: this.oldestTimestamp,
       journalFence: this.journalFence,
       verifiedEpoch: this.verifiedEpoch,
+      verifiedEnd: this.verifiedEnd > this.recoveryPoint.offset ? this.verifiedEnd : undefined,
       epochs: this.epochs,
       damage: this.damage,
       reliedOnPageCache: false,

@@ -200,6 +200,7 @@ export class PartitionLog {
     const { state } = this.#life;
     if (epoch !== undefined && epoch <= state.verifiedEpoch) return;
     state.verifiedEpoch = epoch ?? -1;
+    state.verifiedEnd = epoch === undefined ? offset(0) : this.storedEnd;
     await this.#life.saveRecord();
   }
 

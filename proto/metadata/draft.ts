@@ -169,6 +169,7 @@ function compact(state: PartitionState): PartitionState {
     adding: sharedList(state.adding),
     removing: sharedList(state.removing),
     suspects: sharedList(state.suspects),
+    unconfirmed: sharedList(state.unconfirmed),
     uncleanEpoch: state.uncleanEpoch,
     successor: state.successor,
     roundPurpose: state.roundPurpose,

@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { InvariantViolation } from '../../proto/model/invariant.ts';
 import { walkLease } from '../broker/cluster/lease-walk.ts';
 import { walkCommits } from '../broker/coordinator/group/core/commit-walk.ts';
+import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
 import { walkProducer } from '../client/producer/core/producer-walk.ts';
 import { walkHistory } from '../controller/state/history-walk.ts';
+import { searchTailLoss } from '../exhaustive/tail-loss.ts';
 import { walkQuorum } from '../scenario/raft/walk.ts';
 import { breakRule } from '../scenario/replication/break-rule.ts';
 import { walkLag } from '../scenario/replication/lag-walk.ts';
@@ -13,6 +15,7 @@ import { parseTranscript, replay } from '../scenario/replication/transcript.ts';
 import { type WalkOptions, walk } from '../scenario/replication/walk.ts';
 import { brokenNodeRules } from '../sim/cluster/broken-rules.ts';
 import { moveAwayAndBack, records } from '../sim/cluster/moved-back.ts';
+import { readAfterSemiSyncWrite } from '../sim/cluster/replicated-topic.ts';
 import { simulateCluster } from '../sim/cluster/simulate-cluster.ts';
 import { simulate } from '../sim/simulate.ts';
 import { brokenOf, rulesFor } from './core-rules.ts';
@@ -97,6 +100,39 @@ export const harnesses: readonly Harness[] = [
     cores: ['quorum'],
     seedsMax: 5_000,
     run: async (mutant, seed) => (await simulate(seed, rulesFor('quorum', mutant))).violation,
+  },
+  {
+    name: 'tail loss search',
+    cores: ['round', 'cluster'],
+    seedsMax: 2,
+    run: (mutant, seed) =>
+      searchTailLoss({
+        acks: seed === 1 ? 'all' : 'semi-sync',
+        replicas: 3,
+        copies: 2,
+        maxRecords: 1,
+        maxEpoch: 2,
+        roundRules: rulesFor('round', mutant),
+        clusterRules: rulesFor('cluster', mutant),
+      }).violation,
+  },
+  {
+    name: 'shortened log',
+    cores: ['log'],
+    seedsMax: 1,
+    run: async (mutant) =>
+      (await recoverBelowVerifiedEnd(rulesFor('log', mutant))).damage === undefined
+        ? 'S24 a log that lost verified records is not marked as damaged'
+        : undefined,
+  },
+  {
+    name: 'linearizable read',
+    cores: ['replica'],
+    seedsMax: 1,
+    run: async (mutant) =>
+      (await readAfterSemiSyncWrite(nodeRulesOf(mutant))).includes('second')
+        ? undefined
+        : 'S16 a linearizable read missed an acknowledged record',
   },
   ...logHarnesses,
   stories(),

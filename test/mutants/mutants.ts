@@ -14,6 +14,7 @@ export interface Mutant {
 }
 
 const replica: Described<RuleOf<'replica'>> = {
+  awaitsRequestEnd: ['6.7', 'a linearizable read misses writes acknowledged above the watermark'],
   promiseStops: ['6.5', 'a replica goes on under a lower epoch after its promise', 'noPromise'],
   promiseFencesReports: ['6.5', 'a flush is reported after the promise', 'noReportFence'],
   answersVerifiedEpoch: ['6.5', 'answers name the epoch of the last record', 'byRecordEpoch'],
@@ -53,6 +54,8 @@ const replica: Described<RuleOf<'replica'>> = {
 };
 
 const round: Described<RuleOf<'round'>> = {
+  doubtsUnconfirmedElr: ['6.6', 'a single unconfirmed ELR member decides an election'],
+  doubtsUnconfirmedSemiSync: ['6.6', 'an unconfirmed semi-sync member counts as a holder'],
   needsIsrAnswer: ['6.5', 'a round is decided without ISR and ELR', 'noIsrAnswer'],
   needsSemiSyncMembers: ['6.5', 'a round is decided without semi-sync members', 'noSemiMissing'],
   comparesEpochFirst: ['6.5', 'the longest answer wins', 'byEnd'],
@@ -75,6 +78,7 @@ const quorum: Described<RuleOf<'quorum'>> = {
 };
 
 const cluster: Described<RuleOf<'cluster'>> = {
+  marksUnconfirmed: ['6.6', 'a replica is trusted after an unclean restart'],
   raisesLeaderEpoch: ['B3.1', 'a round is held under the old leader epoch'],
   raisesPartitionEpoch: ['B3.1', 'a change keeps the partition epoch'],
   comparesEpochs: ['B3.2', 'proposals that were judged on older sets are taken'],
@@ -103,6 +107,7 @@ const store: Described<RuleOf<'store'>> = {
 };
 
 const log: Described<RuleOf<'log'>> = {
+  checksVerifiedEnd: ['6.6', 'a shortened log keeps its verified epoch'],
   cutsEpochs: ['B2.6', 'a cut leaves the epochs above it'],
   cutsProducers: ['B2.6', 'a cut leaves its producers in memory'],
   cutsSnapshots: ['B2.6', 'a cut leaves the snapshots of producers above it'],

@@ -76,6 +76,8 @@ export interface Rules {
   readonly checksHistory: boolean;
   /** A replica behind a session token does not serve it (rule 6.10). */
   readonly awaitsToken: boolean;
+  /** A linearizable read waits for the log end as of the request (rule 6.7). */
+  readonly awaitsRequestEnd: boolean;
 }
 
 /** All rules hold. */
@@ -116,4 +118,5 @@ export const everyRule: Rules = Object.freeze({
   givesWayWithAcknowledged: true,
   checksHistory: true,
   awaitsToken: true,
+  awaitsRequestEnd: true,
 });

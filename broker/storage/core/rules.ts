@@ -18,6 +18,8 @@ export interface LogRules {
   readonly compactsBelowWatermark: boolean;
   /** Bad bytes with a good batch behind them are damage, not a torn end (rule B4.15). */
   readonly tellsDamage: boolean;
+  /** A log that ends below the offset at which its epoch was verified is damaged (rule 6.6). */
+  readonly checksVerifiedEnd: boolean;
   /** Damage is durably marked before the bad bytes are cut (rule B4.15). */
   readonly marksDamageFirst: boolean;
   /** A short write goes on until all is written (rule B5.1). */
@@ -85,6 +87,7 @@ export const everyRule: LogRules = Object.freeze({
   deletesBelowWatermark: true,
   compactsBelowWatermark: true,
   tellsDamage: true,
+  checksVerifiedEnd: true,
   marksDamageFirst: true,
   finishesWrites: true,
   flushesNames: true,

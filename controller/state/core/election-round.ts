@@ -9,6 +9,10 @@
  * great. A record acknowledged at `semi-sync` is stored by k semi-sync members; with fewer than k of
  * them missing, one holder has answered. A round that is not decided waits: nobody is fenced for
  * being slow, and no clock elects.
+ *
+ * A replica that restarted uncleanly is unconfirmed: it may have lost the end of its log without
+ * knowing. Each level tolerates a number of such losses (min ISR − 1, or k − 1), so the election
+ * waits for enough replicas that at least one of them must still hold every acknowledged record.
  */
 import { isFromBeforeLoss } from '../../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
@@ -27,6 +31,8 @@ export interface ElectionRound {
   readonly minInsyncReplicas: number;
   /** Replicas whose storage may lack what it had; they count as missing until they have caught up. */
   readonly suspects: readonly NodeId[];
+  /** Replicas that restarted uncleanly and have not been in the ISR since. */
+  readonly unconfirmed: readonly NodeId[];
   /** At most one for each node, of the incarnation that is registered and alive. */
   readonly answers: readonly RoundAnswer[];
   /** Replicas whose answer may still come soon: registered, with a live session. */
@@ -66,9 +72,9 @@ export interface RoundAnswer {
 export type RoundVerdict =
   | {
       readonly kind: 'waiting';
-      /** No member of ISR ∪ ELR that is not suspect has answered. */
+      /** The members of ISR ∪ ELR that responded may all lack a record acknowledged at `all`. */
       readonly lacksEligible: boolean;
-      /** Missing semi-sync members, if k or more of them are. */
+      /** The semi-sync members that responded may all lack a record acknowledged at `semi-sync`. */
       readonly lacksSemiSync: boolean;
       readonly waitingFor: readonly NodeId[];
     }
@@ -94,6 +100,10 @@ export interface RoundRules {
   readonly comparesEpochFirst: boolean;
   /** The greatest answer wins, not just any ISR member. */
   readonly greatestWins: boolean;
+  /** Without a confirmed member of ISR ∪ ELR, min ISR members must respond. */
+  readonly doubtsUnconfirmedElr: boolean;
+  /** Unconfirmed semi-sync members count as missing until all members have responded. */
+  readonly doubtsUnconfirmedSemiSync: boolean;
 }
 
 /** All rules hold. */
@@ -102,6 +112,8 @@ export const everyRoundRule: RoundRules = Object.freeze({
   needsSemiSyncMembers: true,
   comparesEpochFirst: true,
   greatestWins: true,
+  doubtsUnconfirmedElr: true,
+  doubtsUnconfirmedSemiSync: true,
 });
 
 /** Decides the round as of `nowMs`. Called at each answer, each change of sessions, and after the grace. */
@@ -155,14 +167,69 @@ function waitingVerdict(
   answered: readonly NodeId[],
   rules: RoundRules,
 ): RoundVerdict | undefined {
-  const eligible = [...round.isr, ...round.elr];
-  const lacksEligible = rules.needsIsrAnswer && !eligible.some((node) => answered.includes(node));
-  const missing = without(round.semiSyncMembers, answered);
-  const lacksSemiSync =
-    rules.needsSemiSyncMembers && missing.length > 0 && missing.length >= round.semiSyncReplicas;
+  const lacksEligible = rules.needsIsrAnswer && !coversAcksAll(round, answered, rules);
+  const lacksSemiSync = rules.needsSemiSyncMembers && !coversSemiSync(round, answered, rules);
   if (answered.length > 0 && !lacksEligible && !lacksSemiSync) return undefined;
-  const waitingFor = union(lacksEligible ? eligible : [], lacksSemiSync ? missing : []);
-  return { kind: 'waiting', lacksEligible, lacksSemiSync, waitingFor };
+  const needed = union(
+    lacksEligible ? [...round.isr, ...round.elr] : [],
+    lacksSemiSync ? round.semiSyncMembers : [],
+  );
+  return { kind: 'waiting', lacksEligible, lacksSemiSync, waitingFor: without(needed, answered) };
+}
+
+/**
+ * Whether one of the responders must hold every record acknowledged at `all`. Every member of
+ * ISR ∪ ELR had them, and fewer than min ISR replicas may have lost storage.
+ */
+function coversAcksAll(
+  round: ElectionRound,
+  responders: readonly NodeId[],
+  rules: RoundRules,
+): boolean {
+  const members = [...round.isr, ...round.elr];
+  const present = members.filter((node) => responders.includes(node));
+  if (present.length === 0) return false;
+  if (!rules.doubtsUnconfirmedElr || confirmedAmong(round, present).length > 0) return true;
+  return present.length >= round.minInsyncReplicas || allAccountedFor(round, members, responders);
+}
+
+/**
+ * Whether one of the responders must hold every record acknowledged at `semi-sync`. Some k members
+ * had each record. While one member is absent, it could be the only intact holder, so unconfirmed
+ * members count as missing too. With none absent, at most k − 1 holders have lost the record.
+ */
+function coversSemiSync(
+  round: ElectionRound,
+  responders: readonly NodeId[],
+  rules: RoundRules,
+): boolean {
+  const members = round.semiSyncMembers;
+  const counted =
+    !rules.doubtsUnconfirmedSemiSync || allAccountedFor(round, members, responders)
+      ? responders
+      : confirmedAmong(round, responders);
+  const missing = without(members, counted).length;
+  return missing === 0 || missing < round.semiSyncReplicas;
+}
+
+/**
+ * Filters out unconfirmed replicas, except where the election does not wait for certainty: the
+ * topic prefers availability, or the quorum was lost and its own time limits apply.
+ */
+function confirmedAmong(round: ElectionRound, nodes: readonly NodeId[]): readonly NodeId[] {
+  if (round.uncleanRecovery === 'longest' || round.hasStaleSets) return nodes;
+  return without(nodes, round.unconfirmed);
+}
+
+/** Whether every member has responded or is suspect, so that waiting longer cannot help. */
+function allAccountedFor(
+  round: ElectionRound,
+  members: readonly NodeId[],
+  responders: readonly NodeId[],
+): boolean {
+  return without(members, responders).every(
+    (node) => round.suspects.includes(node) || round.answers.some(({ nodeId }) => nodeId === node),
+  );
 }
 
 function trustedIn(round: ElectionRound): readonly RoundAnswer[] {

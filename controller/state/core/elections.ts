@@ -125,10 +125,13 @@ function waitingEvent(
   };
 }
 
-function whyUndecided({ isr, elr }: PartitionState, verdict: Undecided): string {
+function whyUndecided({ isr, elr, unconfirmed }: PartitionState, verdict: Undecided): string {
   if (verdict.kind === 'grace') return 'others may have what the replicas that answered lack';
   if (isr.length + elr.length === 0)
     return 'no replica is known to have all that was acknowledged: only an unclean election goes on';
+  const restarted = without(unconfirmed, verdict.waitingFor);
+  if (restarted.length > 0)
+    return `broker ${restarted.join(', ')} restarted uncleanly and may have lost the end of its log; waiting for broker ${verdict.waitingFor.join(', ')} to compare logs`;
   const { lacksEligible, lacksSemiSync } = verdict;
   const why = [
     ...(lacksEligible ? ['no eligible replica has answered'] : []),

@@ -18,6 +18,7 @@ import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.
 import type { EventDraft } from './decision.ts';
 import {
   changed,
+  countsInElections,
   opened,
   stepped,
   withIsr,
@@ -35,27 +36,42 @@ export interface FencingCounts {
 }
 
 /**
- * The records that take a broker out of every set of these that it must not be in. `isSuspect` says of which
- * replicas the storage is; without it the storage is good, and only the process is gone.
+ * How far a replica's log can be trusted (rule 6.6). An `unconfirmed` log looks intact but went
+ * through an unclean shutdown. A `suspect` log is known or likely to have lost records.
+ */
+export type LogTrust = 'intact' | 'unconfirmed' | 'suspect';
+
+/**
+ * Builds the records that remove a broker from the ISR of these partitions and record how far its
+ * logs can be trusted. Without `trustOf`, the logs are intact and only the process is gone.
  */
 export function releasePartitions(
   partitions: readonly HostedPartition[],
   node: NodeId,
-  isSuspect?: (hosted: HostedPartition) => boolean,
+  trustOf?: (hosted: HostedPartition) => LogTrust,
   rules: ClusterRules = everyClusterRule,
 ): { readonly records: MetadataRecord[]; readonly counts: FencingCounts } {
   const records: MetadataRecord[] = [];
   const counts = { leaderships: 0, inSync: 0, suspects: 0 };
   for (const hosted of partitions) {
     const { topic, partition } = hosted;
-    const becomesSuspect = isSuspect?.(hosted) === true && !partition.suspects.includes(node);
+    const trust = trustOf?.(hosted) ?? 'intact';
+    const becomesSuspect = trust === 'suspect' && !partition.suspects.includes(node);
+    const becomesUnconfirmed =
+      rules.marksUnconfirmed &&
+      trust === 'unconfirmed' &&
+      countsInElections(partition, node) &&
+      !partition.unconfirmed.includes(node);
     const isLeader = partition.leader === node;
     const wasInSync = partition.isr.includes(node);
-    if (!becomesSuspect && !wasInSync) continue;
+    if (!becomesSuspect && !becomesUnconfirmed && !wasInSync) continue;
     const kept = isLeader && !rules.releasesLeader ? [] : [node];
-    const sets = becomesSuspect
-      ? withSuspect(partition, node, rules)
-      : withIsr(partition, without(partition.isr, kept), rules);
+    const sets = {
+      ...(becomesSuspect
+        ? withSuspect(partition, node, rules)
+        : withIsr(partition, without(partition.isr, kept), rules)),
+      unconfirmed: becomesUnconfirmed ? [...partition.unconfirmed, node] : partition.unconfirmed,
+    };
     if (isLeader) counts.leaderships++;
     if (wasInSync) counts.inSync++;
     if (becomesSuspect) counts.suspects++;

@@ -233,6 +233,8 @@ function standingOf(partition: PartitionState, node: NodeId): string {
   // The sets of a recovered quorum may be outdated either way, and its round does not believe them.
   if (roundPurpose === 'operator') return 'whether it was in sync is lost with the quorum';
   if (!isr.includes(node) && !elr.includes(node)) return 'was not in sync';
+  if (partition.unconfirmed.includes(node))
+    return 'restarted uncleanly and may have lost the end of its log';
   // Where a member has answered, those are what a round still waits for.
   const but = semiSyncMembers.length > 0 ? ', but may lack writes at semi-sync' : '';
   return `has what was acknowledged at acks=all${but}`;

@@ -37,6 +37,12 @@ export function stepped(
     next.elr = nobody;
     next.lastKnownElr = nobody;
   }
+  if (next.unconfirmed.length > 0) {
+    // Joining the ISR, by catching up or by winning an election, confirms a replica's log.
+    next.unconfirmed = next.unconfirmed.filter(
+      (node) => !next.isr.includes(node) && countsInElections(next, node),
+    );
+  }
   if (next.adding.length + next.removing.length === 0) next.formerReplicas = nobody;
   const { successor, leader } = next;
   if (leader !== undefined && successor !== undefined && !next.isr.includes(successor)) {
@@ -46,6 +52,13 @@ export function stepped(
 }
 
 const nobody: readonly NodeId[] = Object.freeze([]);
+
+/** Whether an election may rely on this replica to hold acknowledged records. */
+export function countsInElections(state: PartitionState, node: NodeId): boolean {
+  return (
+    state.isr.includes(node) || state.elr.includes(node) || state.semiSyncMembers.includes(node)
+  );
+}
 
 type Sets = Pick<PartitionState, 'isr' | 'elr' | 'lastKnownElr' | 'suspects' | 'semiSyncMembers'>;
 

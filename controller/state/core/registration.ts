@@ -22,7 +22,7 @@ import type {
 import { limits } from '../../../proto/model/limits.ts';
 import { type BrokerEpoch, brokerEpoch } from '../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Refused, refused } from './decision.ts';
-import { releasePartitions } from './fencing.ts';
+import { type LogTrust, releasePartitions } from './fencing.ts';
 import { type ClusterRules, everyClusterRule } from './rules.ts';
 import type { Presence } from './sessions.ts';
 
@@ -67,11 +67,11 @@ export function decideRegistration(
   if (fault !== undefined) return fault;
 
   const storage = before === undefined ? 'known' : judgeStorage(before, request);
-  const isSuspect = rules.suspectsAtOnce ? suspicion(request, storage) : undefined;
+  const trustOf = rules.suspectsAtOnce ? assessLogs(request, storage) : undefined;
   const { records, counts } = releasePartitions(
     partitionsOn(image, nodeId),
     nodeId,
-    isSuspect,
+    trustOf,
     rules,
   );
   const { rack, host, port, peerHost, peerPort, featureMin, featureMax, storageId } = request;
@@ -142,18 +142,20 @@ function judgeStorage(before: BrokerImage, request: Registration): StorageVerdic
   return request.storageStamp < storageStamp ? 'older' : 'known';
 }
 
-function suspicion(
+function assessLogs(
   request: Registration,
   storage: StorageVerdict,
-): (hosted: HostedPartition) => boolean {
+): (hosted: HostedPartition) => LogTrust {
   // A message names no more than that: any other may be damaged too.
   const isCutShort = request.damaged.length >= limits.maxRepeatedElements;
-  if (storage !== 'known' || isCutShort) return () => true;
+  if (storage !== 'known' || isCutShort) return () => 'suspect';
   const damaged = new Set(request.damaged.map((one) => `${one.topicId}/${one.partition}`));
   const lostPageCache = request.kernelChanged && !request.cleanStop;
-  return ({ topic, partition }) =>
-    damaged.has(`${topic.topicId}/${partition.partition}`) ||
-    (lostPageCache && topic.settings.flush === 'os');
+  return ({ topic, partition }) => {
+    if (damaged.has(`${topic.topicId}/${partition.partition}`)) return 'suspect';
+    if (lostPageCache && topic.settings.flush === 'os') return 'suspect';
+    return request.cleanStop ? 'intact' : 'unconfirmed';
+  };
 }
 
 /**

@@ -250,6 +250,7 @@ export function electionOf(
     semiSyncReplicas: partition.semiSyncReplicas,
     minInsyncReplicas: minimumOf(topic, partition),
     suspects: partition.suspects,
+    unconfirmed: partition.unconfirmed,
     answers,
     decidableSinceMs: round.decidableSinceMs,
     ...(partition.roundPurpose === 'operator'

@@ -26,6 +26,8 @@ export interface ClusterRules {
   readonly releasesLeader: boolean;
   /** A registration that shows lost storage commits the suspicion with it (rule B3.10). */
   readonly suspectsAtOnce: boolean;
+  /** A replica that restarts after an unclean shutdown becomes unconfirmed (rule 6.6). */
+  readonly marksUnconfirmed: boolean;
   /** Former members whose storage is suspect are remembered (rule B3.11). */
   readonly remembersFormer: boolean;
   /** A broker is unfenced once it has applied the metadata up to its registration (rule B3.12). */
@@ -53,6 +55,7 @@ export const everyClusterRule: ClusterRules = Object.freeze({
   separatesSets: true,
   releasesLeader: true,
   suspectsAtOnce: true,
+  marksUnconfirmed: true,
   remembersFormer: true,
   awaitsMetadata: true,
   growsFirst: true,

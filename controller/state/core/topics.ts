@@ -193,6 +193,7 @@ function freshPartition(
     removing: [],
     formerReplicas: [],
     suspects: [],
+    unconfirmed: [],
     roundPurpose: 'unspecified',
   };
   if (isr.length >= minimumOf(topic, state)) return state;

@@ -19,7 +19,7 @@ import {
 import { join } from 'node:path';
 import { until } from '../../../broker/testing/cluster-view.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import { type FaultScene, oneOf, pause } from './fault.ts';
+import { type FaultScene, oneOf, othersThan, pause } from './fault.ts';
 import { addVoter, removeVoter } from './membership-faults.ts';
 import { killHard } from './process-faults.ts';
 
@@ -27,18 +27,31 @@ import { killHard } from './process-faults.ts';
 const youngSegments = 2;
 const noticeMs = 180_000;
 
-/** A killed node comes back without the last bytes of its logs: its disk lied about them. */
+/**
+ * Kills every node, damages the end of each log on one of them, and restarts that node before the
+ * last intact one. The node may be unable to detect the damage; no acknowledged record may be lost.
+ */
 export async function tear(scene: FaultScene): Promise<void> {
   const { cluster, random, tally } = scene;
   const node = cluster.node(scene.node);
-  await killHard(scene, node.id);
+  const others = othersThan(cluster, node.id);
+  // The damaged node is killed last, so that it stays eligible for election.
+  for (const id of [...others, node.id]) {
+    await killHard(scene, id);
+    await pause(random.below(500));
+  }
   for (const segments of logsOf(node.data)) {
     const last = segments.at(-1);
-    if (last === undefined) continue;
-    truncateSync(last, Math.max(0, statSync(last).size - random.below(2_000)));
+    if (last === undefined || statSync(last).size === 0) continue;
+    if (random.below(4) === 0) rmSync(last);
+    else truncateSync(last, Math.max(0, statSync(last).size - random.below(2_000)));
     tally.filesSpoiled++;
   }
   node.start();
+  for (const id of others) {
+    cluster.node(id).start();
+    await pause(scene.lastsMs);
+  }
 }
 
 /** A byte of a sealed segment changes under the running node. */

@@ -88,6 +88,7 @@ export function state(replicas: number[], change: Partial<PartitionState> = {}):
     removing: [],
     formerReplicas: [],
     suspects: [],
+    unconfirmed: [],
     roundPurpose: 'unspecified',
     ...change,
   };

@@ -129,6 +129,7 @@ export function decide(controller: Controller): RoundVerdict | undefined {
       semiSyncReplicas: options.semiSyncReplicas,
       minInsyncReplicas: options.minInsyncReplicas,
       suspects,
+      unconfirmed: [],
       answers: controller.answers,
       reachable: [],
       decidableSinceMs: undefined,

@@ -95,7 +95,8 @@ export class ProductionController {
         : (before?.storageId ?? storageId(uuid(nodeId))),
       lastBrokerEpoch: before?.brokerEpoch,
       storageStamp: before?.storageStamp ?? 0,
-      cleanStop: false,
+      // Stored records are never lost silently here. test/exhaustive/tail-loss.ts covers that.
+      cleanStop: true,
       kernelChanged: false,
       rack: '',
       host: 'localhost',

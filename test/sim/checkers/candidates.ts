@@ -43,6 +43,7 @@ export class Candidates implements ReplicaChecker {
     if (committed === undefined || committed.roundPurpose === 'operator') return;
     if (this.#losses.isImpending(place, committed.uncleanEpoch)) return;
     for (const member of [...committed.isr, ...committed.elr]) {
+      if (committed.unconfirmed?.includes(member) === true) continue;
       const candidate = this.#replicas.latest(place, member);
       if (candidate === undefined) continue;
       const { stored } = candidate.driver.state.log;

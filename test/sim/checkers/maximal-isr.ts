@@ -11,7 +11,7 @@ export type CommittedPartition = Pick<
   PartitionState,
   'leader' | 'leaderEpoch' | 'isr' | 'elr' | 'roundPurpose'
 > &
-  Partial<Pick<PartitionState, 'uncleanEpoch'>>;
+  Partial<Pick<PartitionState, 'uncleanEpoch' | 'unconfirmed'>>;
 
 export type CommittedPartitions = (place: string) => CommittedPartition | undefined;
 

@@ -12,6 +12,7 @@ import type { Reduction } from './reduction.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 import { LeftBehind } from './skipping.ts';
+import { tailDamageKinds } from './tail-damage.ts';
 
 /** More than any run writes. */
 const roomyBytes = 2 ** 40;
@@ -117,7 +118,9 @@ export class ClusterFaults {
       case 'full-disk':
         return this.#fillDisk(node);
       case 'lose-disk':
-        return this.#loseDisk(node);
+        return this.#random.below(2) === 0
+          ? this.#loseDisk(node)
+          : this.#damageTails(this.#leader() ?? node);
       case 'lose-disks':
         return this.#cluster.nodes.forEach(
           (one) => this.#random.below(3) > 0 && this.#loseDisk(one),
@@ -246,6 +249,20 @@ export class ClusterFaults {
   /** Within the budget: one at a time, refilled before the next, and a majority of voters keep theirs. */
   #loseDisk(node: SimNode): void {
     this.#loseStorage(node, () => node.loseDisk());
+  }
+
+  /** All brokers die, and one of them loses the end of its logs, perhaps without noticing. */
+  #damageTails(node: SimNode): void {
+    if (this.#cluster.isWhole) this.#isRefilling = false;
+    const { survivesLostDisk, crashMode, forgetsMs } = this.#swarm;
+    // Reordered writes can make a second replica suspect, which is beyond the guarantee.
+    if (!survivesLostDisk || this.#isRefilling || crashMode === 'random' || forgetsMs !== undefined)
+      return this.#loseDisk(node);
+    this.#isRefilling = true;
+    this.#cluster.world.reach('log tails damaged');
+    for (const other of this.#cluster.brokers) if (other !== node) this.#kill(other);
+    this.#kill(node);
+    node.damageLogTails(this.#one(tailDamageKinds));
   }
 
   #loseStorage(node: SimNode, lose: () => void): void {

@@ -20,6 +20,7 @@ import { describe, type World } from '../world.ts';
 import { emptyStorage, type MachineStorage } from './machine-storage.ts';
 import { nodeStory } from './node-story.ts';
 import { silentHttp } from './silent-http.ts';
+import { damageLogTails, type TailDamage } from './tail-damage.ts';
 
 export interface SimNodeOptions {
   readonly id: number;
@@ -157,6 +158,13 @@ export class SimNode {
     this.losePower();
     this.#note('disk lost');
     this.#find(found);
+  }
+
+  /** Damages the end of every log while the node is down. It counts as a loss of storage. */
+  damageLogTails(kind: TailDamage): void {
+    this.#disks++;
+    this.#note(`log tails damaged: ${kind}`);
+    damageLogTails(this.disk, kind);
   }
 
   pause(): void {

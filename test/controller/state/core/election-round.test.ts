@@ -21,6 +21,7 @@ function answer(node: number, verified: number, end: number, isSuspect = false):
 
 function round(over: Partial<ElectionRound>): ElectionRound {
   return {
+    unconfirmed: [],
     replicas: nodes(1, 2, 3),
     isr: nodes(1, 2, 3),
     elr: [],

@@ -816,6 +816,9 @@ export interface PartitionState {
   /** While replicas move: those from before the move, or before the first of several that took each other's
    * place. Only a cancel reads it, and can do without. */
   readonly formerReplicas: readonly NodeId[];
+  /** ELR and semi-sync members that restarted after an unclean shutdown and have not rejoined the
+   * ISR since. They may have lost the end of their log without being able to detect it. */
+  readonly unconfirmed: readonly NodeId[];
 }
 
 export const PartitionState = {
@@ -837,6 +840,7 @@ export const PartitionState = {
     if (message.successor !== undefined) writer.uint32(120).uint32(message.successor);
     if (message.roundPurpose !== 'unspecified') writer.uint32(128).int32(RoundPurpose.toWire(message.roundPurpose));
     if (message.formerReplicas.length > 0) { writer.uint32(138).fork(); for (const item of message.formerReplicas) writer.uint32(item); writer.ldelim(); }
+    if (message.unconfirmed.length > 0) { writer.uint32(146).fork(); for (const item of message.unconfirmed) writer.uint32(item); writer.ldelim(); }
     return writer;
   },
   encode(message: PartitionState): readonly Uint8Array[] {
@@ -860,6 +864,7 @@ export const PartitionState = {
     let successor_: NodeId | undefined = undefined;
     let roundPurpose_: RoundPurpose = 'unspecified';
     const formerReplicas_: NodeId[] = [];
+    const unconfirmed_: NodeId[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -889,11 +894,13 @@ export const PartitionState = {
         case 128: roundPurpose_ = RoundPurpose.fromWire(reader.int32()); break;
         case 138: { const stop = packed(reader); while (reader.pos < stop) { bounded(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(counted(branded(makeNodeId, reader.uint32(), 'former_replicas'))); } arrived(reader, stop); break; }
         case 136: bounded(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(counted(branded(makeNodeId, reader.uint32(), 'former_replicas'))); break;
+        case 146: { const stop = packed(reader); while (reader.pos < stop) { bounded(unconfirmed_.length, 'unconfirmed'); unconfirmed_.push(counted(branded(makeNodeId, reader.uint32(), 'unconfirmed'))); } arrived(reader, stop); break; }
+        case 144: bounded(unconfirmed_.length, 'unconfirmed'); unconfirmed_.push(counted(branded(makeNodeId, reader.uint32(), 'unconfirmed'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     arrived(reader, end);
-    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, roundPurpose: roundPurpose_, formerReplicas: formerReplicas_ };
+    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, roundPurpose: roundPurpose_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_ };
   },
   decode(bytes: Uint8Array): PartitionState {
     return guarded('PartitionState', bytes, (reader) => PartitionState.read(reader, reader.len));

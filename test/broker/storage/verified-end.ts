@@ -1,0 +1,21 @@
+import type { LogRules } from '../../../broker/storage/core/rules.ts';
+import { logName } from '../../../broker/storage/log-key.ts';
+import { PartitionLog } from '../../../broker/storage/partition-log.ts';
+import { leaderEpoch } from '../../../proto/model/offset.ts';
+import { truncateFile } from '../../support/runtime/disk-damage.ts';
+import { batch } from './batches.ts';
+import { keyOf, LogWorld } from './log-world.ts';
+
+/** Verifies epoch 7 with three stored batches, loses the third in a crash, and recovers the log. */
+export async function recoverBelowVerifiedEnd(rules?: LogRules): Promise<PartitionLog> {
+  const world = new LogWorld();
+  if (rules !== undefined) world.rules = rules;
+  await world.start();
+  const log = await world.create();
+  await world.appendSingly(log, 3, 100);
+  await world.run(log.setVerifiedEpoch(leaderEpoch(7)));
+  const path = `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`;
+  truncateFile(world.disk, path, 2 * batch({ baseOffset: 0, payload: 100 }).length);
+  await world.crash();
+  return world.log();
+}

@@ -1,0 +1,22 @@
+import { describe, expect, it } from 'vitest';
+import { searchTailLoss } from './tail-loss.ts';
+
+describe.each(['all', 'semi-sync'] as const)(
+  'elections after a lost log tail at acks=%s',
+  (acks) => {
+    const options = { acks, replicas: 3, copies: 2, maxRecords: 2, maxEpoch: 3 };
+
+    it.each([options, { ...options, replicas: 4, copies: 3, maxRecords: 1, maxEpoch: 2 }])(
+      'keep every acknowledged record with $replicas replicas and $copies required copies',
+      (bounds) => {
+        const { states, violation } = searchTailLoss(bounds);
+        expect(violation).toBeUndefined();
+        expect(states).toBeGreaterThan(1_000);
+      },
+    );
+
+    it('lose a record if a shortened log keeps its verified epoch', () => {
+      expect(searchTailLoss({ ...options, checksVerifiedEnd: false }).violation).toMatch(/^S1/);
+    });
+  },
+);
