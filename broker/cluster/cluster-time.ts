@@ -1,32 +1,33 @@
 /**
- * The time by which things expire: this node's clock, as far as that of another node confirms it. One clock that is a
- * week ahead would else delete a week's records, and the other replicas follow it as soon as its node leads (rule B2.11).
+ * The wall-clock time used for expiry: the local clock, capped by the latest clock of the
+ * controllers on other nodes, which every heartbeat response carries.
  *
- * The others are the controllers, which tell their time with each answer to a heartbeat. A clock that is behind only keeps
- * things for longer.
+ * Without the cap, one clock that is a week ahead would delete a week of records, and the other
+ * replicas would copy the deletion as soon as that node became leader (rule B2.11). A clock that is
+ * behind only keeps data for longer.
  */
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { OtherClocks } from './core/other-clocks.ts';
+import { PeerClocks } from './core/peer-clocks.ts';
 
-/** What a controller's clock showed, at some moment since this node has asked. */
+/** A controller's wall clock, read at some point after `requestedMs`. */
 export interface ClockSample {
   readonly from: NodeId;
   readonly wallMs: number;
-  /** By the monotonic clock of this node. */
+  /** When the heartbeat was sent, on the local monotonic clock. */
   readonly requestedMs: number;
 }
 
-/** Clocks that are further apart are warned of. */
-const apartMsMax = 60_000;
+/** A larger clock skew is logged as a warning. */
+const maxSkewMs = 60_000;
 
 export class ClusterTime {
   readonly #self: NodeId;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #others = new OtherClocks();
-  readonly #apart = new Set<NodeId>();
+  readonly #peerClocks = new PeerClocks();
+  readonly #skewedPeers = new Set<NodeId>();
 
   constructor(self: NodeId, machine: { readonly clock: Clock; readonly logger: Logger }) {
     this.#self = self;
@@ -34,29 +35,33 @@ export class ClusterTime {
     this.#logger = machine.logger;
   }
 
-  /** Milliseconds since 1970. */
+  /** The capped time in milliseconds since the Unix epoch. */
   confirmed(): number {
-    return this.#others.confirmed(this.#clock.wall(), this.#clock.now());
+    return this.#peerClocks.confirmed(this.#clock.wall(), this.#clock.now());
   }
 
-  observe({ from, wallMs, requestedMs: askedMs }: ClockSample): void {
+  observe({ from, wallMs, requestedMs }: ClockSample): void {
     if (from === this.#self) return;
     const nowMs = this.#clock.now();
-    this.#others.hear(from, wallMs, nowMs);
+    this.#peerClocks.record(from, wallMs, nowMs);
     const aheadMs = this.#clock.wall() - wallMs;
-    // The answer may be as old as the question.
-    this.#tell(from, aheadMs, aheadMs < -apartMsMax || aheadMs > apartMsMax + nowMs - askedMs);
+    // Allow for the round trip: the sample may be as old as the request.
+    this.#logSkewChange(
+      from,
+      aheadMs,
+      aheadMs < -maxSkewMs || aheadMs > maxSkewMs + nowMs - requestedMs,
+    );
   }
 
-  #tell(controller: NodeId, aheadMs: number, isApart: boolean): void {
-    if (isApart === this.#apart.has(controller)) return;
-    if (isApart) {
-      this.#apart.add(controller);
+  #logSkewChange(controller: NodeId, aheadMs: number, isSkewed: boolean): void {
+    if (isSkewed === this.#skewedPeers.has(controller)) return;
+    if (isSkewed) {
+      this.#skewedPeers.add(controller);
       const text =
-        "This node's clock is ahead of a controller's, or behind it: set the wrong one. Things expire only as far as two clocks agree.";
+        "This node's clock differs from a controller's by more than a minute; correct the one that is wrong. Data expires only when two clocks agree that it is due.";
       this.#logger.warn('clocks-differ', text, { controller, aheadMs });
     } else {
-      this.#apart.delete(controller);
+      this.#skewedPeers.delete(controller);
       const text = "This node's clock agrees with that of a controller again.";
       this.#logger.info('clocks-agree', text, { controller });
     }

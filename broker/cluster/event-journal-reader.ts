@@ -1,7 +1,8 @@
 /**
- * Reads the flight recorder of whoever is the active controller, page by page. Each controller numbers its
- * own events: where another one has become active, or the same one again after a restart, its journal is
- * read from the beginning, and what is not newer than what was read is passed over.
+ * Pages through the event journal of the active controller.
+ *
+ * Each controller numbers its events independently. After a failover or a restart, the new journal
+ * is therefore read from the beginning, skipping the events that were already returned.
  */
 import type {
   ReadEventsRequest,
@@ -17,7 +18,7 @@ export interface EventJournalSource {
   read(from: NodeId, request: ReadEventsRequest): Promise<ReadEventsResponse>;
 }
 
-/** Which events are wanted; empty for all. */
+/** An empty string matches everything. */
 export interface EventFilter {
   readonly kind: string;
   readonly subject: string;
@@ -25,51 +26,51 @@ export interface EventFilter {
 
 export interface ReadPage {
   readonly events: readonly RecordedEvent[];
-  /** Nothing is left to be read at present. */
+  /** True if the journal currently has no further events. */
   readonly isCaughtUp: boolean;
-  /** Of the controller that was read. */
+  /** The term of the controller that returned this page. */
   readonly term: number;
 }
 
-const pageMax = 500;
+const maxPageEvents = 500;
 
 export class EventJournalReader {
   readonly #source: EventJournalSource;
   readonly #filter: EventFilter;
-  #next: number;
-  /** Whose numbers `#next` counts in, and since when it is the active one. */
+  #nextSequence: number;
+  /** The controller and term to which `#nextSequence` refers. */
   #journal: { readonly node: NodeId; readonly term: number } | undefined;
-  /** Everything before this place has been read; a page may end within a revision. */
+  /** Everything before this position has been read. A page may end within a revision. */
   #readTo: EventPosition = { revision: 0, sequence: 0 };
-  /** Events before this place were another journal's to tell. */
-  #toldTo = this.#readTo;
+  /** Events before this position were returned from a previous journal. */
+  #skipBefore = this.#readTo;
 
   constructor(source: EventJournalSource, filter: EventFilter, fromSequence: number) {
     this.#source = source;
     this.#filter = filter;
-    this.#next = fromSequence;
+    this.#nextSequence = fromSequence;
   }
 
-  /** The next page; undefined while there is no active controller. Rejects if it does not answer. */
+  /** Reads the next page. Resolves to undefined while no controller is active. */
   async next(): Promise<ReadPage | undefined> {
     const node = this.#source.activeController();
     if (node === undefined) return undefined;
     const term = this.#source.term();
-    const before = this.#journal;
-    if (before !== undefined && (before.node !== node || before.term !== term)) {
-      this.#next = 0;
-      this.#toldTo = this.#readTo;
+    const previous = this.#journal;
+    if (previous !== undefined && (previous.node !== node || previous.term !== term)) {
+      this.#nextSequence = 0;
+      this.#skipBefore = this.#readTo;
     }
     this.#journal = { node, term };
     const { kind, subject } = this.#filter;
-    const from = { fromSequence: this.#next, knownSequence: 0 };
-    const page = await this.#source.read(node, { ...from, kind, subject, limit: pageMax });
-    this.#next = page.nextSequence;
-    // One of an earlier version does not tell its revision.
+    const from = { fromSequence: this.#nextSequence, knownSequence: 0 };
+    const page = await this.#source.read(node, { ...from, kind, subject, limit: maxPageEvents });
+    this.#nextSequence = page.nextSequence;
+    // Controllers of an older version do not report their revision.
     const revision = Math.max(page.revision, page.events.at(-1)?.revision ?? 0);
     const end = { revision, sequence: page.nextSequence };
     if (isEventBefore(this.#readTo, end)) this.#readTo = end;
-    const events = page.events.filter((event) => !isEventBefore(event, this.#toldTo));
+    const events = page.events.filter((event) => !isEventBefore(event, this.#skipBefore));
     return { events, isCaughtUp: page.caughtUp, term };
   }
 }

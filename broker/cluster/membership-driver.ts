@@ -1,6 +1,6 @@
 /**
- * Runs the membership core: a timer in, registrations and heartbeats out. What the rest of the broker
- * wants to know (its epoch, the lease, who is active) is told through one listener.
+ * Drives the membership state machine in `core/`: feeds it timer ticks and controller responses,
+ * sends its registrations and heartbeats, and reports changes to a listener.
  */
 import type {
   HeartbeatResponse,
@@ -10,22 +10,20 @@ import { controlMethods } from '../../proto/link/control-methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision, Term } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
-import { DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import type { ClockSample } from './cluster-time.ts';
 import { type ControllerLinks, isTransient } from './controller-links.ts';
-import { heartbeatMsMax } from './core/lease.ts';
+import { maxHeartbeatIntervalMs } from './core/lease.ts';
 import {
   dueAt,
+  type ForcedStopReason,
   initialMembership,
-  type Lacking,
   type MembershipEffect,
   type MembershipInput,
   type MembershipState,
   stepMembership,
 } from './core/membership.ts';
-import type { MembershipListener } from './membership-listener.ts';
-import { tellStoodStill, tellStopLacking } from './membership-log.ts';
 
 export interface MembershipOptions {
   readonly links: ControllerLinks;
@@ -34,9 +32,9 @@ export interface MembershipOptions {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   readonly nodeId: NodeId;
-  /** What this broker says of itself: asked once, since it may look at every log, and none changes before. */
+  /** Builds the registration request. Called only once, because it may inspect every log. */
   readonly registration: () => RegisterBrokerRequest;
-  /** Facts that each heartbeat tells. */
+  /** This and the next two options supply the contents of each heartbeat. */
   readonly appliedRevision: () => Revision;
   readonly storageStamp: () => number;
   readonly disk: {
@@ -46,23 +44,42 @@ export interface MembershipOptions {
   readonly listener: MembershipListener;
 }
 
+export interface MembershipListener {
+  /** Must make the epoch durable. No heartbeat uses it until the promise resolves. */
+  onGranted(brokerEpoch: BrokerEpoch): Promise<void>;
+  onRegistered(brokerEpoch: BrokerEpoch, revision: Revision): void;
+  /** A registration attempt went to a controller that is unreachable or not active. */
+  onActiveNotFound(): void;
+  onLease(isHeld: boolean): void;
+  onFenced(isFenced: boolean): void;
+  /** The active controller has changed or is no longer known. */
+  onActiveController(): void;
+  /** The active controller reported its committed revision. */
+  onCommitted(revision: Revision): void;
+  onTime(sample: ClockSample): void;
+  /** The controller issued a storage stamp, to be persisted and echoed in later heartbeats. */
+  onStorageStamp(stamp: number): void;
+  /** A later incarnation of this node has registered, so this process must exit. */
+  onSuperseded(): void;
+}
+
 /**
- * Between two ticks, unless the settings want heartbeats more often: controllers that answer at once, and know
- * nothing, are not asked all the time.
+ * The minimum time between ticks, unless the heartbeat interval is shorter. Prevents a busy loop
+ * when controllers respond at once but none of them is active.
  */
-const restMsMax = 50;
+const minTickIntervalMs = 50;
 
 export class MembershipDriver {
   readonly #options: MembershipOptions;
   readonly #state: MembershipState;
   readonly #timer: DeadlineTimer;
-  #tickedMs = Number.NEGATIVE_INFINITY;
-  #steppedMs: number | undefined;
-  #onMayStop: ((lacking?: Lacking) => void) | undefined;
-  /** Said again until a controller takes it. */
+  #lastTickMs = Number.NEGATIVE_INFINITY;
+  #lastStepMs: number | undefined;
+  #onMayStop: ((forcedBy?: ForcedStopReason) => void) | undefined;
+  /** Resent unchanged until a controller accepts it. */
   #registration: RegisterBrokerRequest | undefined;
-  /** What a controller had against this broker when it asked to be registered last. */
-  #refusal: HighwaterError | undefined;
+  /** The last non-transient error from a registration attempt. */
+  #rejection: HighwaterError | undefined;
   #grantedEpoch: BrokerEpoch | undefined;
   #isClosed = false;
 
@@ -81,18 +98,18 @@ export class MembershipDriver {
     return this.#state.brokerEpoch;
   }
 
-  /** From the controller's answer on, while `brokerEpoch` waits until it is stored. */
+  /** Set as soon as the controller responds, whereas `brokerEpoch` is set once it is durable. */
   get grantedEpoch(): BrokerEpoch | undefined {
     return this.#grantedEpoch;
   }
 
   /** Why there is no broker epoch yet. */
   get waitingFor(): string {
-    const refused = this.#refusal === undefined ? '' : `: ${this.#refusal.message}`;
-    return `not registered with the controllers yet${refused}`;
+    const detail = this.#rejection === undefined ? '' : `: ${this.#rejection.message}`;
+    return `not registered with the controllers yet${detail}`;
   }
 
-  /** The quorum's term as the active controller told it last. */
+  /** The latest term reported by an active controller. */
   get term(): Term {
     return this.#state.term;
   }
@@ -101,7 +118,7 @@ export class MembershipDriver {
     return this.#state.isLeaseHeld;
   }
 
-  /** When the lease ends by this node's clock, unless it is renewed. */
+  /** When the lease expires on the local clock, unless it is renewed. */
   get leaseUntilMs(): number {
     return this.#state.leaseUntilMs;
   }
@@ -110,7 +127,7 @@ export class MembershipDriver {
     return this.#state.isFenced;
   }
 
-  /** It was asked to stop, or has stopped. */
+  /** True during and after a controlled shutdown. */
   get isStopping(): boolean {
     return this.#state.phase === 'stopping' || this.#state.phase === 'stopped';
   }
@@ -120,48 +137,47 @@ export class MembershipDriver {
     this.#tick();
   }
 
-  /** The voters of the quorum are others. */
+  /** Picks up a changed controller list from the links. */
   controllersChanged(): void {
     this.#step({ kind: 'controllers', nodeIds: this.#options.links.nodeIds });
   }
 
-  /** A controller says that it has become the active one. */
+  /** Handles a controller's announcement that it has become active. */
   becameActive(controller: NodeId, term: Term): void {
     this.#step({ kind: 'became-active', controller, term });
-    this.hurry();
+    this.heartbeatNow();
   }
 
   linkDown(controller: NodeId): void {
     this.#step({ kind: 'link-down', controller });
   }
 
-  /** Notices that the lease has ended, however late the next tick is. Asked for each input of a replica. */
-  judgeLease(): void {
+  /** Expires the lease if it is due, even if the timer is late. Runs before every replica input. */
+  checkLease(): void {
     if (!this.#state.isLeaseHeld) return;
     const nowMs = this.#options.clock.now();
     if (nowMs >= this.#state.leaseUntilMs) this.#step({ kind: 'tick', nowMs });
   }
 
-  /** The replicas know the metadata up to there. */
+  /** Records that the replicas have applied the metadata up to `revision`. */
   applied(revision: Revision): void {
     this.#step({ kind: 'applied', revision, nowMs: this.#options.clock.now() });
   }
 
-  /** Heartbeats at once: a controller asked, or something it waits for is done. */
-  hurry(): void {
+  heartbeatNow(): void {
     this.#state.nextHeartbeatMs = 0;
     this.#step({ kind: 'tick', nowMs: this.#options.clock.now() });
   }
 
-  /** Asks for the leaderships to be moved and resolves when they are, or after `graceMs`. */
+  /** Requests a controlled shutdown. Resolves when leadership has moved, or after `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     const { clock, logger } = this.#options;
-    const done = new Promise<Lacking | undefined>((resolve) => {
+    const done = new Promise<ForcedStopReason | undefined>((resolve) => {
       this.#onMayStop = resolve;
     });
     const timer = clock.after(graceMs, () => this.#step({ kind: 'stop-deadline' }));
     this.#step({ kind: 'stop', nowMs: clock.now() });
-    tellStopLacking(logger, await done, graceMs);
+    logIncompleteShutdown(logger, await done, graceMs);
     timer.cancel();
   }
 
@@ -173,31 +189,41 @@ export class MembershipDriver {
 
   #tick(): void {
     const nowMs = this.#options.clock.now();
-    this.#tickedMs = nowMs;
+    this.#lastTickMs = nowMs;
     this.#step({ kind: 'tick', nowMs });
   }
 
   #step(input: MembershipInput): void {
     if (this.#isClosed) return;
-    this.#noticeStandstill();
+    this.#detectStall();
     for (const effect of stepMembership(this.#state, input)) this.#run(effect);
-    this.#arm();
+    this.#scheduleTick();
   }
 
-  /** Steps are at most a heartbeat apart. Without this line a lost lease reads like a fault of the network. */
-  #noticeStandstill(): void {
+  /**
+   * Steps are normally at most one heartbeat apart. Without this warning, a lease lost to a process
+   * pause would look like a network problem.
+   */
+  #detectStall(): void {
     const { clock, logger, sessionMs } = this.#options;
     const nowMs = clock.now();
-    const silentMs = Math.round(nowMs - (this.#steppedMs ?? nowMs));
-    this.#steppedMs = nowMs;
-    if (silentMs >= sessionMs) tellStoodStill(logger, silentMs, sessionMs);
+    const silentMs = Math.round(nowMs - (this.#lastStepMs ?? nowMs));
+    this.#lastStepMs = nowMs;
+    if (silentMs < sessionMs) return;
+    const message =
+      'This process stalled (paused, swapped out or busy) for longer than the session timeout. The controller may have fenced it.';
+    logger.warn('node-stalled', message, { silentMs, sessionMs });
   }
 
-  #arm(): void {
+  #scheduleTick(): void {
     if (this.#isClosed) return;
     const state = this.#state;
-    const restMs = Math.min(restMsMax, state.heartbeatMs, heartbeatMsMax(state));
-    this.#timer.arm(Math.max(dueAt(state), this.#tickedMs + restMs));
+    const intervalMs = Math.min(
+      minTickIntervalMs,
+      state.heartbeatMs,
+      maxHeartbeatIntervalMs(state),
+    );
+    this.#timer.arm(Math.max(dueAt(state), this.#lastTickMs + intervalMs));
   }
 
   #run(effect: MembershipEffect): void {
@@ -211,7 +237,7 @@ export class MembershipDriver {
           this.#heartbeat(controller, effect.wantsShutdown);
         return;
       case 'lease':
-        return this.#tellLease(effect.isHeld);
+        return this.#notifyLease(effect.isHeld);
       case 'fenced':
         return listener.onFenced(effect.isFenced);
       case 'registered':
@@ -219,57 +245,58 @@ export class MembershipDriver {
       case 'active-controller':
         return listener.onActiveController();
       case 'may-stop':
-        return this.#onMayStop?.(effect.lacking);
+        return this.#onMayStop?.(effect.forcedBy);
       case 'superseded':
         return listener.onSuperseded();
     }
   }
 
   /**
-   * Each replica that is told has the lease judged first. Where a grant ends meanwhile, its end is told in the
-   * middle of it, and those who hear of the grant after that would keep it for ever (rule B3.14).
+   * Every replica checks the lease as it is notified, so a new lease can expire in the middle of
+   * the notification. The remaining replicas would then see the grant last and keep it forever, so
+   * the expiry is announced again (rule B3.14).
    */
-  #tellLease(isHeld: boolean): void {
+  #notifyLease(isHeld: boolean): void {
     const { listener } = this.#options;
     listener.onLease(isHeld);
     if (isHeld && !this.#state.isLeaseHeld) listener.onLease(false);
   }
 
-  #register(at: NodeId): void {
+  #register(controller: NodeId): void {
     const { links, registration, sessionMs, logger, listener } = this.#options;
     const register = async (): Promise<void> => {
       this.#registration ??= registration();
       const { brokerEpoch, revision } = await links.call(
-        at,
+        controller,
         controlMethods.register,
         this.#registration,
         sessionMs,
       );
       this.#grantedEpoch = brokerEpoch;
       await listener.onGranted(brokerEpoch);
-      this.#step({ kind: 'registered', from: at, brokerEpoch, revision });
+      this.#step({ kind: 'registered', from: controller, brokerEpoch, revision });
     };
     register().catch((caught: unknown) => {
       const error = HighwaterError.from(caught);
       const { code, message } = error;
-      // It is asked again all the time: who waits for this broker is to hear once what is in its way.
-      const isNews = !isTransient(error) && this.#refusal?.code !== code;
-      if (isTransient(error)) listener.onActiveMissed();
-      else this.#refusal = error;
-      logger[isNews ? 'warn' : 'debug'](
+      // Registration is retried continuously, so warn only when the reason changes.
+      const isNewReason = !isTransient(error) && this.#rejection?.code !== code;
+      if (isTransient(error)) listener.onActiveNotFound();
+      else this.#rejection = error;
+      logger[isNewReason ? 'warn' : 'debug'](
         'registration-failed',
-        'A controller did not register this broker.',
-        { controller: at, code, message },
+        'Could not register with a controller; retrying.',
+        { controller: controller, code, message },
       );
       this.#step({
         kind: 'registration-failed',
-        from: at,
+        from: controller,
         superseded: code === 'STALE_BROKER_EPOCH',
       });
     });
   }
 
-  #heartbeat(at: NodeId, wantsShutdown: boolean): void {
+  #heartbeat(controller: NodeId, wantsShutdown: boolean): void {
     const { links, clock, nodeId, sessionMs } = this.#options;
     const { brokerEpoch } = this.#state;
     if (brokerEpoch === undefined) return;
@@ -283,8 +310,8 @@ export class MembershipDriver {
       diskFailing: this.#options.disk.isStalled,
       diskFull: this.#options.disk.space.isOutOfSpace,
     };
-    links.call(at, controlMethods.heartbeat, message, sessionMs).then(
-      (response) => this.#answered(at, sentMs, response),
+    links.call(controller, controlMethods.heartbeat, message, sessionMs).then(
+      (response) => this.#onHeartbeatResponse(controller, sentMs, response),
       (caught: unknown) => {
         if (HighwaterError.from(caught).code === 'STALE_BROKER_EPOCH')
           this.#step({ kind: 'superseded' });
@@ -292,12 +319,30 @@ export class MembershipDriver {
     );
   }
 
-  #answered(from: NodeId, sentMs: number, answer: HeartbeatResponse): void {
+  #onHeartbeatResponse(from: NodeId, sentMs: number, response: HeartbeatResponse): void {
     const { listener, clock } = this.#options;
-    const { isActive, revision, nextStorageStamp, wallMs } = answer;
+    const { isActive, revision, nextStorageStamp, wallMs } = response;
     if (wallMs !== undefined) listener.onTime({ from, wallMs, requestedMs: sentMs });
     if (isActive) listener.onCommitted(revision);
     if (isActive && nextStorageStamp > 0) listener.onStorageStamp(nextStorageStamp);
-    this.#step({ kind: 'heartbeat-answered', from, sentMs, nowMs: clock.now(), answer });
+    this.#step({ kind: 'heartbeat-response', from, sentMs, nowMs: clock.now(), response });
+  }
+}
+
+/** The node still closes its logs cleanly, so no other log line reveals these cases. */
+function logIncompleteShutdown(
+  logger: Logger,
+  reason: ForcedStopReason | undefined,
+  shutdownMs: number,
+): void {
+  const consequence =
+    'Partitions that it still leads are unavailable until new leaders are elected.';
+  if (reason === 'timeout') {
+    const message = `This broker's controlled shutdown did not finish within shutdown-ms. ${consequence}`;
+    logger.warn('shutdown-timed-out', message, { shutdownMs });
+  } else if (reason === 'no-controller') {
+    // Not a warning: this is normal for the last nodes when a whole cluster is stopped.
+    const message = `This broker is shutting down without contact to an active controller. ${consequence}`;
+    logger.info('shutdown-without-controller', message);
   }
 }

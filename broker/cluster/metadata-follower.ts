@@ -1,6 +1,7 @@
 /**
- * Follows the metadata stream of one controller, and of another one when that breaks. Any controller
- * will do: they all apply the same log. A snapshot or a change is taken whole or not at all.
+ * Builds the broker's metadata image from one controller's stream, and switches to another when
+ * that stream breaks or stalls. Any controller will do, since all apply the same log. Each snapshot
+ * or change is applied atomically.
  */
 
 import {
@@ -30,42 +31,42 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 
 export interface MetadataFollowerOptions {
   readonly endpoint: LinkEndpoint;
-  /** To begin with, in the order in which they are asked: the one in the own process first. */
+  /** The initial controllers, in the order in which they are tried. */
   readonly controllers: readonly PeerAddress[];
   readonly clock: Clock;
   readonly logger: Logger;
   /** Called for each new image, in order. */
-  onImage(image: MetadataImage, by: ImageChange): void;
-  /** A record or a feature level of a later version: this node cannot follow any further. */
+  onImage(image: MetadataImage, change: ImageChange): void;
+  /** Called when this version cannot apply a record or feature level and cannot follow further. */
   onUnreadable(reason: string): void;
 }
 
-/** What made an image of the one before. */
+/** Describes the update that produced an image. */
 export interface ImageChange {
   readonly bytes: number;
-  /** It took the place of everything. */
+  /** True if the update replaced the whole image. */
   readonly isSnapshot: boolean;
 }
 
-/** Before another controller is asked, if the last one sent nothing. */
+/** The delay before trying the next controller, if the last one sent nothing. */
 const retryMs = 100;
-/** A stream that brings nothing for so long, while there is something to bring, is left. */
-const behindMs = 1_000;
+/** A stream that is behind and silent for this long is abandoned. */
+const stallTimeoutMs = 1_000;
 
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions;
   #image: MetadataImage = emptyImage;
   #stream: LinkStream | undefined;
   #controllers: readonly PeerAddress[];
-  /** Among them: those that vote no more, and may hear of nothing. */
-  #others: readonly PeerAddress[] = [];
-  #next = 0;
-  /** Whose stream is the present one. */
-  #asked: PeerAddress | undefined;
+  /** The controllers that no longer vote, and so may get no further updates. */
+  #nonVoters: readonly PeerAddress[] = [];
+  #nextIndex = 0;
+  /** The controller at the other end of the current stream. */
+  #current: PeerAddress | undefined;
   #payloads: Buffer[] = [];
-  /** The present stream has brought something: when it breaks, another one is opened at once. */
-  #isProven = false;
-  /** Since when a later revision is known to be committed, with nothing brought meanwhile. */
+  /** If true, a closed stream is replaced without delay. Set once it has delivered a frame. */
+  #skipsRetryDelay = false;
+  /** Since when the stream has been silent although it is known to be behind. */
   #behindSinceMs: number | undefined;
   #isClosed = false;
 
@@ -82,39 +83,40 @@ export class MetadataFollower {
     this.#open();
   }
 
-  /** These are asked from the next stream on; the others only as long as there is something to catch up with. */
-  setControllers(voters: readonly PeerAddress[], others: readonly PeerAddress[]): void {
-    this.#controllers = [...voters, ...others];
-    this.#others = others;
-    // The present one is not asked again when it has nothing more to tell.
-    this.#next = this.#controllers[0]?.nodeId === this.#asked?.nodeId ? 1 : 0;
+  /** Takes effect with the next stream. Non-voters are used only to catch up. */
+  setControllers(voters: readonly PeerAddress[], nonVoters: readonly PeerAddress[]): void {
+    this.#controllers = [...voters, ...nonVoters];
+    this.#nonVoters = nonVoters;
+    // If the current stream is abandoned, do not return to the same controller first.
+    this.#nextIndex = this.#controllers[0]?.nodeId === this.#current?.nodeId ? 1 : 0;
   }
 
   /**
-   * The active controller has told of a revision. A stream from a controller that hangs or is cut off
-   * looks alive for long: this finds it out.
+   * Compares the image with the active controller's committed revision. This exposes a hung or
+   * isolated controller, whose stream can look healthy for a long time.
    */
   onCommitted(revision: Revision): void {
     if (revision <= this.#image.revision) {
       this.#behindSinceMs = undefined;
-      if (this.#others.some(({ nodeId }) => nodeId === this.#asked?.nodeId)) this.#askVoters();
-    } else this.#leaveSilent();
+      if (this.#nonVoters.some(({ nodeId }) => nodeId === this.#current?.nodeId))
+        this.#switchToVoter();
+    } else this.#switchIfStalled();
   }
 
   /**
-   * No controller that is known is the active one. Another may know it: the one in the own process hears of
-   * nothing until it votes, or where the others look for it at an earlier address.
+   * Called while the active controller cannot be found. Another controller's metadata may name it:
+   * the local one gets no updates until it is a voter, or while its peers use its old address.
    */
   onActiveNotFound(): void {
-    this.#leaveSilent();
+    this.#switchIfStalled();
   }
 
-  /** This one is asked at once, if it is known. */
+  /** Switches to `controller` immediately, if its address is known. */
   switchTo(controller: NodeId): void {
-    const at = this.#controllers.findIndex(({ nodeId }) => nodeId === controller);
-    if (at < 0 || (this.#stream !== undefined && this.#asked?.nodeId === controller)) return;
-    this.#next = at;
-    this.#isProven = true;
+    const index = this.#controllers.findIndex(({ nodeId }) => nodeId === controller);
+    if (index < 0 || (this.#stream !== undefined && this.#current?.nodeId === controller)) return;
+    this.#nextIndex = index;
+    this.#skipsRetryDelay = true;
     this.#behindSinceMs = undefined;
     this.#stream?.close();
   }
@@ -124,27 +126,27 @@ export class MetadataFollower {
     this.#stream?.close();
   }
 
-  #askVoters(): void {
-    this.#next = 0;
+  #switchToVoter(): void {
+    this.#nextIndex = 0;
     this.#stream?.close();
   }
 
-  #leaveSilent(): void {
+  #switchIfStalled(): void {
     const nowMs = this.#options.clock.now();
     this.#behindSinceMs ??= nowMs;
-    if (nowMs - this.#behindSinceMs < behindMs) return;
+    if (nowMs - this.#behindSinceMs < stallTimeoutMs) return;
     this.#behindSinceMs = undefined;
     this.#stream?.close();
   }
 
   #open(): void {
     const controllers = this.#controllers;
-    const to = controllers[this.#next % controllers.length];
-    this.#next++;
+    const to = controllers[this.#nextIndex % controllers.length];
+    this.#nextIndex++;
     if (to === undefined || this.#isClosed) return;
-    this.#asked = to;
+    this.#current = to;
     this.#payloads = [];
-    this.#isProven = false;
+    this.#skipsRetryDelay = false;
     const stream = this.#options.endpoint.open(to, 'metadata', {
       onFrame: (header, payload) => this.#onFrame(header, payload),
       onClose: (reason) => this.#onClose(reason),
@@ -156,15 +158,15 @@ export class MetadataFollower {
   #onFrame(header: Buffer, payload: Buffer): void {
     try {
       const frame = MetadataFrame.decode(header);
-      this.#isProven = true;
+      this.#skipsRetryDelay = true;
       this.#behindSinceMs = undefined;
       this.#payloads.push(payload);
-      if (frame.isLast) this.#take(frame);
+      if (frame.isLast) this.#replay(frame);
     } catch (caught) {
       const { message } = HighwaterError.from(caught);
       this.#options.logger.error(
-        'metadata-refused',
-        'A controller sent metadata that cannot be read; another one is asked.',
+        'metadata-rejected',
+        'Received malformed metadata from a controller; switching to the next controller.',
         { message },
       );
       this.#stream?.close();
@@ -172,7 +174,7 @@ export class MetadataFollower {
     this.#stream?.consumed(payload.length);
   }
 
-  #take(frame: MetadataFrame): void {
+  #replay(frame: MetadataFrame): void {
     const records = recordsIn(this.#payloads);
     const bytes = totalLength(this.#payloads);
     this.#payloads = [];
@@ -184,19 +186,19 @@ export class MetadataFollower {
     this.#apply(replayed, { bytes, isSnapshot });
   }
 
-  #apply(replayed: Replayed, by: ImageChange): void {
-    const why = whyUnreadable(replayed);
-    if (why !== undefined) return this.#options.onUnreadable(why);
+  #apply(replayed: Replayed, change: ImageChange): void {
+    const problem = whyUnreadable(replayed);
+    if (problem !== undefined) return this.#options.onUnreadable(problem);
     const { image, refused } = replayed;
     if (refused !== undefined) {
       this.#options.logger.error(
-        'metadata-change-refused',
-        'A committed change is bad and was skipped, as on every node.',
+        'metadata-change-rejected',
+        'Skipped an invalid committed metadata change. Every node skips it.',
         { ...refused },
       );
     }
     this.#image = image;
-    this.#options.onImage(image, by);
+    this.#options.onImage(image, change);
   }
 
   #onClose(reason: LinkCloseReason): void {
@@ -204,14 +206,14 @@ export class MetadataFollower {
     if (this.#isClosed) return;
     this.#options.logger.debug(
       'metadata-stream-closed',
-      'The metadata stream ended; another controller is asked.',
+      'The metadata stream closed; switching to the next controller.',
       { reason },
     );
-    this.#options.clock.after(this.#isProven ? 0 : retryMs, () => this.#open());
+    this.#options.clock.after(this.#skipsRetryDelay ? 0 : retryMs, () => this.#open());
   }
 }
 
-/** One after the other: held together, the records of a large change would be copied by every collection. */
+/** Decodes lazily, so that the garbage collector need not copy all records of a large change. */
 function* recordsIn(payloads: readonly Buffer[]): Iterable<MetadataRecord> {
   for (const bytes of payloads) yield* eachRecord(bytes);
 }

@@ -1,60 +1,140 @@
-/** What a broker says of itself when it registers. */
 import type { RegisterBrokerRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { Machine } from '../main/machine.ts';
+import { type BrokerEpoch, brokerEpoch, type Revision } from '../../proto/model/offset.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
-import type { BrokerMemory } from './broker-state.ts';
 
-export interface RegistrationFacts {
-  readonly machine: Machine;
+/**
+ * This broker's registration: the request, the part that is persisted for the next start, and
+ * whether the metadata still contains it.
+ */
+export interface RegistrationOptions {
   readonly nodeId: NodeId;
   readonly incarnationId: IncarnationId;
   readonly storageId: StorageId;
+  /** Changes when the operating system reboots; empty if unknown. */
+  readonly bootId: string;
+  readonly rack: string;
   readonly directory: DataDirectory;
   readonly logs: LogDirectory;
-  readonly rack: string;
+  readonly logger: Logger;
 }
 
-/** Where clients and nodes are told to come. */
 export interface AdvertisedAddresses {
   readonly clients: Address;
   readonly peers: Address;
 }
 
-/** From what the start has found and what the directory remembers. */
-export function buildRegistration(
-  facts: RegistrationFacts,
-  memory: BrokerMemory,
-  { clients, peers }: AdvertisedAddresses,
-): RegisterBrokerRequest {
-  const { machine, nodeId, incarnationId, storageId, directory, logs, rack } = facts;
-  const { brokerEpoch, stamp, bootId } = memory;
-  // Of the incarnation that was registered last: a later one that stops in order vouches for nothing that was
-  // lost before it.
-  const cleanStop =
-    directory.cleanShutdown !== undefined && directory.cleanShutdown.brokerEpoch === brokerEpoch;
-  const kernelChanged =
-    brokerEpoch !== undefined && (machine.bootId === '' || bootId !== machine.bootId);
-  return {
-    nodeId,
-    incarnationId,
-    storageId,
-    lastBrokerEpoch: brokerEpoch,
-    storageStamp: stamp,
-    cleanStop,
-    kernelChanged,
-    rack,
-    host: clients.host,
-    port: clients.port,
-    peerHost: peers.host,
-    peerPort: peers.port,
-    ...featureLevels,
-    // Also what an earlier start or a scrub found, if nothing has refilled it since. And what was written at
-    // flush=os: the topic may have changed to flush=ack since the power failed. A full list stands for all.
-    damaged: logs.damagedLogs(kernelChanged && !cleanStop).slice(0, limits.maxRepeatedElements),
-  };
+/** Stored as one JSON value, and always durable before it is reported to a controller. */
+interface SavedState {
+  /** The broker epoch that was granted last. */
+  readonly epoch: number | null;
+  /** A counter issued by the controller, which reveals a data directory restored from a backup. */
+  readonly stamp: number;
+  /** The boot in which `epoch` was granted. */
+  readonly bootId: string;
+}
+
+const remedy = 'stop it, or restart it to register again';
+
+export class Registration {
+  readonly #options: RegistrationOptions;
+  #saved: SavedState;
+  #registeredAt: Revision | undefined;
+  #isRemoved = false;
+
+  constructor(options: RegistrationOptions) {
+    this.#options = options;
+    const bytes = options.logs.storageStamp;
+    this.#saved =
+      bytes === undefined
+        ? { epoch: null, stamp: 0, bootId: '' }
+        : (JSON.parse(bytes.toString()) as SavedState);
+  }
+
+  get storageStamp(): number {
+    return this.#saved.stamp;
+  }
+
+  /** Set once the registration has disappeared from the metadata. */
+  get problem(): string | undefined {
+    return this.#isRemoved
+      ? `the cluster does not know this broker any more: ${remedy}`
+      : undefined;
+  }
+
+  /** Builds the request, from which the controller decides which replicas are suspect (rule 6.6). */
+  buildRequest({ clients, peers }: AdvertisedAddresses): RegisterBrokerRequest {
+    const { nodeId, incarnationId, storageId, bootId, directory, logs, rack } = this.#options;
+    const { epoch, stamp } = this.#saved;
+    const lastBrokerEpoch = epoch === null ? undefined : brokerEpoch(epoch);
+    // Only the last registered process counts. A later one that shut down cleanly without
+    // registering says nothing about data that was lost before it started.
+    const cleanStop =
+      directory.cleanShutdown !== undefined &&
+      directory.cleanShutdown.brokerEpoch === lastBrokerEpoch;
+    const kernelChanged =
+      lastBrokerEpoch !== undefined && (bootId === '' || bootId !== this.#saved.bootId);
+    return {
+      nodeId,
+      incarnationId,
+      storageId,
+      lastBrokerEpoch,
+      storageStamp: stamp,
+      cleanStop,
+      kernelChanged,
+      rack,
+      host: clients.host,
+      port: clients.port,
+      peerHost: peers.host,
+      peerPort: peers.port,
+      ...featureLevels,
+      // Includes earlier corruption that is still unrepaired and, after a power loss, every log
+      // written with flush=os, even if its topic has changed to flush=ack since. The controller
+      // takes a list of the maximum length to mean all logs.
+      damaged: logs.damagedLogs(kernelChanged && !cleanStop).slice(0, limits.maxRepeatedElements),
+    };
+  }
+
+  saveBrokerEpoch(epoch: BrokerEpoch): Promise<void> {
+    return this.#save({ ...this.#saved, epoch, bootId: this.#options.bootId });
+  }
+
+  async saveStorageStamp(stamp: number): Promise<void> {
+    if (stamp > this.#saved.stamp) await this.#save({ ...this.#saved, stamp });
+  }
+
+  onRegistered(epoch: BrokerEpoch, revision: Revision): void {
+    this.#registeredAt = revision;
+    const fields = { brokerEpoch: epoch, revision };
+    this.#options.logger.info('broker-registered', 'Registered with the controllers.', fields);
+  }
+
+  /** True if the image is at or after the revision of the registration. */
+  isCoveredBy({ revision }: MetadataImage): boolean {
+    return this.#registeredAt !== undefined && this.#registeredAt <= revision;
+  }
+
+  /**
+   * Detects that the registration is gone, after `cluster remove` or a lost quorum. Only metadata
+   * proves this: a controller that rejects a heartbeat may just be behind. The process keeps running,
+   * because its controller may still vote and a supervisor's restart would register it again.
+   */
+  onImage(image: MetadataImage): void {
+    const { nodeId, logger } = this.#options;
+    if (this.#isRemoved || !this.isCoveredBy(image) || image.brokers.has(nodeId)) return;
+    this.#isRemoved = true;
+    const message = `This broker is no longer registered. It was removed, or its registration was lost with the controller quorum: ${remedy}.`;
+    logger.error('broker-unknown', message, { revision: image.revision });
+  }
+
+  async #save(state: SavedState): Promise<void> {
+    await this.#options.logs.renewStorageStamp(Buffer.from(JSON.stringify(state)));
+    this.#saved = state;
+  }
 }

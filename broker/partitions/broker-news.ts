@@ -13,13 +13,13 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 
 /** A change of so many partitions holds a node for some milliseconds. */
-export const toldAtOnce = 200;
+export const refreshBatchSize = 200;
 const lookEveryMs = 10;
 
 export interface BrokerNewsOptions {
   readonly node: { readonly clock: Clock };
   /** Of one portion, where a simulation has so few that there are several. */
-  readonly toldAtOnce?: number | undefined;
+  readonly refreshBatchSize?: number | undefined;
 }
 
 export class BrokerNews {
@@ -32,7 +32,7 @@ export class BrokerNews {
 
   constructor(options: BrokerNewsOptions, tell: (driver: PartitionDriver) => void) {
     this.#clock = options.node.clock;
-    this.#atOnce = options.toldAtOnce ?? toldAtOnce;
+    this.#atOnce = options.refreshBatchSize ?? refreshBatchSize;
     this.#tell = tell;
   }
 

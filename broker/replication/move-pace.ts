@@ -7,7 +7,7 @@ import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 
-export interface MoveRules {
+export interface ReassignmentPolicy {
   /** Over all moves from this node; 0: no limit. */
   readonly bytesPerSecond: number;
   /** True for a replica that a reassignment adds, until it is in sync: from then on writes wait for it. */
@@ -15,7 +15,10 @@ export interface MoveRules {
 }
 
 /** Additions as the metadata of this node tells them. */
-export function moveRules(bytesPerSecond: number, image: () => MetadataImage): MoveRules {
+export function reassignmentPolicy(
+  bytesPerSecond: number,
+  image: () => MetadataImage,
+): ReassignmentPolicy {
   return {
     bytesPerSecond,
     isAdded: (topicId, partition, follower) => {

@@ -167,7 +167,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   decideRead(request: ReadRequest): ReadVerdict {
-    this.#node.judgeLease();
+    this.#node.checkLease();
     return decideRead(this.state, request);
   }
 
@@ -176,7 +176,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   hasValidLease(): boolean {
-    this.#node.judgeLease();
+    this.#node.checkLease();
     return isCoveredByLease(this.state);
   }
 
@@ -288,7 +288,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   step(input: Input): void {
-    this.#node.judgeLease();
+    this.#node.checkLease();
     if (this.#isStepping) return void (this.#inputs ??= []).push(input);
     this.#isStepping = true;
     try {
@@ -319,7 +319,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   #run(effect: Effect): void {
-    const { streams, conversation } = this.#node;
+    const { streams, controller } = this.#node;
     switch (effect.kind) {
       case 'append':
         return this.#append(effect);
@@ -351,13 +351,13 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       case 'report':
         return streams.report(this, effect);
       case 'propose':
-        return conversation.propose(this, effect.proposal);
+        return controller.propose(this, effect.proposal);
       case 'answer-promise':
-        return conversation.answerPromise(this, effect);
+        return controller.answerPromise(this, effect);
       case 'resign':
-        return conversation.resign(this, effect.leaderEpoch);
+        return controller.resign(this, effect.leaderEpoch);
       case 'hand-over-ready':
-        return conversation.handOverReady(this, effect.successor, effect.leaderEpoch);
+        return controller.handOverReady(this, effect.successor, effect.leaderEpoch);
       case 'event':
         // Records under the epoch are flushed after it, and nothing is acknowledged before them.
         if (effect.event.event === 'became-leader')

@@ -36,7 +36,9 @@ import {
   topicLogConfig,
 } from './partition-metadata.ts';
 
-export interface ReplicaManagerOptions extends ReplicaHost, Pick<BrokerNewsOptions, 'toldAtOnce'> {
+export interface ReplicaManagerOptions
+  extends ReplicaHost,
+    Pick<BrokerNewsOptions, 'refreshBatchSize'> {
   readonly logs: LogDirectory;
   readonly logger: Logger;
 }

@@ -1,7 +1,7 @@
 /** What a replica needs of the node that hosts it. */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFailure } from '../storage/partition-log.ts';
-import type { ControllerConversation } from './controller-conversation.ts';
+import type { ControllerChannel } from './controller-channel.ts';
 import type { PartitionEvent } from './core/events.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 import type { ReplicationStreams } from './replication-streams.ts';
@@ -10,7 +10,7 @@ import type { ReplicationStreams } from './replication-streams.ts';
 export interface ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicationStreams;
-  readonly conversation: Omit<ControllerConversation, 'activeChanged' | 'close'>;
+  readonly controller: Omit<ControllerChannel, 'activeChanged' | 'close'>;
   /** Replicas enter themselves when their log has failed, or readers have met bad bytes: nobody looks at all for it. */
   readonly troubled: Set<PartitionDriver>;
   record(replica: PartitionDriver, event: PartitionEvent): void;
@@ -19,7 +19,7 @@ export interface ReplicaNode {
    * a replica that knows that it has none, and nothing is acknowledged between its end and the next look
    * (rules 6.7, B3.14).
    */
-  judgeLease(): void;
+  checkLease(): void;
   /** Ticks are wanted from now on, until `needsTicks` is false. */
   wantTicks(replica: PartitionDriver): void;
   /** The log failed: the replica takes no further part until it is opened again. */

@@ -7,7 +7,7 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 import type { LogFailure } from '../storage/partition-log.ts';
-import type { ControllerConversation } from './controller-conversation.ts';
+import type { ControllerChannel } from './controller-channel.ts';
 import type { PartitionEvent } from './core/events.ts';
 import { needsTicks } from './core/leader.ts';
 import type { PartitionDriver } from './partition-driver.ts';
@@ -18,10 +18,10 @@ export interface ReplicaRuntimeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly streams: ReplicaNode['streams'];
-  readonly conversation: Omit<ControllerConversation, 'activeChanged'>;
+  readonly controller: Omit<ControllerChannel, 'activeChanged'>;
   /** Whoever searches a log knows a topic by its name. */
-  nameOf(topicId: TopicId): string | undefined;
-  judgeLease(): void;
+  topicName(topicId: TopicId): string | undefined;
+  checkLease(): void;
   onFailure(error: unknown): void;
 }
 
@@ -33,7 +33,7 @@ const tickMsMax = 200;
 export class ReplicaRuntime implements ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicaNode['streams'];
-  readonly conversation: Omit<ControllerConversation, 'activeChanged'>;
+  readonly controller: Omit<ControllerChannel, 'activeChanged'>;
   readonly troubled = new Set<PartitionDriver>();
   readonly #options: ReplicaRuntimeOptions;
   readonly #news: ReplicaNews;
@@ -47,14 +47,14 @@ export class ReplicaRuntime implements ReplicaNode {
     this.clock = options.clock;
     this.#news = new ReplicaNews(options.clock, options.logger);
     this.streams = options.streams;
-    this.conversation = options.conversation;
+    this.controller = options.controller;
   }
 
   /** The replicas have stopped. */
   close(): void {
     this.#news.close();
     this.streams.close();
-    this.conversation.close();
+    this.controller.close();
   }
 
   record(replica: PartitionDriver, event: PartitionEvent): void {
@@ -80,8 +80,8 @@ export class ReplicaRuntime implements ReplicaNode {
     );
   }
 
-  judgeLease(): void {
-    this.#options.judgeLease();
+  checkLease(): void {
+    this.#options.checkLease();
   }
 
   fail(error: unknown): void {
@@ -99,7 +99,7 @@ export class ReplicaRuntime implements ReplicaNode {
   }
 
   #placeOf({ topicId, partition }: PartitionDriver): LogFields {
-    return { topic: this.#options.nameOf(topicId), topicId, partition };
+    return { topic: this.#options.topicName(topicId), topicId, partition };
   }
 
   #arm(): void {

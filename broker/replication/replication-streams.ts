@@ -9,7 +9,7 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 import type { AnswerOpen, OpenStream, Report } from './core/effects.ts';
 import { FollowerFeed } from './follower-feed.ts';
 import { LeaderIntake } from './leader-intake.ts';
-import { MovePace, type MoveRules } from './move-pace.ts';
+import { MovePace, type ReassignmentPolicy } from './move-pace.ts';
 import type { Replica, ReplicaLookup } from './replica.ts';
 
 export interface ReplicationStreamsOptions {
@@ -19,7 +19,7 @@ export interface ReplicationStreamsOptions {
   readonly lookup: ReplicaLookup;
   /** Where a broker is, as the image says; undefined while it does not. */
   readonly addressOf: (node: NodeId) => PeerAddress | undefined;
-  readonly moves: MoveRules;
+  readonly reassignments: ReassignmentPolicy;
 }
 
 const pauseMsMin = 20;
@@ -44,8 +44,8 @@ export class ReplicationStreams {
 
   constructor(options: ReplicationStreamsOptions) {
     this.#options = options;
-    const { moves } = options;
-    this.pace = new MovePace(options.clock, moves.bytesPerSecond);
+    const { reassignments } = options;
+    this.pace = new MovePace(options.clock, reassignments.bytesPerSecond);
     options.endpoint.accept('replication', (stream, peer) => {
       const { lookup, clock, logger } = options;
       const feed = new FollowerFeed({
@@ -53,7 +53,7 @@ export class ReplicationStreams {
         stream,
         lookup,
         pace: this.pace,
-        isAdded: ({ topicId, partition }) => moves.isAdded(topicId, partition, peer.nodeId),
+        isAdded: ({ topicId, partition }) => reassignments.isAdded(topicId, partition, peer.nodeId),
         clock,
         logger,
         onClosed: (closed) => this.#feeds.get(peer.nodeId)?.delete(closed),

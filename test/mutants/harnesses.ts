@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvariantViolation } from '../../proto/model/invariant.ts';
-import { walkLease } from '../broker/cluster/lease-walk.ts';
+import { runRandomLeaseTest } from '../broker/cluster/core/random-lease-run.ts';
 import { walkCommits } from '../broker/coordinator/group/core/commit-walk.ts';
 import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
 import { walkProducer } from '../client/producer/core/producer-walk.ts';
@@ -53,7 +53,9 @@ export const harnesses: readonly Harness[] = [
     cores: ['membership'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      whatBroke(() => walkLease(seed, { steps: 400, broken: brokenOf('membership', mutant) })),
+      whatBroke(() =>
+        runRandomLeaseTest(seed, { steps: 400, broken: brokenOf('membership', mutant) }),
+      ),
   },
   {
     name: 'walk of a group',

@@ -46,7 +46,7 @@ it('messages are late while leaders move and stop, and not even a write at leade
   expect(reached.get('hand-over-cancelled')).toBeGreaterThan(0);
   const fences = [...reached.keys()].filter((what) => what.startsWith('broker-fenced '));
   expect(fences).toEqual(['broker-fenced orderly stop']);
-  for (const cutShort of ['stop-overdue', 'stop-unattended'])
+  for (const cutShort of ['shutdown-timed-out', 'shutdown-without-controller'])
     expect(reached.get(cutShort), 'it would excuse a loss').toBeUndefined();
 });
 

@@ -1,41 +1,40 @@
 /**
- * A broker's life in its cluster, as its own side sees it: unregistered → registered → stopping.
+ * The broker's lifecycle state machine: unregistered → registered → stopping → stopped.
  *
  * Invariants:
- * - heartbeats go to every controller, so that a new active one has heard of this broker before it is
- *   elected (rule 6.8);
- * - the lease runs from the *sending* of the last heartbeat that an active controller acknowledged
- *   while it had a majority (rule 6.7): whatever the answer's delay, it ends no later here than the
- *   session does there;
- * - the broker epoch of this incarnation is taken once and never changes; a controller that knows a
- *   later incarnation ends this process (rule B3.9).
+ * - Heartbeats go to every controller, so a newly elected one already knows this broker (rule 6.8).
+ * - The lease counts from the *sending* of the last heartbeat that an active controller with a
+ *   majority acknowledged (rule 6.7). However late the response, the lease never outlasts the
+ *   session timeout at the controller.
+ * - The broker epoch is assigned once. If a controller knows a later incarnation, this process
+ *   exits (rule B3.9).
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type BrokerEpoch, type Revision, type Term, term } from '../../../proto/model/offset.ts';
 import {
   forgetSessions,
-  hasRunOut,
-  hearMissedFence,
-  hearSession,
-  heartbeatMsMax,
   holdsLease,
+  isLeaseExpired,
   type LeaseState,
+  maxHeartbeatIntervalMs,
   noLease,
+  recordMissedFence,
+  updateLease,
 } from './lease.ts';
 import { everyMembershipRule, type MembershipRules } from './rules.ts';
 
 export interface MembershipState extends LeaseState {
-  /** Every controller that may answer; follows the voters. */
+  /** All known controllers. Updated when the voter set changes. */
   controllers: readonly NodeId[];
   readonly heartbeatMs: number;
   phase: 'unregistered' | 'registered' | 'stopping' | 'stopped' | 'superseded';
   /** Granted at registration; the same until the process ends. */
   brokerEpoch: BrokerEpoch | undefined;
-  /** Who said last that it is the active controller. */
+  /** The controller that most recently claimed to be active. */
   active: NodeId | undefined;
-  /** The highest in which a controller said so: of two that do, the one of the earlier term is over. */
+  /** The highest term of such a claim. Claims from earlier terms are ignored. */
   term: Term;
-  /** A registration is on its way to this controller. */
+  /** The controller to which a registration request is in flight. */
   registeringAt: NodeId | undefined;
   /** Round-robin over the controllers while no active one is known. */
   nextController: number;
@@ -54,12 +53,12 @@ export type MembershipInput =
     }
   | { readonly kind: 'registration-failed'; readonly from: NodeId; readonly superseded: boolean }
   | {
-      readonly kind: 'heartbeat-answered';
+      readonly kind: 'heartbeat-response';
       readonly from: NodeId;
-      /** When the heartbeat left, by the same clock as `nowMs`. */
+      /** When the heartbeat was sent, on the same clock as `nowMs`. */
       readonly sentMs: number;
       readonly nowMs: number;
-      readonly answer: HeartbeatAnswer;
+      readonly response: HeartbeatResult;
     }
   | { readonly kind: 'applied'; readonly revision: Revision; readonly nowMs: number }
   | { readonly kind: 'superseded' }
@@ -69,7 +68,7 @@ export type MembershipInput =
   | { readonly kind: 'stop'; readonly nowMs: number }
   | { readonly kind: 'stop-deadline' };
 
-export interface HeartbeatAnswer {
+export interface HeartbeatResult {
   readonly sessionMs: number;
   readonly isActive: boolean;
   readonly term: Term;
@@ -80,8 +79,8 @@ export interface HeartbeatAnswer {
   readonly mayShutDown: boolean;
 }
 
-/** Why a stop ends although no controller has said that the leaderships are moved. */
-export type Lacking = 'time' | 'controller';
+/** Why a shutdown proceeds although no controller confirmed that leadership has moved. */
+export type ForcedStopReason = 'timeout' | 'no-controller';
 
 export type MembershipEffect =
   | { readonly kind: 'register'; readonly at: NodeId }
@@ -90,10 +89,10 @@ export type MembershipEffect =
   | { readonly kind: 'fenced'; readonly isFenced: boolean }
   | { readonly kind: 'registered'; readonly brokerEpoch: BrokerEpoch; readonly revision: Revision }
   | { readonly kind: 'active-controller'; readonly nodeId: NodeId | undefined }
-  | { readonly kind: 'may-stop'; readonly lacking?: Lacking }
+  | { readonly kind: 'may-stop'; readonly forcedBy?: ForcedStopReason }
   | { readonly kind: 'superseded' };
 
-/** A broker that has just started. */
+/** Returns the state of a broker that has just started. */
 export function initialMembership(options: {
   readonly controllers: readonly NodeId[];
   readonly sessionMs: number;
@@ -117,22 +116,22 @@ export function initialMembership(options: {
   };
 }
 
-/** Folds one input into the state and says what to do. */
+/** Applies one input to `state` and returns the effects to carry out. */
 export function stepMembership(state: MembershipState, input: MembershipInput): MembershipEffect[] {
-  // Whoever stops a broker whose life is over waits for nothing.
-  if (isOver(state)) return input.kind === 'stop' ? [{ kind: 'may-stop' }] : [];
+  // A stopped or superseded broker has nothing to wait for.
+  if (isTerminal(state)) return input.kind === 'stop' ? [{ kind: 'may-stop' }] : [];
   switch (input.kind) {
     case 'tick':
       return tick(state, input.nowMs);
     case 'registered':
-      return registered(state, input);
+      return onRegistered(state, input);
     case 'registration-failed':
-      return registrationFailed(state, input.from, input.superseded);
-    case 'heartbeat-answered':
-      return heartbeatAnswered(state, input);
+      return onRegistrationFailed(state, input.from, input.superseded);
+    case 'heartbeat-response':
+      return onHeartbeatResponse(state, input);
     case 'applied':
       state.applied = input.revision;
-      return judgeLease(state, input.nowMs);
+      return checkLease(state, input.nowMs);
     case 'superseded':
       return supersede(state);
     case 'controllers':
@@ -140,21 +139,21 @@ export function stepMembership(state: MembershipState, input: MembershipInput): 
       forgetSessions(state, input.nodeIds);
       return [];
     case 'became-active':
-      return becameActive(state, input.controller, input.term);
+      return onBecameActive(state, input.controller, input.term);
     case 'link-down':
-      return linkDown(state, input.controller);
+      return onLinkDown(state, input.controller);
     case 'stop':
       return stop(state, input.nowMs);
     case 'stop-deadline':
-      return [stopped(state, 'time')];
+      return [finishStop(state, 'timeout')];
   }
 }
 
-function isOver({ phase }: MembershipState): boolean {
+function isTerminal({ phase }: MembershipState): boolean {
   return phase === 'stopped' || phase === 'superseded';
 }
 
-/** When the next tick has something to do, if nothing happens before. */
+/** The earliest time at which a tick has work to do. */
 export function dueAt(state: MembershipState): number {
   return state.isLeaseHeld
     ? Math.min(state.nextHeartbeatMs, state.leaseUntilMs)
@@ -162,36 +161,37 @@ export function dueAt(state: MembershipState): number {
 }
 
 /**
- * The lease is judged before anything else: after a stall this is the first thing that happens, and
- * what is queued behind it meets a broker that knows it lost touch (rule B3.14).
+ * Checks the lease first, so that work queued during a stall sees that it has expired (rule B3.14).
  */
 function tick(state: MembershipState, nowMs: number): MembershipEffect[] {
-  const effects = state.rules.judgesLeaseFirst ? judgeLease(state, nowMs) : [];
+  const effects = state.rules.judgesLeaseFirst ? checkLease(state, nowMs) : [];
   if (nowMs < state.nextHeartbeatMs || state.phase === 'stopped') return effects;
-  // Everything that needs the controllers waits until it is known who is active.
-  const pauseMs = state.active === undefined ? searchMs : state.heartbeatMs;
-  state.nextHeartbeatMs = nowMs + Math.min(pauseMs, state.heartbeatMs, heartbeatMsMax(state));
-  if (state.phase === 'unregistered') effects.push(...askForRegistration(state));
+  // Poll faster while the active controller is unknown, since other work waits for it.
+  const intervalMs = state.active === undefined ? discoveryIntervalMs : state.heartbeatMs;
+  state.nextHeartbeatMs =
+    nowMs + Math.min(intervalMs, state.heartbeatMs, maxHeartbeatIntervalMs(state));
+  if (state.phase === 'unregistered') effects.push(...requestRegistration(state));
   else effects.push({ kind: 'heartbeat', wantsShutdown: state.phase === 'stopping' });
   return effects;
 }
 
-/** Between heartbeats while no active controller is known. */
-const searchMs = 50;
-/** From an answer to the next heartbeat of a broker that stops: each takes its fence one step further. */
-const stopStepMs = 100;
+/** The heartbeat interval while no active controller is known. */
+const discoveryIntervalMs = 50;
+/** The heartbeat interval during a controlled shutdown. Each heartbeat advances it by one step. */
+const shutdownIntervalMs = 100;
 
-function judgeLease(state: MembershipState, nowMs: number): MembershipEffect[] {
+function checkLease(state: MembershipState, nowMs: number): MembershipEffect[] {
   const isHeld = holdsLease(state, nowMs);
-  const told: MembershipEffect[] = isHeld === state.isLeaseHeld ? [] : [{ kind: 'lease', isHeld }];
+  const effects: MembershipEffect[] =
+    isHeld === state.isLeaseHeld ? [] : [{ kind: 'lease', isHeld }];
   state.isLeaseHeld = isHeld;
-  if (state.phase !== 'stopping' || !hasRunOut(state, nowMs)) return told;
-  // Nobody is left who could move its leaderships: a whole cluster that stops does not wait for itself.
-  return [...told, stopped(state, 'controller')];
+  if (state.phase !== 'stopping' || !isLeaseExpired(state, nowMs)) return effects;
+  // No controller is left to move leadership. This lets a whole cluster stop without waiting.
+  return [...effects, finishStop(state, 'no-controller')];
 }
 
-/** One registration at a time, at the active controller if one is known, else at each in turn. */
-function askForRegistration(state: MembershipState): MembershipEffect[] {
+/** Sends one registration at a time, to the active controller if known, otherwise round-robin. */
+function requestRegistration(state: MembershipState): MembershipEffect[] {
   if (state.registeringAt !== undefined) return [];
   const at = state.active ?? state.controllers[state.nextController % state.controllers.length];
   if (at === undefined) return [];
@@ -200,7 +200,7 @@ function askForRegistration(state: MembershipState): MembershipEffect[] {
   return [{ kind: 'register', at }];
 }
 
-function registered(
+function onRegistered(
   state: MembershipState,
   input: Extract<MembershipInput, { kind: 'registered' }>,
 ): MembershipEffect[] {
@@ -212,88 +212,95 @@ function registered(
   const effects: MembershipEffect[] = [
     { kind: 'registered', brokerEpoch: input.brokerEpoch, revision: input.revision },
   ];
-  return [...effects, ...learnActive(state, input.from)];
+  return [...effects, ...setActive(state, input.from)];
 }
 
-function registrationFailed(
+function onRegistrationFailed(
   state: MembershipState,
   from: NodeId,
   superseded: boolean,
 ): MembershipEffect[] {
   if (state.registeringAt === from) state.registeringAt = undefined;
   if (superseded) return supersede(state);
-  return state.active === from ? learnActive(state, undefined) : [];
+  return state.active === from ? setActive(state, undefined) : [];
 }
 
-function heartbeatAnswered(
+function onHeartbeatResponse(
   state: MembershipState,
-  input: Extract<MembershipInput, { kind: 'heartbeat-answered' }>,
+  input: Extract<MembershipInput, { kind: 'heartbeat-response' }>,
 ): MembershipEffect[] {
-  const { answer, from } = input;
+  const { response, from } = input;
   const { rules } = state;
-  const isActive = answer.isActive && (answer.term >= state.term || !rules.followsLatestTerm);
-  const renews = isActive && (answer.renewsLease || !rules.needsMajority);
+  const isActive = response.isActive && (response.term >= state.term || !rules.followsLatestTerm);
+  const renews = isActive && (response.renewsLease || !rules.needsMajority);
   const fromMs = rules.leaseFromSending ? input.sentMs : input.nowMs;
-  const grant = { fromMs, revision: answer.revision, nowMs: input.nowMs };
-  hearSession(state, { from, sessionMs: answer.sessionMs }, renews ? grant : undefined);
-  state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + heartbeatMsMax(state));
-  if (!isActive) return state.active === from ? learnActive(state, undefined) : [];
-  state.term = answer.term;
-  if (answer.wasFenced && !state.isFenced) hearMissedFence(state, answer.revision);
-  const effects = learnActive(state, from);
-  effects.push(...judgeLease(state, input.nowMs));
-  if (answer.fenced !== state.isFenced) {
-    state.isFenced = answer.fenced;
-    effects.push({ kind: 'fenced', isFenced: answer.fenced });
+  const grant = { fromMs, revision: response.revision, nowMs: input.nowMs };
+  updateLease(state, { from, sessionMs: response.sessionMs }, renews ? grant : undefined);
+  state.nextHeartbeatMs = Math.min(
+    state.nextHeartbeatMs,
+    input.nowMs + maxHeartbeatIntervalMs(state),
+  );
+  if (!isActive) return state.active === from ? setActive(state, undefined) : [];
+  state.term = response.term;
+  if (response.wasFenced && !state.isFenced) recordMissedFence(state, response.revision);
+  const effects = setActive(state, from);
+  effects.push(...checkLease(state, input.nowMs));
+  if (response.fenced !== state.isFenced) {
+    state.isFenced = response.fenced;
+    effects.push({ kind: 'fenced', isFenced: response.fenced });
   }
   if (state.phase !== 'stopping') return effects;
-  state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + stopStepMs);
-  return answer.mayShutDown ? [...effects, stopped(state)] : effects;
+  state.nextHeartbeatMs = Math.min(state.nextHeartbeatMs, input.nowMs + shutdownIntervalMs);
+  return response.mayShutDown ? [...effects, finishStop(state)] : effects;
 }
 
-/** Tells where to go, and grants nothing: the lease waits for the answer to a heartbeat. */
-function becameActive(state: MembershipState, controller: NodeId, term: Term): MembershipEffect[] {
+/** Redirects requests to the new controller. Only a heartbeat response grants a lease. */
+function onBecameActive(
+  state: MembershipState,
+  controller: NodeId,
+  term: Term,
+): MembershipEffect[] {
   if (term < state.term) return [];
   if (state.phase === 'unregistered') {
-    // It is the next to be asked; whether it is the active one, its answer will tell.
+    // Register there next. The response shows whether it really is active.
     state.nextController = Math.max(0, state.controllers.indexOf(controller));
     return [];
   }
   state.term = term;
-  return learnActive(state, controller);
+  return setActive(state, controller);
 }
 
-function learnActive(state: MembershipState, nodeId: NodeId | undefined): MembershipEffect[] {
+function setActive(state: MembershipState, nodeId: NodeId | undefined): MembershipEffect[] {
   if (state.active === nodeId) return [];
   state.active = nodeId;
   if (nodeId === undefined) state.nextHeartbeatMs = 0;
   return [{ kind: 'active-controller', nodeId }];
 }
 
-function linkDown(state: MembershipState, controller: NodeId): MembershipEffect[] {
+function onLinkDown(state: MembershipState, controller: NodeId): MembershipEffect[] {
   if (state.registeringAt === controller) state.registeringAt = undefined;
-  return state.active === controller ? learnActive(state, undefined) : [];
+  return state.active === controller ? setActive(state, undefined) : [];
 }
 
 function supersede(state: MembershipState): MembershipEffect[] {
   state.phase = 'superseded';
   state.isLeaseHeld = false;
-  // A stop under way would wait for a word that nobody gives to a former incarnation.
+  // Release a shutdown in progress: no controller will approve it for a former incarnation.
   return [{ kind: 'lease', isHeld: false }, { kind: 'superseded' }, { kind: 'may-stop' }];
 }
 
 /**
- * An orderly stop asks for the leaderships to be moved first. An unregistered broker has none, and one
- * whose lease has ended has nobody to ask.
+ * Starts a controlled shutdown. An unregistered broker leads nothing, and one with an expired lease
+ * has no controller to ask, so both stop at once.
  */
 function stop(state: MembershipState, nowMs: number): MembershipEffect[] {
-  if (state.phase === 'unregistered') return [stopped(state)];
-  if (hasRunOut(state, nowMs)) return [stopped(state, 'controller')];
+  if (state.phase === 'unregistered') return [finishStop(state)];
+  if (isLeaseExpired(state, nowMs)) return [finishStop(state, 'no-controller')];
   state.phase = 'stopping';
   return [{ kind: 'heartbeat', wantsShutdown: true }];
 }
 
-function stopped(state: MembershipState, lacking?: Lacking): MembershipEffect {
+function finishStop(state: MembershipState, forcedBy?: ForcedStopReason): MembershipEffect {
   state.phase = 'stopped';
-  return lacking === undefined ? { kind: 'may-stop' } : { kind: 'may-stop', lacking };
+  return forcedBy === undefined ? { kind: 'may-stop' } : { kind: 'may-stop', forcedBy };
 }

@@ -1,32 +1,61 @@
-/** After a loss of power every log that was written at `flush=os` may lack records, however many there are. */
-import { expect, it } from 'vitest';
-import { buildRegistration } from '../../../broker/cluster/registration.ts';
+import { describe, expect, it } from 'vitest';
+import { Registration } from '../../../broker/cluster/registration.ts';
 import { RegisterBrokerRequest } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { envelopeBytes } from '../../../proto/link/request-envelope.ts';
-import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { record } from '../../../proto/metadata/records.ts';
+import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
 import { fourBrokers } from '../../controller/state/decision-world.ts';
-import { uuid } from '../../proto/metadata/metadata-builders.ts';
+import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
+import { after, clusterOf, uuid } from '../../proto/metadata/metadata-builders.ts';
 
-it.each([limits.maxRepeatedElements + 1, limits.maxTopicPartitions])(
-  'a broker with %i damaged logs is registered, and the last of them is suspect too',
-  (count) => {
-    const world = fourBrokers();
-    const damaged = Array.from({ length: count }, (_, at) => ({
-      topicId: at === count - 1 ? world.topic('orders').topicId : topicId(uuid(9)),
-      partition: partitionNumber(count - 1 - at),
-    }));
-    const { lastBrokerEpoch: brokerEpoch, storageStamp: stamp, ...who } = world.registration(2, 2);
-    const facts = { ...who, machine: { bootId: 'b' }, directory: {} };
-    const address = { host: 'localhost', port: 9000 };
-    const request = buildRegistration(
-      { ...facts, logs: { damaged: () => damaged } } as never,
-      { brokerEpoch, stamp, bootId: 'a' },
-      { clients: address, peers: address },
-    );
-    const bytes = Buffer.concat(RegisterBrokerRequest.encode(request));
-    expect(bytes.length).toBeLessThan(limits.maxLinkHeaderBytes - envelopeBytes);
-    world.commit(world.register(2, 2, RegisterBrokerRequest.decode(bytes)));
-    expect(world.partition('orders').suspects).toEqual([2]);
-  },
-);
+describe('Registration', () => {
+  // After a power loss, any number of logs written with flush=os may have lost records.
+  it.each([limits.maxRepeatedElements + 1, limits.maxTopicPartitions])(
+    'fits a request with %i damaged logs in one message, and the last log still becomes suspect',
+    (count) => {
+      const world = fourBrokers();
+      const damaged = Array.from({ length: count }, (_, at) => ({
+        topicId: at === count - 1 ? world.topic('orders').topicId : topicId(uuid(9)),
+        partition: partitionNumber(count - 1 - at),
+      }));
+      const { lastBrokerEpoch: epoch, storageStamp: stamp, ...identity } = world.registration(2, 2);
+      const storageStamp = Buffer.from(
+        JSON.stringify({ epoch: epoch ?? null, stamp, bootId: 'a' }),
+      );
+      const logs = { storageStamp, damaged: () => damaged };
+      const registration = new Registration({
+        ...identity,
+        bootId: 'b',
+        directory: {},
+        logs,
+      } as never);
+      const address = { host: 'localhost', port: 9000 };
+      const request = registration.buildRequest({ clients: address, peers: address });
+      const bytes = Buffer.concat(RegisterBrokerRequest.encode(request));
+      expect(bytes.length).toBeLessThan(limits.maxLinkHeaderBytes - envelopeBytes);
+      world.commit(world.register(2, 2, RegisterBrokerRequest.decode(bytes)));
+      expect(world.partition('orders').suspects).toEqual([2]);
+    },
+  );
+
+  it('logs the removal of the broker once, ignoring images from before it registered', () => {
+    const lines: LogLine[] = [];
+    const registration = new Registration({
+      nodeId: nodeId(2),
+      logger: recordingLogger(lines),
+      logs: {},
+    } as never);
+    const without = clusterOf(1);
+    registration.onImage(without);
+    const present = clusterOf(1, 2);
+    registration.onRegistered(brokerEpoch(present.revision), revision(present.revision));
+    for (const image of [without, present]) registration.onImage(image);
+    expect(registration.problem).toBeUndefined();
+    const removed = after(present, record('brokerRemoved', { nodeId: nodeId(2) }));
+    for (const image of [removed, after(removed)]) registration.onImage(image);
+    expect(registration.problem).toContain('does not know this broker any more');
+    expect(lines.map(({ event }) => event)).toEqual(['broker-registered', 'broker-unknown']);
+  });
+});

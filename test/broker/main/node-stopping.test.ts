@@ -9,7 +9,7 @@ it('a node that stops is not ready from the beginning of its stop, and says why'
   const node = await startLoneNode(data);
   await expect.poll(() => node.broker?.readiness()).toEqual([]);
   const stopped = node.stop();
-  expect(node.broker?.readiness()).toEqual(['stopping: what it leads moves away first']);
+  expect(node.broker?.readiness()).toEqual(['stopping: transferring partition leadership']);
   await stopped;
   await rm(data, { recursive: true });
 });

@@ -1,6 +1,6 @@
 /** A broker is back, and thousands of leaders are to take it in. */
 import { expect, it } from 'vitest';
-import { toldAtOnce } from '../../../broker/partitions/broker-news.ts';
+import { refreshBatchSize } from '../../../broker/partitions/broker-news.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
@@ -14,7 +14,7 @@ import {
 } from '../../proto/metadata/metadata-builders.ts';
 import { tableOfNode2 } from './table-of-node2.ts';
 
-const count = 2 * toldAtOnce + 50;
+const count = 2 * refreshBatchSize + 50;
 
 /** Node 2 leads all; node 3 is fenced and has caught up in each. */
 async function leadingAll(isrOf: (partition: number) => number[]) {
@@ -32,7 +32,7 @@ async function leadingAll(isrOf: (partition: number) => number[]) {
   table.apply(image);
   await world.run(table.settled());
   const asking: PartitionDriver[] = [];
-  Object.assign(node.conversation, { propose: (driver: PartitionDriver) => asking.push(driver) });
+  Object.assign(node.controller, { propose: (driver: PartitionDriver) => asking.push(driver) });
   for (const driver of table.replicas()) {
     const leaderEpoch = driver.state.metadata?.leaderEpoch;
     if (leaderEpoch === undefined) throw new Error('it was told of its partition');
@@ -67,7 +67,7 @@ it('they propose it in portions, each once the one before is answered, until all
     portions.push(asking.length);
     accept();
   }
-  expect(portions).toEqual([toldAtOnce, toldAtOnce, 50, 0]);
+  expect(portions).toEqual([refreshBatchSize, refreshBatchSize, 50, 0]);
   table.stop();
 });
 

@@ -47,12 +47,12 @@ async function maintained(
     logger: silentLogger,
     lookup: () => undefined,
     addressOf: () => undefined,
-    moves: { bytesPerSecond: 0, isAdded: () => false },
+    reassignments: { bytesPerSecond: 0, isAdded: () => false },
   });
   const node: ReplicaNode = {
     ...{ clock, streams, troubled: new Set() },
-    conversation: { propose() {}, answerPromise() {}, resign() {}, handOverReady() {} },
-    ...{ record() {}, wantTicks() {}, judgeLease() {}, logFailed() {} },
+    controller: { propose() {}, answerPromise() {}, resign() {}, handOverReady() {} },
+    ...{ record() {}, wantTicks() {}, checkLease() {}, logFailed() {} },
     fail(error) {
       throw error;
     },

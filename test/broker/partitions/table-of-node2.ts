@@ -27,9 +27,9 @@ export async function tableOfNode2(limits: Partial<LogLimits> = {}, world = new 
       logger: silentLogger,
       lookup: (topicId, partition) => table.find(topicId, partition),
       addressOf: () => undefined,
-      moves: { bytesPerSecond: 0, isAdded: () => false },
+      reassignments: { bytesPerSecond: 0, isAdded: () => false },
     }),
-    conversation: {
+    controller: {
       propose() {},
       answerPromise() {},
       resign: (_: unknown, epoch: number) => resigned.push(epoch),
@@ -39,7 +39,7 @@ export async function tableOfNode2(limits: Partial<LogLimits> = {}, world = new 
     record: (_: unknown, { event }: { readonly event: string }) => told.push(event),
     troubled: new Set<PartitionDriver>(),
     wantTicks() {},
-    judgeLease: () => lease.judge(),
+    checkLease: () => lease.judge(),
     logFailed: (_: unknown, { code }: { readonly code: string }) => told.push(code),
     fail(error: unknown): void {
       throw error;

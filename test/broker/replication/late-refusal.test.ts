@@ -1,7 +1,7 @@
 /** A leader that is elected again, and only then hears what became of a proposal of its earlier epoch. */
 import { expect, it } from 'vitest';
 import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
-import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
+import { ControllerChannel } from '../../../broker/replication/controller-channel.ts';
 import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -34,22 +34,22 @@ async function slowController() {
     ...{ ...link, endpoint: own.endpoint, controllers: [controller.address] },
     onDown: () => undefined,
   });
-  const conversation = new ControllerConversation({
+  const channel = new ControllerChannel({
     ...{ nodeId: nodeId(1), links, clock: link.clock },
     activeController: () => controller.identity.nodeId,
     brokerEpoch: () => brokerEpoch(1),
   });
   const close = (): Promise<void> => {
-    conversation.close();
+    channel.close();
     links.close();
     return net.close();
   };
-  return { net, conversation, unanswered, close };
+  return { net, channel, unanswered, close };
 }
 
 it('goes on waiting for the follower that it has proposed since', async () => {
-  const { net, conversation, unanswered, close } = await slowController();
-  const { world, driver } = await loneReplica(1, noPeers, {}, conversation);
+  const { net, channel, unanswered, close } = await slowController();
+  const { world, driver } = await loneReplica(1, noPeers, {}, channel);
   const streamOf = (id: number, epoch: number) => ({
     ...{ follower: nodeId(id), brokerEpoch: brokerEpoch(id) },
     ...{ stream: epoch, leaderEpoch: leaderEpoch(epoch) },

@@ -18,7 +18,7 @@ export async function loneReplica(
   self: number,
   endpoint: LinkEndpoint,
   limits: Partial<LogLimits> = {},
-  conversation?: ReplicaNode['conversation'],
+  controller?: ReplicaNode['controller'],
 ) {
   const world = new LogWorld();
   world.limits = { ...world.limits, ...limits };
@@ -30,11 +30,11 @@ export async function loneReplica(
   const streams = new ReplicationStreams({
     ...{ endpoint, clock, logger: silentLogger, lookup: () => driver },
     addressOf: (node) => ({ nodeId: node, host: `host-${node}`, port: 1 }),
-    moves: { bytesPerSecond: 0, isAdded: () => false },
+    reassignments: { bytesPerSecond: 0, isAdded: () => false },
   });
   const node: ReplicaNode = {
-    ...{ clock, streams, troubled: new Set(), record() {}, wantTicks() {}, judgeLease() {} },
-    conversation: conversation ?? {
+    ...{ clock, streams, troubled: new Set(), record() {}, wantTicks() {}, checkLease() {} },
+    controller: controller ?? {
       ...{ answerPromise() {}, resign() {}, handOverReady() {} },
       propose: (_replica, proposal) => void proposals.push(proposal),
     },

@@ -1,7 +1,7 @@
 /** What a replica says to the controller is said again until it is answered, or no longer true. */
 import { expect, it, onTestFinished } from 'vitest';
 import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
-import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
+import { ControllerChannel } from '../../../broker/replication/controller-channel.ts';
 import type { Input } from '../../../broker/replication/core/inputs.ts';
 import type {
   PartitionProposal,
@@ -45,24 +45,24 @@ async function leaderThatHears(replies: Reply[]) {
     onDown() {},
   });
   const known = { isActive: true };
-  const conversation = new ControllerConversation({
+  const channel = new ControllerChannel({
     ...{ nodeId: nodeId(1), links, clock: link.clock },
     activeController: () => (known.isActive ? nodeId(9) : undefined),
     brokerEpoch: () => brokerEpoch(1),
   });
   onTestFinished(() => {
-    conversation.close();
+    channel.close();
     links.close();
     return world.close();
   });
-  const { driver, world: disk } = await loneReplica(1, noPeers, {}, conversation);
+  const { driver, world: disk } = await loneReplica(1, noPeers, {}, channel);
   driver.step(committed(1, { isr: nodes(1, 2) }));
   await disk.settle();
   openFollowers(driver);
   report(driver, 2, 0);
   const setActive = (isActive: boolean): void => {
     known.isActive = isActive;
-    conversation.activeChanged();
+    channel.activeChanged();
   };
   return { driver, heard, setActive, aSecond: () => world.time.advance(1_000) };
 }

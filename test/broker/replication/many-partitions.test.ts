@@ -56,7 +56,7 @@ it('a node that follows 21,000 partitions at one leader opens them all, and hear
       ...{ endpoint, clock: world.time.clock, logger: silentLogger },
       lookup: (_, partition) => hosted[partition],
       addressOf: () => nodes[0].address,
-      moves: { bytesPerSecond: 0, isAdded: () => false },
+      reassignments: { bytesPerSecond: 0, isAdded: () => false },
     });
   const leading = streamsOf(nodes[0], led);
   const following = streamsOf(nodes[1], followed);

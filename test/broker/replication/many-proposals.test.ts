@@ -1,7 +1,7 @@
 /** What a leader of very many partitions asks the controllers for when it loses followers. */
 import { expect, it } from 'vitest';
 import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
-import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
+import { ControllerChannel } from '../../../broker/replication/controller-channel.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { underWayMax } from '../../../broker/replication/proposal-line.ts';
 import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
@@ -52,14 +52,14 @@ it('a leader that loses the followers of very many partitions shrinks all of the
     ...{ ...link, endpoint: own.endpoint, controllers: [controller.address] },
     onDown: () => undefined,
   });
-  const conversation = new ControllerConversation({
+  const channel = new ControllerChannel({
     ...{ nodeId: nodeId(1), links, clock: world.time.clock },
     activeController: () => controller.identity.nodeId,
     brokerEpoch: () => incarnation,
   });
   let answered = 0;
   for (let partition = 0; partition < count; partition++)
-    conversation.propose(
+    channel.propose(
       leaderOf(partition, () => answered++),
       {
         ...{ proposal: 1, leaderEpoch: leaderEpoch(150), partitionEpoch: partitionEpoch(300) },
@@ -71,7 +71,7 @@ it('a leader that loses the followers of very many partitions shrinks all of the
   expect(heard).toBe(underWayMax);
   await world.time.advance(2_000);
   expect([heard, answered]).toEqual([count, count]);
-  conversation.close();
+  channel.close();
   links.close();
   await world.close();
 });

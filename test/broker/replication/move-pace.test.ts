@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { MovePace, moveRules } from '../../../broker/replication/move-pace.ts';
+import { MovePace, reassignmentPolicy } from '../../../broker/replication/move-pace.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import * as metadata from '../../proto/metadata/metadata-builders.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
@@ -52,7 +52,7 @@ describe('a follower that a reassignment adds', () => {
     const onItsWay = state([1, 2, 3], { isr: nodes(1), adding: nodes(2, 3) });
     const inSync = { ...onItsWay, partition: partitionNumber(1), isr: nodes(1, 2) };
     const image = after(clusterOf(1, 2, 3), topicWith(onItsWay, inSync));
-    const rules = moveRules(rate, () => image);
+    const rules = reassignmentPolicy(rate, () => image);
     const time = new VirtualTime();
     const { bytesUntil } = fed(
       time,

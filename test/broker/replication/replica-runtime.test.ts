@@ -25,9 +25,9 @@ it('very many replicas that need ticks leave the node most of its time', async (
     },
     logger: silentLogger,
     streams: node.streams,
-    conversation: node.conversation,
-    nameOf: () => undefined,
-    judgeLease: () => undefined,
+    controller: node.controller,
+    topicName: () => undefined,
+    checkLease: () => undefined,
     onFailure: (error) => {
       throw error;
     },

@@ -34,7 +34,7 @@ it('a leader that refuses now and then is asked again as soon as the first time'
     logger: silentLogger,
     lookup: () => undefined,
     addressOf: () => ({ nodeId: leader, host: 'localhost', port: 1 }),
-    moves: { bytesPerSecond: 0, isAdded: () => false },
+    reassignments: { bytesPerSecond: 0, isAdded: () => false },
   });
   let stream = 0;
   const open = (): void =>
@@ -78,7 +78,7 @@ it('a successor that cannot be reached is told of in the log', async () => {
     logger: { ...silentLogger, warn: (event, _text, fields) => told.push([event, fields]) },
     lookup: () => undefined,
     addressOf: () => ({ nodeId: leader, host: 'localhost', port: 1 }),
-    moves: { bytesPerSecond: 0, isAdded: () => false },
+    reassignments: { bytesPerSecond: 0, isAdded: () => false },
   });
   streams.onceReached(leader, () => told.push('reached'));
   await time.advance(10);

@@ -1,7 +1,7 @@
 /** What a broker with open election rounds tells a controller that does not keep up. */
 import { expect, it } from 'vitest';
 import { ControllerLinks } from '../../../broker/cluster/controller-links.ts';
-import { ControllerConversation } from '../../../broker/replication/controller-conversation.ts';
+import { ControllerChannel } from '../../../broker/replication/controller-channel.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
@@ -37,14 +37,14 @@ it('answers to rounds are not repeated to a controller that has not taken those 
     ...{ ...link, endpoint: own.endpoint, controllers: [quick.address, slow.address] },
     onDown: () => undefined,
   });
-  const conversation = new ControllerConversation({
+  const controller = new ControllerChannel({
     ...{ nodeId: nodeId(1), links, clock },
     activeController: () => quick.identity.nodeId,
     brokerEpoch: () => brokerEpoch(7),
   });
   const round = leaderEpoch(4);
   const promise = (): void =>
-    conversation.answerPromise(replica, {
+    controller.answerPromise(replica, {
       ...{ kind: 'answer-promise', leaderEpoch: round, brokerEpoch: brokerEpoch(7) },
       ...{ verifiedEpoch: leaderEpoch(3), storedEnd: offset(100), isSuspect: false },
     });
@@ -62,7 +62,7 @@ it('answers to rounds are not repeated to a controller that has not taken those 
   takeAll();
   await world.until(() => told.slow === 3);
   expect([...ends]).toEqual([100]);
-  conversation.close();
+  controller.close();
   links.close();
   await world.close();
 });

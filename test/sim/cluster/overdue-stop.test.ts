@@ -12,8 +12,8 @@ it.each([
   cluster.node(2)?.restart();
   await world.time.advance(20_000);
   expect(world.reached.get('node-stopped')).toBe(1);
-  expect(world.reached.get('stop-overdue')).toBe(warnings);
-  expect(world.reached.get('stop-unattended')).toBeUndefined();
+  expect(world.reached.get('shutdown-timed-out')).toBe(warnings);
+  expect(world.reached.get('shutdown-without-controller')).toBeUndefined();
 });
 
 it('a broker that stops while no controller runs says that nobody has moved its leaderships', async () => {
@@ -23,6 +23,6 @@ it('a broker that stops while no controller runs says that nobody has moved its 
   cluster.node(1)?.kill();
   cluster.node(2)?.restart();
   await world.time.advance(20_000);
-  expect(world.reached.get('stop-unattended')).toBe(1);
-  expect(world.reached.get('stop-overdue')).toBeUndefined();
+  expect(world.reached.get('shutdown-without-controller')).toBe(1);
+  expect(world.reached.get('shutdown-timed-out')).toBeUndefined();
 });

@@ -66,7 +66,8 @@ export async function simulateCluster(
       world.reached.has('log-tail-cut') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, () => unclean === undefined && mayHalt());
-    const isCutShort = world.reached.has('stop-overdue') || world.reached.has('stop-unattended');
+    const isCutShort =
+      world.reached.has('shutdown-timed-out') || world.reached.has('shutdown-without-controller');
     if (swarm.isOnlyDelayed && !isCutShort) clients.ledger.promiseEveryLevel();
     await auditReplicas(cluster, clients);
     if (seed % calmEvery === 0 && !world.reached.has(halted)) await expectCalm(cluster);

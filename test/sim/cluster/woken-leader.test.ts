@@ -37,8 +37,8 @@ it('says that it stood still, which those that waited for it do not', async () =
   const { world, cluster } = await runningCluster(['controller', 'broker', 'broker'], 2_000);
   cluster.node(2)?.pause();
   await world.time.advance(1_500);
-  expect(world.reached.get('node-stood-still')).toBeUndefined();
+  expect(world.reached.get('node-stalled')).toBeUndefined();
   cluster.node(2)?.resume();
   await world.time.advance(2_000);
-  expect(world.reached.get('node-stood-still')).toBe(1);
+  expect(world.reached.get('node-stalled')).toBe(1);
 });

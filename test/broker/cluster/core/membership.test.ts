@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import {
   dueAt,
-  type HeartbeatAnswer,
+  type HeartbeatResult,
   initialMembership,
   type MembershipEffect,
   type MembershipState,
   stepMembership,
-} from '../../../broker/cluster/core/membership.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, revision, term } from '../../../proto/model/offset.ts';
+} from '../../../../broker/cluster/core/membership.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
+import { brokerEpoch, revision, term } from '../../../../proto/model/offset.ts';
 
 const [one, two, three] = [nodeId(1), nodeId(2), nodeId(3)];
-const fine: HeartbeatAnswer = {
+const renewal: HeartbeatResult = {
   isActive: true,
   term: term(2),
   sessionMs: 2000,
@@ -38,66 +38,66 @@ function registered(): MembershipState {
   return state;
 }
 
-function answered(
+function respond(
   state: MembershipState,
   sentMs: number,
   nowMs: number,
-  answer = fine,
+  response = renewal,
 ): MembershipEffect[] {
-  return stepMembership(state, { kind: 'heartbeat-answered', from: one, sentMs, nowMs, answer });
+  return stepMembership(state, { kind: 'heartbeat-response', from: one, sentMs, nowMs, response });
 }
 
-describe('membership of a broker', () => {
-  it('asks one controller after the other until one registers it', () => {
+describe('broker membership', () => {
+  it('tries the controllers round-robin until one accepts the registration', () => {
     const state = unregistered();
-    const asked = [0, 250, 500].map((nowMs) => {
+    const targets = [0, 250, 500].map((nowMs) => {
       const [effect] = stepMembership(state, { kind: 'tick', nowMs });
       const at = effect?.kind === 'register' ? effect.at : undefined;
       if (at !== undefined)
         stepMembership(state, { kind: 'registration-failed', from: at, superseded: false });
       return at;
     });
-    expect(asked).toEqual([one, two, three]);
+    expect(targets).toEqual([one, two, three]);
   });
 
-  it('has one registration on its way at a time', () => {
+  it('keeps at most one registration request in flight', () => {
     const state = unregistered();
     stepMembership(state, { kind: 'tick', nowMs: 0 });
     expect(stepMembership(state, { kind: 'tick', nowMs: 1000 })).toEqual([]);
   });
 
-  it('holds a lease that had run out only with the metadata on which it was granted again', () => {
+  it('regains an expired lease only after applying the revision at which it was granted', () => {
     const state = registered();
     const applied = (to: number, nowMs: number) =>
       stepMembership(state, { kind: 'applied', revision: revision(to), nowMs });
-    answered(state, 0, 10);
-    // Not while it lasts: nothing can have been taken from this broker for its silence.
-    answered(state, 1000, 1010, { ...fine, revision: revision(20) });
+    respond(state, 0, 10);
+    // An unbroken lease needs no metadata: the session cannot have expired.
+    respond(state, 1000, 1010, { ...renewal, revision: revision(20) });
     expect(state.isLeaseHeld).toBe(true);
-    // Whether or not a tick has noticed the gap.
-    const lost = answered(state, 5000, 5010, { ...fine, revision: revision(30) });
+    // The gap counts even though no tick has noticed it.
+    const lost = respond(state, 5000, 5010, { ...renewal, revision: revision(30) });
     expect(lost).toEqual([{ kind: 'lease', isHeld: false }]);
-    // What is committed meanwhile is not waited for, or a busy cluster would never let it have one.
-    answered(state, 5250, 5260, { ...fine, revision: revision(40) });
+    // Later revisions are not required, or a busy cluster would never grant a lease.
+    respond(state, 5250, 5260, { ...renewal, revision: revision(40) });
     expect(applied(29, 5300)).toEqual([]);
     expect(applied(30, 5310)).toEqual([{ kind: 'lease', isHeld: true }]);
   });
 
-  it('does not get back a lease that had run out by hearing of a longer session', () => {
+  it('does not revive an expired lease when a controller reports a longer session timeout', () => {
     const state = registered();
-    answered(state, 0, 10, { ...fine, sessionMs: 500 });
+    respond(state, 0, 10, { ...renewal, sessionMs: 500 });
     stepMembership(state, { kind: 'tick', nowMs: 1000 });
-    // That controller has fenced it, and was started again with another setting.
-    answered(state, 1000, 1010, { ...fine, isActive: false, renewsLease: false });
+    // The controller fenced the broker, then restarted with a different timeout.
+    respond(state, 1000, 1010, { ...renewal, isActive: false, renewsLease: false });
     stepMembership(state, { kind: 'tick', nowMs: 1020 });
     expect(state.isLeaseHeld).toBe(false);
-    answered(state, 1100, 1110, { ...fine, revision: revision(30) });
+    respond(state, 1100, 1110, { ...renewal, revision: revision(30) });
     expect(state.isLeaseHeld).toBe(false);
   });
 
-  it('counts the lease from the sending of the heartbeat, not from its answer', () => {
+  it('counts the lease from when the heartbeat was sent, not from the response', () => {
     const state = registered();
-    answered(state, 100, 1900);
+    respond(state, 100, 1900);
     expect(state.isLeaseHeld).toBe(true);
     expect(stepMembership(state, { kind: 'tick', nowMs: 2099 })).not.toContainEqual({
       kind: 'lease',
@@ -109,40 +109,50 @@ describe('membership of a broker', () => {
     });
   });
 
-  it('trusts its lease no longer than the session of any controller lasts', () => {
+  it('limits the lease to the shortest session timeout of any controller', () => {
     const state = registered();
-    answered(state, 0, 10, { ...fine, sessionMs: 60_000 });
+    respond(state, 0, 10, { ...renewal, sessionMs: 60_000 });
     expect(state.leaseUntilMs).toBe(2000);
-    answered(state, 250, 260, { ...fine, sessionMs: 1500 });
+    respond(state, 250, 260, { ...renewal, sessionMs: 1500 });
     expect(state.leaseUntilMs).toBe(1750);
-    const standby = { ...fine, isActive: false, renewsLease: false, sessionMs: 500 };
-    const input = { kind: 'heartbeat-answered', sentMs: 250, nowMs: 270, answer: standby } as const;
+    const standby = { ...renewal, isActive: false, renewsLease: false, sessionMs: 500 };
+    const input = {
+      kind: 'heartbeat-response',
+      sentMs: 250,
+      nowMs: 270,
+      response: standby,
+    } as const;
     stepMembership(state, { ...input, from: two });
     expect(state.leaseUntilMs).toBe(750);
-    // One that is no controller any more fences nobody.
+    // The timeout of a removed controller no longer counts.
     stepMembership(state, { kind: 'controllers', nodeIds: [one, three] });
-    answered(state, 500, 510, { ...fine, sessionMs: 1500 });
+    respond(state, 500, 510, { ...renewal, sessionMs: 1500 });
     expect(state.leaseUntilMs).toBe(2000);
   });
 
   it.each([
-    ['its own', 200, 60_000],
-    ['that of the controllers', 60_000, 200],
-  ])('renews its lease in time, however short %s session is', (_, sessionMs, toldMs) => {
-    const state = initialMembership({ controllers: [one], sessionMs, heartbeatMs: 10_000 });
-    const granted = { brokerEpoch: brokerEpoch(7), revision: revision(7) };
-    stepMembership(state, { kind: 'registered', from: one, ...granted });
-    for (let nowMs = 0; nowMs < 1_000; nowMs = dueAt(state)) {
-      expect(stepMembership(state, { kind: 'tick', nowMs })).toMatchObject([{ kind: 'heartbeat' }]);
-      answered(state, nowMs, nowMs + 10, { ...fine, sessionMs: toldMs });
-    }
-    expect(state.isLeaseHeld).toBe(true);
-  });
+    ['broker', 200, 60_000],
+    ['controller', 60_000, 200],
+  ])(
+    'renews the lease in time when the %s has a very short session timeout',
+    (_, sessionMs, controllerSessionMs) => {
+      const state = initialMembership({ controllers: [one], sessionMs, heartbeatMs: 10_000 });
+      const granted = { brokerEpoch: brokerEpoch(7), revision: revision(7) };
+      stepMembership(state, { kind: 'registered', from: one, ...granted });
+      for (let nowMs = 0; nowMs < 1_000; nowMs = dueAt(state)) {
+        expect(stepMembership(state, { kind: 'tick', nowMs })).toMatchObject([
+          { kind: 'heartbeat' },
+        ]);
+        respond(state, nowMs, nowMs + 10, { ...renewal, sessionMs: controllerSessionMs });
+      }
+      expect(state.isLeaseHeld).toBe(true);
+    },
+  );
 
-  it('has nothing to do before it is due, and something then', () => {
+  it('produces effects exactly at the time that dueAt returns', () => {
     const state = registered();
     stepMembership(state, { kind: 'tick', nowMs: 0 });
-    answered(state, 0, 1);
+    respond(state, 0, 1);
     const done: string[] = [];
     while (state.isLeaseHeld) {
       const due = dueAt(state);
@@ -152,17 +162,17 @@ describe('membership of a broker', () => {
     expect(done).toEqual([...Array<string>(7).fill('heartbeat'), 'lease', 'heartbeat']);
   });
 
-  it('believes the later of two controllers that call themselves active', () => {
+  it('follows the higher term when two controllers claim to be active', () => {
     const state = registered();
     stepMembership(state, { kind: 'became-active', controller: two, term: term(5) });
     expect(state.active).toBe(two);
-    answered(state, 100, 110);
+    respond(state, 100, 110);
     stepMembership(state, { kind: 'became-active', controller: three, term: term(4) });
     expect(state.active).toBe(two);
     expect(state.isLeaseHeld).toBe(false);
   });
 
-  it('registers next where a controller says that it is active', () => {
+  it('sends the next registration to a controller that announced it is active', () => {
     const state = unregistered();
     expect(stepMembership(state, { kind: 'tick', nowMs: 0 })).toEqual([
       { kind: 'register', at: one },
@@ -175,22 +185,22 @@ describe('membership of a broker', () => {
     expect(state.active).toBeUndefined();
   });
 
-  it('is not granted a lease by an answer that comes after the lease would have ended', () => {
+  it('gains no lease from a response that arrives after the session timeout', () => {
     const state = registered();
-    answered(state, 0, 5000);
+    respond(state, 0, 5000);
     expect(state.isLeaseHeld).toBe(false);
   });
 
   it('is granted no lease by a controller that lacks a majority or is not active', () => {
     const state = registered();
-    answered(state, 0, 10, { ...fine, renewsLease: false });
-    answered(state, 0, 10, { ...fine, isActive: false });
+    respond(state, 0, 10, { ...renewal, renewsLease: false });
+    respond(state, 0, 10, { ...renewal, isActive: false });
     expect(state.isLeaseHeld).toBe(false);
   });
 
-  it('judges the lease before it sends, so that a stall is noticed first', () => {
+  it('expires the lease before sending a heartbeat after a stall', () => {
     const state = registered();
-    answered(state, 0, 10);
+    respond(state, 0, 10);
     const effects = stepMembership(state, { kind: 'tick', nowMs: 60_000 });
     expect(effects.map((effect) => effect.kind)).toEqual(['lease', 'heartbeat']);
   });
@@ -203,61 +213,61 @@ describe('membership of a broker', () => {
     expect(stepMembership(state, { kind: 'link-down', controller: two })).toEqual([]);
   });
 
-  it('stops only when told that its leaderships are gone, or when time is up', () => {
+  it('finishes a controlled shutdown only on approval or timeout', () => {
     const state = registered();
     stepMembership(state, { kind: 'stop', nowMs: 0 });
-    expect(answered(state, 0, 1)).not.toContainEqual({ kind: 'may-stop' });
-    expect(answered(state, 0, 2, { ...fine, mayShutDown: true })).toContainEqual({
+    expect(respond(state, 0, 1)).not.toContainEqual({ kind: 'may-stop' });
+    expect(respond(state, 0, 2, { ...renewal, mayShutDown: true })).toContainEqual({
       kind: 'may-stop',
     });
     const other = registered();
     stepMembership(other, { kind: 'stop', nowMs: 2 });
     expect(stepMembership(other, { kind: 'stop-deadline' })).toEqual([
-      { kind: 'may-stop', lacking: 'time' },
+      { kind: 'may-stop', forcedBy: 'timeout' },
     ]);
   });
 
-  it('that stops asks again soon after each answer, however rare its heartbeats are', () => {
+  it('heartbeats faster during a controlled shutdown', () => {
     const state = registered();
     stepMembership(state, { kind: 'tick', nowMs: 0 });
-    answered(state, 0, 10);
+    respond(state, 0, 10);
     expect(dueAt(state)).toBe(250);
     stepMembership(state, { kind: 'stop', nowMs: 20 });
-    answered(state, 20, 30);
+    respond(state, 20, 30);
     expect(dueAt(state)).toBe(130);
   });
 
-  it('stops at once when its lease ends meanwhile: nobody is left to move its leaderships', () => {
+  it('abandons a controlled shutdown when the lease expires', () => {
     const state = registered();
-    answered(state, 0, 1);
+    respond(state, 0, 1);
     stepMembership(state, { kind: 'stop', nowMs: 2 });
     expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
       { kind: 'lease', isHeld: false },
-      { kind: 'may-stop', lacking: 'controller' },
+      { kind: 'may-stop', forcedBy: 'no-controller' },
     ]);
   });
 
-  it('stops at once when its lease had ended before', () => {
+  it('skips the controlled shutdown if the lease has already expired', () => {
     const state = registered();
-    answered(state, 0, 1);
+    respond(state, 0, 1);
     stepMembership(state, { kind: 'tick', nowMs: 60_000 });
     expect(stepMembership(state, { kind: 'stop', nowMs: 60_000 })).toEqual([
-      { kind: 'may-stop', lacking: 'controller' },
+      { kind: 'may-stop', forcedBy: 'no-controller' },
     ]);
   });
 
-  it('that stops while its lease awaits the metadata asks for its leaderships to be moved, as long as it is heard', () => {
+  it('requests a controlled shutdown while a renewed lease is waiting for metadata', () => {
     const state = registered();
-    answered(state, 0, 1, { ...fine, revision: revision(30) });
+    respond(state, 0, 1, { ...renewal, revision: revision(30) });
     expect(stepMembership(state, { kind: 'stop', nowMs: 2 })).toEqual([
       { kind: 'heartbeat', wantsShutdown: true },
     ]);
     expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
-      { kind: 'may-stop', lacking: 'controller' },
+      { kind: 'may-stop', forcedBy: 'no-controller' },
     ]);
   });
 
-  it('waits for nobody when a later incarnation is registered, before the stop or meanwhile', () => {
+  it('stops immediately if superseded before or during a shutdown', () => {
     const before = registered();
     stepMembership(before, { kind: 'superseded' });
     expect(stepMembership(before, { kind: 'stop', nowMs: 2 })).toEqual([{ kind: 'may-stop' }]);
@@ -266,9 +276,9 @@ describe('membership of a broker', () => {
     expect(stepMembership(meanwhile, { kind: 'superseded' })).toContainEqual({ kind: 'may-stop' });
   });
 
-  it('gives up everything when a later incarnation is registered', () => {
+  it('drops the lease and stops heartbeating when a later incarnation registers', () => {
     const state = registered();
-    answered(state, 0, 1);
+    respond(state, 0, 1);
     expect(stepMembership(state, { kind: 'superseded' })).toEqual([
       { kind: 'lease', isHeld: false },
       { kind: 'superseded' },

@@ -1,10 +1,12 @@
 /**
- * Random walks of one broker and two controllers, one seed each: heartbeats that take their time or are
- * lost, a process that stalls, and a leadership that passes on while the former controller knows nothing
- * of it. The cores of membership and of sessions are the production code.
+ * A seeded randomized test of one broker and two controllers, using the production membership and
+ * session cores. Heartbeats are delayed or lost, the broker stalls, and the active controller is
+ * replaced without knowing it.
  *
- * What must hold: at the moment at which a session ends, a broker that looks at its clock has no lease
- * (rule 6.7), nor later before it has applied its fence; and a broker follows the controller of the latest term that it has heard of.
+ * Checked invariants:
+ * - When its session expires, the broker holds no lease, and regains none until it has applied the
+ *   fencing (rule 6.7).
+ * - The broker follows the controller with the highest term it has seen.
  */
 import {
   initialMembership,
@@ -12,20 +14,23 @@ import {
   type MembershipInput,
   type MembershipState,
   stepMembership,
-} from '../../../broker/cluster/core/membership.ts';
-import { everyMembershipRule, type MembershipRules } from '../../../broker/cluster/core/rules.ts';
+} from '../../../../broker/cluster/core/membership.ts';
+import {
+  everyMembershipRule,
+  type MembershipRules,
+} from '../../../../broker/cluster/core/rules.ts';
 import {
   createSessions,
   expiredSessions,
   heard,
   listen,
   type SessionsState,
-} from '../../../controller/state/core/sessions.ts';
-import { nodeId } from '../../../proto/model/ids.ts';
-import { brokerEpoch, revision, term } from '../../../proto/model/offset.ts';
-import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
-import { Violation } from '../../scenario/replication/violation.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+} from '../../../../controller/state/core/sessions.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
+import { brokerEpoch, revision, term } from '../../../../proto/model/offset.ts';
+import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
+import { Violation } from '../../../scenario/replication/violation.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 
 const sessionMs = 2_000;
 const image = clusterOf(1);
@@ -37,34 +42,34 @@ interface Controller {
   term: number;
   thinksActive: boolean;
   hasMajority: boolean;
-  hearsBroker: boolean;
-  heardMs: number;
+  isReachable: boolean;
+  lastHeartbeatMs: number;
 }
 
-/** On its way to all controllers that hear the broker, or back from one of them. */
+/** A heartbeat in flight to all reachable controllers, or a response from one of them. */
 type Message =
   | { readonly kind: 'heartbeat'; readonly sentMs: number }
-  | { readonly kind: 'answer'; readonly input: MembershipInput };
+  | { readonly kind: 'response'; readonly input: MembershipInput };
 
-/** Walks from one seed. Throws a `Violation` when the broker trusts a lease that is over. */
-export function walkLease(
+/** Runs one seed. Throws a `Violation` if an invariant is broken. */
+export function runRandomLeaseTest(
   seed: number,
   options: { readonly steps: number; readonly broken?: keyof MembershipRules | undefined },
 ): void {
   const { broken } = options;
   const rules = { ...everyMembershipRule, ...(broken === undefined ? {} : { [broken]: false }) };
-  const walk = new LeaseWalk(new SeededRandom(seed), rules);
-  for (let taken = 0; taken < options.steps; taken++) walk.act();
+  const simulation = new LeaseSimulation(new SeededRandom(seed), rules);
+  for (let taken = 0; taken < options.steps; taken++) simulation.act();
 }
 
-class LeaseWalk {
+class LeaseSimulation {
   readonly #random: SeededRandom;
   readonly #broker: MembershipState;
   readonly #controllers: readonly [Controller, Controller] = [controller(11), controller(12)];
   readonly #messages: Message[] = [];
   #nowMs = 0;
   #latestTerm = 0;
-  /** Each fence is a revision, and nothing else is. */
+  /** Doubles as the metadata revision, since fencing is the only change. */
   #fences = 0;
 
   constructor(random: SeededRandom, rules: MembershipRules) {
@@ -77,32 +82,32 @@ class LeaseWalk {
   }
 
   act(): void {
-    const drawn = this.#random.below(100);
-    if (drawn < 40) this.#pass(this.#random.below(200));
-    else if (drawn < 60) this.#step({ kind: 'tick', nowMs: this.#nowMs });
-    else if (drawn < 88) this.#deliver();
-    else if (drawn < 93)
+    const roll = this.#random.below(100);
+    if (roll < 40) this.#advance(this.#random.below(200));
+    else if (roll < 60) this.#step({ kind: 'tick', nowMs: this.#nowMs });
+    else if (roll < 88) this.#deliver();
+    else if (roll < 93)
       this.#step({ kind: 'applied', revision: revision(this.#fences), nowMs: this.#nowMs });
-    else if (drawn < 95) this.#messages.splice(this.#random.below(this.#messages.length + 1), 1);
-    else if (drawn < 97) this.#passOn();
-    else if (drawn < 98) for (const one of this.#controllers) one.hearsBroker = true;
-    else this.#pass(this.#random.below(3_000));
+    else if (roll < 95) this.#messages.splice(this.#random.below(this.#messages.length + 1), 1);
+    else if (roll < 97) this.#failOver();
+    else if (roll < 98) for (const node of this.#controllers) node.isReachable = true;
+    else this.#advance(this.#random.below(3_000));
   }
 
-  /** Time passes; controllers listen, and whose session has ended is fenced by who may do so. */
-  #pass(ms: number): void {
+  /** Advances time. The controller with a majority fences the broker if its session expires. */
+  #advance(ms: number): void {
     for (let left = ms; left > 0; left -= 20) {
       const passed = Math.min(20, left);
       this.#nowMs += passed;
-      for (const one of this.#controllers) {
-        listen(one.sessions, passed);
-        if (!one.hasMajority || expiredSessions(one.sessions, image).length === 0) continue;
+      for (const node of this.#controllers) {
+        listen(node.sessions, passed);
+        if (!node.hasMajority || expiredSessions(node.sessions, image).length === 0) continue;
         this.#fence();
       }
     }
   }
 
-  /** Whatever the broker does first after its clock was looked at, it does without a lease. */
+  /** Checks that the broker's very next tick finds the lease expired. */
   #fence(): void {
     this.#step({ kind: 'tick', nowMs: this.#nowMs });
     if (this.#broker.isLeaseHeld) {
@@ -114,50 +119,51 @@ class LeaseWalk {
   }
 
   /**
-   * The other controller is elected, which has heard all that the one before has; that one does not
-   * know, and may hear the broker alone from here on.
+   * Elects the other controller, if it has received the latest heartbeat. The old one is unaware,
+   * and may be the only one that the broker still reaches.
    */
-  #passOn(): void {
+  #failOver(): void {
     const [first, second] = this.#controllers;
     const [before, next] = first.hasMajority ? [first, second] : [second, first];
-    if (next.heardMs !== before.heardMs) return;
+    if (next.lastHeartbeatMs !== before.lastHeartbeatMs) return;
     before.hasMajority = false;
-    next.hearsBroker = this.#random.below(2) === 0;
+    next.isReachable = this.#random.below(2) === 0;
     Object.assign(next, { term: before.term + 1, thinksActive: true, hasMajority: true });
   }
 
   #deliver(): void {
     const [message] = this.#messages.splice(this.#random.below(this.#messages.length + 1), 1);
     if (message === undefined) return;
-    if (message.kind === 'answer') {
+    if (message.kind === 'response') {
       const { input } = message;
-      this.#step(input.kind === 'heartbeat-answered' ? { ...input, nowMs: this.#nowMs } : input);
+      this.#step(input.kind === 'heartbeat-response' ? { ...input, nowMs: this.#nowMs } : input);
       return;
     }
-    for (const one of this.#controllers) if (one.hearsBroker) this.#hear(one, message.sentMs);
+    for (const node of this.#controllers)
+      if (node.isReachable) this.#receiveHeartbeat(node, message.sentMs);
   }
 
-  #hear(one: Controller, sentMs: number): void {
-    heard(one.sessions, nodeId(1), ownEpoch);
-    one.heardMs = this.#nowMs;
-    const answer = {
-      isActive: one.thinksActive,
-      term: term(one.term),
+  #receiveHeartbeat(node: Controller, sentMs: number): void {
+    heard(node.sessions, nodeId(1), ownEpoch);
+    node.lastHeartbeatMs = this.#nowMs;
+    const response = {
+      isActive: node.thinksActive,
+      term: term(node.term),
       sessionMs,
       revision: revision(this.#fences),
-      renewsLease: one.hasMajority,
+      renewsLease: node.hasMajority,
       fenced: false,
       wasFenced: false,
       mayShutDown: false,
     };
-    const from = nodeId(one.id);
-    const input = { kind: 'heartbeat-answered', from, sentMs, nowMs: sentMs, answer } as const;
-    this.#messages.push({ kind: 'answer', input });
+    const from = nodeId(node.id);
+    const input = { kind: 'heartbeat-response', from, sentMs, nowMs: sentMs, response } as const;
+    this.#messages.push({ kind: 'response', input });
     if (this.#random.below(40) > 0) return;
-    // A registration that was asked for twice is answered twice.
+    // Occasionally deliver a second response to a retried registration.
     const late = { ...this.#registration(), kind: 'registered' } as const;
     this.#messages.push({
-      kind: 'answer',
+      kind: 'response',
       input: { ...late, brokerEpoch: brokerEpoch(ownEpoch + 5) },
     });
   }
@@ -169,8 +175,8 @@ class LeaseWalk {
   #step(input: MembershipInput): void {
     const effects = stepMembership(this.#broker, input);
     for (const effect of effects) this.#run(effect);
-    if (input.kind === 'heartbeat-answered' && input.answer.isActive) {
-      this.#latestTerm = Math.max(this.#latestTerm, input.answer.term);
+    if (input.kind === 'heartbeat-response' && input.response.isActive) {
+      this.#latestTerm = Math.max(this.#latestTerm, input.response.term);
     }
     if (this.#broker.isLeaseHeld && this.#broker.applied < this.#fences) {
       throw new Violation('S25 a lease is held by a broker that does not know of its fence');
@@ -191,6 +197,12 @@ class LeaseWalk {
 
 function controller(id: number): Controller {
   const sessions = createSessions({ sessionMs, hintMs: sessionMs });
-  const flags = { term: 0, thinksActive: false, hasMajority: false, hearsBroker: true, heardMs: 0 };
+  const flags = {
+    term: 0,
+    thinksActive: false,
+    hasMajority: false,
+    isReachable: true,
+    lastHeartbeatMs: 0,
+  };
   return { id, sessions, ...flags };
 }

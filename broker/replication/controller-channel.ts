@@ -30,7 +30,7 @@ const answersMax = 5_000;
 
 type Answer = Extract<Effect, { kind: 'answer-promise' }>;
 
-export class ControllerConversation {
+export class ControllerChannel {
   readonly #options: ConversationOptions;
   readonly #proposals: ProposalLine;
   #answers: PromiseAnswer[] = [];

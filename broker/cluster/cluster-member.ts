@@ -1,0 +1,268 @@
+/**
+ * Joins a broker to its cluster and keeps it there. Start-up has four steps:
+ *
+ * 1. Register with the active controller, which grants a broker epoch.
+ * 2. Follow the metadata until it contains that registration (rule B3.12).
+ * 3. Open the local replicas.
+ * 4. Report the applied revision in a heartbeat, after which the controller unfences the broker.
+ */
+
+import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId, StorageId } from '../../proto/model/ids.ts';
+import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import { ClusterTime } from './cluster-time.ts';
+import { ControllerLinks } from './controller-links.ts';
+import { MembershipDriver, type MembershipListener } from './membership-driver.ts';
+import { type ImageChange, MetadataFollower } from './metadata-follower.ts';
+import {
+  type AdvertisedAddresses,
+  Registration,
+  type RegistrationOptions,
+} from './registration.ts';
+import { StartupCatchUp } from './startup-catch-up.ts';
+
+interface ClusterMemberOptions extends RegistrationOptions {
+  readonly clock: Clock;
+  readonly time: ClusterTime;
+  readonly endpoint: LinkEndpoint;
+  /** The controllers named in the node's settings. */
+  readonly controllers: readonly PeerAddress[];
+  /** The voters according to the controller in this process; undefined if there is none. */
+  readonly voters: readonly PeerAddress[] | undefined;
+  readonly sessionMs: number;
+  readonly heartbeatMs: number;
+  /** Called with an error after which the node must stop. */
+  onFailure(error: unknown): void;
+}
+
+interface ClusterListener {
+  /** Called first for every image, including those from before the registration. */
+  onImage(image: MetadataImage, change: ImageChange): void;
+  /** Called once, with the first image that contains this broker's registration. */
+  openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void>;
+  /** Called with the latest image when `openReplicas` resolves, and with every later one. */
+  updateReplicas(image: MetadataImage): void;
+  onLease(isHeld: boolean): void;
+  onActiveController(): void;
+  /** Called after the image, the lease or the active controller has changed. */
+  onChange(): void;
+}
+
+export class ClusterMember {
+  readonly links: ControllerLinks;
+  readonly membership: MembershipDriver;
+  readonly #options: ClusterMemberOptions;
+  readonly #listener: ClusterListener;
+  readonly #registration: Registration;
+  readonly #metadata: MetadataFollower;
+  /** The controllers known before any metadata has arrived. */
+  readonly #seedControllers: readonly PeerAddress[];
+  #voters: MetadataImage['voters'] = [];
+  #addresses: AdvertisedAddresses = {
+    clients: { host: '', port: 0 },
+    peers: { host: '', port: 0 },
+  };
+  #replicas: 'closed' | 'opening' | 'open' = 'closed';
+  #catchUp: StartupCatchUp | undefined;
+
+  constructor(options: ClusterMemberOptions, listener: ClusterListener) {
+    const { endpoint, clock, logger, nodeId, controllers, voters = [] } = options;
+    this.#options = options;
+    this.#listener = listener;
+    this.#registration = new Registration(options);
+    // The settings may be older than the quorum log and name no current voter.
+    this.#seedControllers = [...controllers, ...excluding(voters, controllers)];
+    this.links = new ControllerLinks({
+      endpoint,
+      controllers: this.#seedControllers,
+      clock,
+      logger,
+      onDown: (node) => this.membership.linkDown(node),
+      onActive: (node, term) => this.membership.becameActive(node, term),
+    });
+    this.membership = new MembershipDriver({
+      ...options,
+      links: this.links,
+      registration: () => this.#registration.buildRequest(this.#addresses),
+      // Metadata counts as applied only once the replicas have it.
+      appliedRevision: () => (this.#replicas === 'open' ? this.image.revision : revision(0)),
+      storageStamp: () => this.#registration.storageStamp,
+      disk: options.logs,
+      listener: this.#membershipListener(),
+    });
+    this.#metadata = new MetadataFollower({
+      endpoint,
+      controllers: localFirst(this.#seedControllers, nodeId),
+      clock,
+      logger,
+      onImage: (image, change) => this.#onImage(image, change),
+      onUnreadable: (reason) =>
+        options.onFailure(new HighwaterError('UNSUPPORTED_VERSION', reason)),
+    });
+  }
+
+  get image(): MetadataImage {
+    return this.#metadata.image;
+  }
+
+  /** Starts to register and to follow the metadata. The node must already be listening. */
+  start(addresses: AdvertisedAddresses): void {
+    this.#addresses = addresses;
+    this.#metadata.start();
+    this.membership.start();
+  }
+
+  /** The reasons why this broker is not ready; empty if it is. */
+  readiness(): string[] {
+    const { membership } = this;
+    const { problem } = this.#registration;
+    if (membership.brokerEpoch === undefined) return [membership.waitingFor];
+    if (this.#replicas !== 'open') return ['starting: loading metadata and opening replicas'];
+    if (problem !== undefined) return [problem];
+    if (membership.isStopping) return ['stopping: transferring partition leadership'];
+    if (membership.isFenced) return ['fenced: waiting for the controller to unfence this broker'];
+    // A lost lease is deliberately not a reason. Reads and acks=all writes still work, and a load
+    // balancer that dropped every broker at once would turn a lost quorum into an outage.
+    return this.#catchUp?.reasons() ?? [];
+  }
+
+  close(): void {
+    this.#metadata.close();
+    this.membership.close();
+    this.links.close();
+  }
+
+  #membershipListener(): MembershipListener {
+    const { nodeId, time, logger } = this.#options;
+    const fail = (error: unknown): void => this.#options.onFailure(error);
+    return {
+      onGranted: (brokerEpoch) => this.#registration.saveBrokerEpoch(brokerEpoch),
+      onRegistered: (brokerEpoch, registeredAt) => {
+        this.#registration.onRegistered(brokerEpoch, registeredAt);
+        this.#maybeOpenReplicas(this.image);
+      },
+      onActiveNotFound: () => this.#metadata.onActiveNotFound(),
+      onLease: (isHeld) => {
+        logLease(logger, isHeld);
+        this.#listener.onLease(isHeld);
+        this.#listener.onChange();
+      },
+      onFenced: (isFenced) => logFencing(logger, isFenced, this.membership.isStopping),
+      onActiveController: () => this.#onActiveController(),
+      onCommitted: (committed) => this.#metadata.onCommitted(committed),
+      onTime: (sample) => time.observe(sample),
+      onStorageStamp: (stamp) => void this.#registration.saveStorageStamp(stamp).catch(fail),
+      onSuperseded: () => fail(supersededError(nodeId)),
+    };
+  }
+
+  #onImage(image: MetadataImage, change: ImageChange): void {
+    this.#listener.onImage(image, change);
+    this.#registration.onImage(image);
+    if (image.voters !== this.#voters) this.#onVotersChanged(image.voters);
+    this.#catchUp?.onImage(image);
+    if (this.#replicas === 'open') this.#listener.updateReplicas(image);
+    else this.#maybeOpenReplicas(image);
+    this.membership.applied(image.revision);
+    this.#listener.onChange();
+  }
+
+  #maybeOpenReplicas(image: MetadataImage): void {
+    const { brokerEpoch } = this.membership;
+    if (this.#replicas !== 'closed' || brokerEpoch === undefined) return;
+    if (!this.#registration.isCoveredBy(image)) return;
+    this.#replicas = 'opening';
+    this.#catchUp = new StartupCatchUp(this.#options.nodeId, image);
+    this.#listener.openReplicas(image, brokerEpoch).then(
+      () => {
+        this.#replicas = 'open';
+        this.#listener.updateReplicas(this.image);
+        this.membership.heartbeatNow();
+      },
+      (error: unknown) => this.#options.onFailure(error),
+    );
+  }
+
+  /**
+   * Seed controllers that no longer vote are kept as a last resort. A recovered quorum may turn up
+   * there, and the first image may come from a long-removed controller and name no current voter.
+   */
+  #onVotersChanged(voters: MetadataImage['voters']): void {
+    const { nodeId, storageId, logger } = this.#options;
+    this.#voters = voters;
+    warnIfVoteMissing(voters, { nodeId, storageId, isController: this.#isController }, logger);
+    const nonVoters = excluding(this.#seedControllers, voters);
+    this.#metadata.setControllers(localFirst(voters, nodeId), nonVoters);
+    this.links.setControllers([...voters, ...nonVoters]);
+    this.membership.controllersChanged();
+  }
+
+  #onActiveController(): void {
+    this.#listener.onChange();
+    this.#listener.onActiveController();
+    // A standby publishes a change only after its own flush. Following one would make every
+    // failover wait for a slow disk that the quorum itself does not wait for.
+    const active = this.membership.activeController;
+    if (active !== undefined && !this.#isController) this.#metadata.switchTo(active);
+  }
+
+  get #isController(): boolean {
+    return this.#options.voters !== undefined;
+  }
+}
+
+/** Prefers the controller in this process, which cannot fail independently of the broker. */
+function localFirst(controllers: readonly PeerAddress[], self: NodeId): PeerAddress[] {
+  return [
+    ...controllers.filter(({ nodeId }) => nodeId === self),
+    ...controllers.filter(({ nodeId }) => nodeId !== self),
+  ];
+}
+
+function excluding(peers: readonly PeerAddress[], excluded: readonly PeerAddress[]): PeerAddress[] {
+  return peers.filter(({ nodeId }) => excluded.every((peer) => peer.nodeId !== nodeId));
+}
+
+/** Warns if a voter runs without the controller role. To other nodes it merely looks down. */
+export function warnIfVoteMissing(
+  voters: MetadataImage['voters'],
+  self: { readonly nodeId: NodeId; readonly storageId: StorageId; readonly isController: boolean },
+  logger: Logger,
+): void {
+  const { nodeId, storageId, isController } = self;
+  const isVoter = voters.some((voter) => voter.nodeId === nodeId && voter.storageId === storageId);
+  if (isController || !isVoter) return;
+  const message =
+    'This node is a quorum voter but was started without the controller role, so it does not vote. ' +
+    `Restart it with both roles, or run "highwater cluster voters remove ${nodeId}".`;
+  logger.warn('voter-without-role', message, { nodeId });
+}
+
+function logLease(logger: Logger, isHeld: boolean): void {
+  if (isHeld) logger.info('lease-held', 'Acquired the broker lease from the controller.');
+  else
+    logger.warn(
+      'lease-lost',
+      'Lost the broker lease. Writes with acks=none or acks=leader are rejected and metadata is marked stale until a controller renews it.',
+    );
+}
+
+/** Fencing is a warning unless it is the expected end of a controlled shutdown. */
+export function logFencing(logger: Logger, isFenced: boolean, isStopping: boolean): void {
+  if (!isFenced) logger.info('broker-unfenced', 'The controller unfenced this broker.');
+  else if (isStopping)
+    logger.info('broker-fenced', 'The controller fenced this broker for its controlled shutdown.');
+  else logger.warn('broker-fenced', 'The controller fenced this broker.');
+}
+
+function supersededError(nodeId: NodeId): HighwaterError {
+  return new HighwaterError(
+    'STALE_BROKER_EPOCH',
+    `a later incarnation of this node is registered: another process was started as node ${nodeId}, ` +
+      'so this one is exiting. Run "highwater cluster describe" to find its address, and keep only one of the two',
+  );
+}

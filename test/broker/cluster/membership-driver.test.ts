@@ -1,0 +1,114 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import {
+  HeartbeatResponse,
+  RegisterBrokerResponse,
+} from '../../../proto/generated/highwater/peer/v1/control.ts';
+import { controlHandler, controlMethods } from '../../../proto/link/control-methods.ts';
+import { acceptRequests } from '../../../proto/link/requests.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { partitionNumber } from '../../../proto/model/ids.ts';
+import { brokerEpoch } from '../../../proto/model/offset.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { silentLogger as logger, silentLogger } from '../../../proto/runtime/logger.ts';
+import { createMemoryWorld } from '../../proto/link/memory-world.ts';
+import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
+import { tableOfNode2 } from '../partitions/table-of-node2.ts';
+import { createMembership, emptyRegistration, sessionMs } from './membership-fixture.ts';
+
+const empty = Buffer.alloc(0);
+
+/** An active controller that accepts every registration and renews every lease. */
+const calls = new Map([
+  controlHandler(controlMethods.register, async () => ({
+    ...RegisterBrokerResponse.decode(empty),
+    brokerEpoch: brokerEpoch(1),
+  })),
+  controlHandler(controlMethods.heartbeat, async () => ({
+    ...HeartbeatResponse.decode(empty),
+    isActive: true,
+    renewsLease: true,
+    sessionMs,
+  })),
+]);
+
+describe('MembershipDriver', () => {
+  it('logs a rejected registration once and retries with the same request', async () => {
+    const world = createMemoryWorld();
+    onTestFinished(() => world.close());
+    const [broker, controller] = [await world.node(1), await world.node(2)];
+    const { clock } = world.time;
+    let code: ErrorCode = 'NOT_CONTROLLER';
+    let attempts = 0;
+    const reject = controlHandler(controlMethods.register, async () => {
+      attempts++;
+      throw new HighwaterError(code, `because of ${code}`);
+    });
+    const link = { clock, logger: silentLogger };
+    acceptRequests(controller.endpoint, 'control', () => ({ calls: new Map([reject]) }), link);
+
+    const warnings: unknown[] = [];
+    const logger = {
+      ...silentLogger,
+      warn: (_event: string, _message: string, fields?: object) => warnings.push(fields),
+    };
+    let builds = 0;
+    const registration = () => {
+      builds++;
+      return emptyRegistration();
+    };
+    const { links, driver } = createMembership(broker, controller, { clock, logger, registration });
+    driver.start();
+    await world.until(() => attempts > 3);
+    expect(warnings).toEqual([]);
+    expect(driver.waitingFor).toBe('not registered with the controllers yet');
+
+    code = 'DUPLICATE_BROKER';
+    await world.until(() => attempts > 9);
+    expect(warnings).toMatchObject([{ code: 'DUPLICATE_BROKER' }]);
+    expect(driver.waitingFor).toContain('yet: because of DUPLICATE_BROKER');
+    expect(builds).toBe(1);
+    driver.close();
+    links.close();
+  });
+
+  it('revokes a lease from all replicas if it expires while they are being notified', async () => {
+    const { world: storage, table, lease } = await tableOfNode2();
+    const led = [0, 1, 2].map((at) => state([2], { partition: partitionNumber(at) }));
+    await storage.run(table.start(after(clusterOf(1, 2, 3), topicWith(...led))));
+    table.leaseChanged(false);
+
+    const world = createMemoryWorld();
+    const [controller, broker] = [await world.node(1), await world.node(2)];
+    const steady = world.time.clock;
+    acceptRequests(controller.endpoint, 'control', () => ({ calls }), { clock: steady, logger });
+    let stalledMs = 0;
+    const clock: Clock = {
+      now: () => steady.now() + stalledMs,
+      wall: () => steady.wall(),
+      after: (ms, callback) => steady.after(ms, callback),
+      soon: (callback) => steady.soon(callback),
+    };
+    const { links, driver: membership } = createMembership(broker, controller, {
+      clock,
+      logger,
+      onLease(isHeld) {
+        if (isHeld) {
+          // The process stalls and then loses contact with the controller.
+          stalledMs = sessionMs;
+          links.close();
+        }
+        table.leaseChanged(isHeld);
+      },
+    });
+    lease.judge = () => membership.checkLease();
+    membership.start();
+    await world.until(() => stalledMs > 0);
+
+    expect(membership.isLeaseHeld).toBe(false);
+    const held = Array.from(table.replicas(), (replica) => replica.state.isLeaseHeld);
+    expect(held).toEqual([false, false, false]);
+    membership.close();
+    table.stop();
+    await world.close();
+  });
+});
