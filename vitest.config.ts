@@ -10,8 +10,6 @@ const alone = [
 /** `npm run test:searches`: the longest of those that mostly compute. They are left out of a newcomer's `npm test`. */
 const searches = [
   'test/broker/coordinator/group/group-shard.test.ts',
-  'test/broker/coordinator/group/never-released.test.ts',
-  'test/broker/coordinator/group/shard-bounds.test.ts',
   'test/broker/storage/cleaner/exchange-crash.test.ts',
   'test/broker/storage/core/many-producers.test.ts',
   'test/broker/storage/flush-behind.test.ts',

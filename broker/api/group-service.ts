@@ -21,9 +21,9 @@ import { FairQueue } from '../../proto/runtime/concurrency.ts';
 import type { RpcCallContext, RpcRegistry } from '../../proto/runtime/rpc.ts';
 import {
   type GroupState,
+  groupPhase,
   type PartitionKey,
-  phaseOf,
-  placeOf,
+  parsePartitionKey,
 } from '../coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { keyNamed, keysNamed, lagFacts, lagsOf } from '../coordinator/group/group-lag.ts';
@@ -90,7 +90,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
       coordinator.shards().map((shard) =>
         shard.readAll((state) => ({
           group: state.group,
-          state: phaseOf(state),
+          state: groupPhase(state),
           members: state.members.size,
         })),
       ),
@@ -99,7 +99,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
   });
   registry.unary(groupService.describeGroup, async ({ group }, context) => {
     allowed(context, 'read', group);
-    const shard = coordinator.shardOf(group);
+    const shard = coordinator.shardFor(group);
     const time = measurementDeadline(options.clock, context.deadlineMs);
     return descriptions.run(shard, context, () => describeGroup(options, group, time));
   });
@@ -107,7 +107,7 @@ export function registerGroups(registry: RpcRegistry, options: GroupServiceOptio
     const { group } = request;
     allowed(context, 'consume', group);
     if (done.has(request)) return {};
-    const wasThere = await coordinator.shardOf(group).delete(group);
+    const wasThere = await coordinator.shardFor(group).delete(group);
     done.add(request);
     if (!wasThere) throw unknownGroup(group);
     return {};
@@ -134,7 +134,7 @@ function absenceOf(
   key: PartitionKey | undefined,
 ): 'UNKNOWN_TOPIC' | 'UNKNOWN_PARTITION' | undefined {
   if (key === undefined) return 'UNKNOWN_TOPIC';
-  const { topicId, partition } = placeOf(key);
+  const { topicId, partition } = parsePartitionKey(key);
   const topic = image.topics.get(topicId);
   if (topic === undefined) return 'UNKNOWN_TOPIC';
   return topic.partitions.has(partition) ? undefined : 'UNKNOWN_PARTITION';
@@ -163,11 +163,11 @@ async function commitOffsets(
     ];
   });
   const commit = { member, generation, sequence, offsets };
-  const refusals = await coordinator.shardOf(group).commit(group, commit);
+  const refusals = await coordinator.shardFor(group).commit(group, commit);
   offsets.forEach(({ index, partition: key }, at) => {
     const code = refusals[at];
     results[index] = {
-      ...placeOf(key),
+      ...parsePartitionKey(key),
       ...(code === undefined ? {} : { failure: failureOf(code) }),
     };
   });
@@ -188,7 +188,7 @@ async function fetchOffsets(
 ): Promise<FetchOffsetsResponse> {
   const { group, generation } = request;
   const wanted = keysNamed(image(), request.partitions);
-  const offsets = await coordinator.shardOf(group).read(group, (state) => {
+  const offsets = await coordinator.shardFor(group).read(group, (state) => {
     if (generation > (state?.generation ?? 0)) {
       throw new HighwaterError('NOT_COORDINATOR', 'a later coordinator has taken over this group', {
         facts: { generation: state?.generation ?? 0 },
@@ -204,14 +204,14 @@ async function fetchOffsets(
 function committedKeys(image: MetadataImage, state: GroupState | undefined): PartitionKey[] {
   const keys = [...(state?.offsets.keys() ?? [])];
   if (keys.length <= limits.maxReadPartitions) return keys;
-  return keys.filter((key) => image.topics.has(placeOf(key).topicId));
+  return keys.filter((key) => image.topics.has(parsePartitionKey(key).topicId));
 }
 
 function offsetOf(image: MetadataImage, state: GroupState | undefined, key: PartitionKey) {
   const found = state?.offsets.get(key);
   if (found === undefined) return [];
   const { offset, leaderEpoch, note } = found;
-  const { topicId, partition } = placeOf(key);
+  const { topicId, partition } = parsePartitionKey(key);
   const topic = image.topics.get(topicId)?.name ?? '';
   return [{ topicId, topic, partition, position: { offset, leaderEpoch }, note }];
 }
@@ -221,7 +221,7 @@ async function describeGroup(
   group: string,
   time: MeasurementDeadline,
 ): Promise<DescribeGroupResponse> {
-  const described = await coordinator.shardOf(group).read(group, (state) => {
+  const described = await coordinator.shardFor(group).read(group, (state) => {
     if (state === undefined) return undefined;
     const { generation, assignor } = state;
     const members = Array.from(state.members.values(), (member) => ({
@@ -232,7 +232,7 @@ async function describeGroup(
       owned: topicPartitionsOf(image(), member.held.keys()),
     }));
     const facts = lagFacts(state, image());
-    return { state: phaseOf(state), generation, assignor, members, facts };
+    return { state: groupPhase(state), generation, assignor, members, facts };
   });
   if (described === undefined) throw unknownGroup(group);
   const { facts, ...rest } = described;

@@ -16,11 +16,11 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
-import { type PartitionKey, placeOf } from '../coordinator/group/core/group-state.ts';
+import { type PartitionKey, parsePartitionKey } from '../coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { keysNamed } from '../coordinator/group/group-lag.ts';
 import type { GroupShard } from '../coordinator/group/group-shard.ts';
-import type { MemberLine } from '../coordinator/group/member-sessions.ts';
+import type { MemberConnection } from '../coordinator/group/member-sessions.ts';
 import { checkClientName } from './client-name.ts';
 
 export interface MemberStreamOptions {
@@ -77,7 +77,7 @@ export class MemberStream {
     },
   };
 
-  readonly #line: MemberLine = {
+  readonly #line: MemberConnection = {
     assign: (generation, partitions) => {
       const value = {
         generation,
@@ -110,7 +110,7 @@ export class MemberStream {
         return this.#tellOwned(joined);
       case 'heartbeat':
         this.#tellOwned(joined);
-        return shard.heard(group, member, () => {
+        return shard.heartbeat(group, member, () => {
           if (this.#joined === joined && this.#hasRoom)
             this.#send({ message: { kind: 'heartbeat', value: {} } });
         });
@@ -125,7 +125,7 @@ export class MemberStream {
     if (owned === undefined) return;
     const { generation } = owned;
     const partitions = keysNamed(this.#options.image(), owned.partitions);
-    if (shard.owned(group, { member, generation, partitions })) joined.owned = undefined;
+    if (shard.reportOwned(group, { member, generation, partitions })) joined.owned = undefined;
   }
 
   #hello(hello: MemberHello): void {
@@ -135,7 +135,7 @@ export class MemberStream {
       checkSameMember(this.#joined, hello);
       const names = { member, instance, host: hello.clientHost };
       for (const [what, name] of Object.entries(names)) checkClientName(what, name, 0);
-      const shard = this.#options.coordinator.shardOf(group);
+      const shard = this.#options.coordinator.shardFor(group);
       const joining = {
         member,
         instance,
@@ -184,7 +184,7 @@ function assignmentMessage(
 ): TopicPartitions[] {
   const byTopic = new Map<TopicId, { partitions: PartitionNumber[]; given: number[] }>();
   for (const [key, generation] of partitions) {
-    const { topicId, partition } = placeOf(key);
+    const { topicId, partition } = parsePartitionKey(key);
     const entry = byTopic.get(topicId) ?? { partitions: [], given: [] };
     byTopic.set(topicId, entry);
     entry.partitions.push(partition);

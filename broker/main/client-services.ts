@@ -1,4 +1,6 @@
 /** What a broker offers to clients: every public service, joined to the parts of the role behind it. */
+
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { controlMethods } from '../../proto/link/control-methods.ts';
 import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
@@ -18,8 +20,10 @@ import { registerProduce } from '../api/produce-service.ts';
 import { ProducerIds } from '../api/producer-ids.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import type { ControllerLinks } from '../cluster/controller-links.ts';
-import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
-import { createGroupsTopic } from '../coordinator/group/internal-topic.ts';
+import {
+  createGroupCoordinator,
+  type GroupCoordinator,
+} from '../coordinator/group/group-coordinator.ts';
 import { timedCalls } from '../observability/metrics/timed-calls.ts';
 import type { TrafficStats } from '../observability/metrics/traffic.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
@@ -60,14 +64,19 @@ export function serveClients(
   const controller = new ActiveController({ links, source, clock });
   const forward = new ControllerForward(controller, random);
   const producerIds = new ProducerIds({ nodeId, links, source, brokerEpoch });
-  const coordinator = new GroupCoordinator({
+  const coordinator = createGroupCoordinator({
     nodeId,
     clock,
     logger,
     image,
-    table,
+    replicas: table,
     watchImage: (callback) => source.watch(callback),
-    createTopic: () => createGroupsTopic(forward),
+    createTopic: (topic) =>
+      forward.change(
+        adminService.createTopic,
+        { ...topic, requestId: '', replicationFactor: 0, assignment: [], validateOnly: false },
+        10_000,
+      ),
     expiryTime: () => options.time.confirmed(),
     offsetsRetentionMs: options.offsetsRetentionMs,
     busyBytes: machine.groupBusyBytes,

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvariantViolation } from '../../proto/model/invariant.ts';
 import { runRandomLeaseTest } from '../broker/cluster/core/random-lease-run.ts';
-import { walkCommits } from '../broker/coordinator/group/core/commit-walk.ts';
+import { runCommitSimulation } from '../broker/coordinator/group/core/commit-simulation.ts';
 import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
 import { walkProducer } from '../client/producer/core/producer-walk.ts';
 import { walkHistory } from '../controller/state/history-walk.ts';
@@ -62,7 +62,7 @@ export const harnesses: readonly Harness[] = [
     cores: ['group'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      whatBroke(() => walkCommits(seed, { steps: 200, broken: brokenOf('group', mutant) })),
+      whatBroke(() => runCommitSimulation(seed, { steps: 200, broken: brokenOf('group', mutant) })),
   },
   {
     name: 'walk of a producer',

@@ -166,7 +166,9 @@ it('a static member that comes back gets what it had, and nobody else notices', 
   void other.run(() => undefined);
   const client = await connect({ brokers: cluster.brokers });
   const consumer = client.consumer({ ...options, instance: 'a', sessionTimeoutMs: 600_000 });
-  const replaced = expect(consumer.run(() => undefined)).rejects.toThrow('took the place');
+  const replaced = expect(consumer.run(() => undefined)).rejects.toThrow(
+    'replaced by another process',
+  );
   await expect.poll(() => [consumer.assignment.length, other.assignment.length]).toEqual([3, 3]);
   const before = partitionsOf(consumer);
   moved.length = 0;

@@ -1,14 +1,16 @@
 /** A coordinator that clients reach and no other node does never hears that another one has taken its place. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf, groupsTopicOf } from '../../broker/coordinator/group/internal-topic.ts';
+import { coordinatorPartition } from '../../broker/coordinator/runtime/coordinator-runtime.ts';
+import { topicNamed } from '../../proto/metadata/image.ts';
+import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
 
 /** The log of the group, as the node knows it. */
 function groupLogAt({ running }: SimNode) {
-  const topic = running?.broker && groupsTopicOf(running.broker.image);
-  return topic?.partitions.get(partitionNumber(groupPartitionOf('g', topic)));
+  const topic = running?.broker && topicNamed(running.broker.image, groupsTopic);
+  return topic?.partitions.get(partitionNumber(coordinatorPartition('g', topic)));
 }
 
 it('a member leaves a coordinator that is cut off and has too few replicas in sync', async () => {

@@ -18,10 +18,10 @@ import {
   type GroupState,
   type OffsetRecord,
   type PartitionKey,
+  parsePartitionKey,
   partitionKey,
-  placeOf,
 } from './core/group-state.ts';
-import { topicsIn } from './core/reconcile.ts';
+import { topicCatalog } from './subscriptions.ts';
 
 /** What the lag of one partition is made of. */
 interface Facts {
@@ -38,10 +38,14 @@ export function lagFacts(group: GroupState, image: MetadataImage): Facts[] {
     for (let at = 0; at < partitions; at++) keys.add(partitionKey(topicId, at));
   };
   // What came to a partition of which nothing was committed waits too, whether or not there is a member.
-  for (const topicId of new Set(Array.from(keys, (key) => placeOf(key).topicId)))
+  for (const topicId of new Set(Array.from(keys, (key) => parsePartitionKey(key).topicId)))
     addAll(topicId, image.topics.get(topicId)?.partitions.size ?? 0);
   // Members that subscribe alike have one list: what they want is not gone through for each of them.
-  for (const topics of new Set(Array.from(group.members.values(), topicsIn(image))))
+  const catalog = topicCatalog(image);
+  const lists = Array.from(group.members.values(), ({ subscription }) =>
+    catalog.resolve(subscription),
+  );
+  for (const topics of new Set(lists))
     for (const { topicId, partitions } of topics) addAll(topicId, partitions);
   for (const member of group.members.values())
     for (const key of member.held.keys()) owners.set(key, member.member);
@@ -60,7 +64,7 @@ export async function lagsOf(
   time: MeasurementDeadline,
 ): Promise<GroupLag[]> {
   const counted = facts.flatMap(({ key, committed, member }) => {
-    const { topicId, partition } = placeOf(key);
+    const { topicId, partition } = parsePartitionKey(key);
     const topic = image.topics.get(topicId)?.name;
     // Commits outlive a topic that is deleted, but nothing of it waits any more.
     if (topic === undefined) return [];

@@ -1,300 +1,328 @@
-/**
- * The groups of one partition of the internal topic, while this node leads it: read from its log, then
- * changed by decisions whose records go to the log.
- *
- * A decision counts for the next one at once; whoever asked hears of it when its records are committed,
- * and whatever is read here is answered after everything decided before it is. So nobody is ever told
- * something that a failover could take back. If an append fails, the shard is over and is read anew; so
- * nothing is decided while the log takes nothing.
- */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { decideExpiry, type ExpiryClock } from './core/expiry.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
+import type { CommitCallback } from '../runtime/shard-writer.ts';
+import type { StateMachine } from '../runtime/state-machine.ts';
 import {
   emptyGroup,
   type GroupRecord,
   type GroupState,
   type Groups,
+  type Member,
   replay,
 } from './core/group-state.ts';
 import {
-  assignmentOf,
+  currentAssignment,
   decideJoin,
   decideOwned,
+  decideRebalance,
   decideRemoval,
-  decideTopicsChanged,
-  type Joining,
-  replaced,
+  type JoinRequest,
+  memberReplaced,
+  type OwnedReport,
+  type Rejection,
 } from './core/membership.ts';
-import { type Commit, decideCommit, decideDelete } from './core/offsets.ts';
-import { concernedBy } from './core/reconcile.ts';
-import type { GroupEvent } from './group-event.ts';
-import { type Committed, GroupJournal, type GroupJournalOptions } from './group-journal.ts';
-import { tryPatterns } from './loaded-patterns.ts';
-import { type MemberLine, MemberSessions } from './member-sessions.ts';
-import { decodeGroupRecord } from './record-codec.ts';
-import { checkRoomFor, errorOf, recordsOf } from './refusals.ts';
+import {
+  type Commit,
+  decideCommit,
+  decideDelete,
+  decideExpiry,
+  type ExpiryClock,
+} from './core/offsets.ts';
+import type { TopicCatalog } from './core/reconcile.ts';
+import { type MemberConnection, MemberSessions } from './member-sessions.ts';
+import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
+import { affectedByTopicChange, topicCatalog } from './subscriptions.ts';
 
-export interface GroupShardOptions extends GroupJournalOptions {
+export interface GroupShardOptions extends ShardOptions {
   readonly image: () => MetadataImage;
-  /** Members came, went, or fell silent: for the node's log. */
-  onEvent(event: GroupEvent): void;
-  /** The shard is over although the node may lead on. */
-  onFailed(code: ErrorCode): void;
+  readonly logger: Logger;
 }
 
-export class GroupShard {
+const groupStateMachine: StateMachine<Groups, GroupRecord> = {
+  initialState: () => new Map(),
+  replay,
+  encode: encodeGroupRecord,
+  decode: decodeGroupRecord,
+  // Any number of offsets can be committed or deleted together. A group's tombstone comes last.
+  isIndependent: ({ kind }) =>
+    kind === 'offset' || kind === 'offset-removed' || kind === 'head-removed',
+  // No group has an empty name.
+  noOp: { kind: 'head-removed', group: '' },
+};
+
+const eventMessages = {
+  'member-joined': 'A member joined the consumer group.',
+  'member-left': 'A member left the consumer group.',
+  'member-expired': 'Removed members from the consumer group because their sessions timed out.',
+  'rebalance-deferred': 'Deferred a rebalance because the coordinator has a write backlog.',
+  'offsets-expired': 'Deleted committed offsets that outlived the offset retention period.',
+  'group-deleted': 'Deleted the consumer group.',
+};
+
+/** Short, because a broker may be loading every shard at once. */
+const patternSliceMs = 5;
+
+/** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
+export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   readonly #options: GroupShardOptions;
-  readonly #groups: Groups = new Map();
   readonly #sessions = new MemberSessions();
-  readonly #journal: GroupJournal;
-  #phase: 'loading' | 'ready' | 'closed' = 'loading';
-  /** Groups whose partitions are still to be spread anew. A failover loses none: it spreads all. */
-  readonly #unspread = new Set<string>();
+  /** Not persisted, because a new coordinator rebalances every group. */
+  readonly #pendingRebalances = new Set<string>();
 
   constructor(options: GroupShardOptions) {
+    super(groupStateMachine, options);
     this.#options = options;
-    this.#journal = new GroupJournal(options, (code) => {
-      this.close();
-      options.onFailed(code);
-    });
   }
 
-  get isReady(): boolean {
-    return this.#phase === 'ready' && this.#options.log.isLed;
+  /** Adds or reconnects a member. Its assignments are sent to `connection`. Throws if rejected. */
+  join(group: string, request: JoinRequest, connection: MemberConnection): void {
+    this.checkReady();
+    this.#checkGroupLimit(group);
+    const state = this.state.get(group) ?? emptyGroup(group);
+    const { isLeaseHeld } = this.#options.log;
+    const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
+    const deferRebalance = this.#shouldDeferRebalance(group);
+    const decision = decideJoin(state, request, this.#catalog(), {
+      deferRebalance,
+      isAwaited,
+      isLeaseHeld,
+    });
+    if (decision.kind === 'rejected') throw toError(decision);
+    const { records } = decision;
+    // Without the lease, even resending an assignment takes a write, and nothing would retry it.
+    if (records.length > 0 || !isLeaseHeld) this.writer.checkWritable();
+    this.#sessions.connect(group, request.member, connection, this.#options.clock.now());
+    const existing = state.members.get(request.member);
+    if (existing === undefined) this.#log('member-joined', state, [request.member]);
+    else if (records.length === 0)
+      return this.write([], this.#assignmentSender(group, existing, state.generation));
+    if (deferRebalance) this.#deferRebalance(state);
+    this.#apply(group, records);
   }
 
-  /** Reads the log; members that it names have their whole session to come back. */
-  async load(): Promise<void> {
-    await this.#options.log.load((record) => {
-      const decoded = decodeGroupRecord(record.key(), record.value());
-      if (decoded !== undefined) replay(this.#groups, decoded, record.timestamp);
-    });
-    await tryPatterns(this.#groups, this.#options);
-    if (this.#phase !== 'loading') return;
-    this.#phase = 'ready';
+  /** Frees the partitions a member has released. Returns false if the caller must retry later. */
+  reportOwned(group: string, report: OwnedReport): boolean {
+    this.heartbeat(group, report.member);
+    const state = this.#findIfReady(group);
+    if (state === undefined) return true;
+    const { records } = decideOwned(state, report);
+    if (records.length > 0 && !this.writer.isWritable) return false;
+    this.#apply(group, records);
+    return true;
+  }
+
+  /** Extends a member's session, and calls `respond` once this broker's leadership is confirmed. */
+  heartbeat(group: string, member: string, respond?: () => void): void {
+    this.#sessions.touch(group, member, this.#options.clock.now());
+    if (respond !== undefined) this.writer.confirmLeadership((error) => error ?? respond());
+  }
+
+  /** Removes a member. Its connection ends only after the commit, when no failover can undo it. */
+  leave(group: string, member: string): void {
+    const state = this.#findIfReady(group);
+    if (state?.members.has(member) !== true) return;
+    if (!this.writer.isWritable) return this.#sessions.expireNow(group, member);
+    this.#log('member-left', state, [member]);
+    const connection = this.#sessions.remove(group, member);
+    this.#removeMembers(state, [member], (error) => connection?.end(error));
+  }
+
+  disconnected(group: string, member: string, connection: MemberConnection): void {
+    this.#sessions.disconnect(group, member, connection, this.#options.clock.now());
+  }
+
+  /** Commits offsets. Resolves to one error code per offset, undefined where it was accepted. */
+  async commit(group: string, commit: Commit): Promise<readonly (ErrorCode | undefined)[]> {
+    this.checkReady();
+    this.#sessions.checkInOrder(group, commit);
+    this.writer.checkWritable();
+    const decision = decideCommit(this.state.get(group) ?? emptyGroup(group), commit);
+    if (decision.records.length > 0) this.#checkGroupLimit(group);
+    await this.writeAndWait(decision.records);
+    return decision.errors;
+  }
+
+  /** Runs `select` on a group now, and returns its result once that state is committed. */
+  read<Result>(group: string, select: (state?: GroupState) => Result): Promise<Result> {
+    return this.readCommitted((groups) => select(groups.get(group)));
+  }
+
+  /** Like `read`, for every group of the shard. */
+  readAll<Result>(select: (state: GroupState) => Result): Promise<Result[]> {
+    return this.readCommitted((groups) => Array.from(groups.values(), select));
+  }
+
+  /** Deletes an empty group. Resolves to false if it does not exist. */
+  async delete(group: string): Promise<boolean> {
+    this.checkReady();
+    const state = this.state.get(group);
+    // "Not found" and "not empty" reveal state too, so they wait for it to be committed.
+    if (state === undefined) return this.readCommitted(() => false);
+    const decision = decideDelete(state);
+    if (decision.kind === 'rejected') throw await this.readCommitted(() => toError(decision));
+    this.writer.checkWritable();
+    this.#log('group-deleted', state);
+    await this.writeAndWait(decision.records);
+    return true;
+  }
+
+  /** Expires sessions and runs deferred rebalances. */
+  tick(): void {
+    for (const [group, members] of this.#sessions.expired(this.state, this.#options.clock.now())) {
+      const state = this.state.get(group);
+      if (state === undefined || !this.writer.isWritable) continue;
+      this.#log('member-expired', state, members);
+      const error = new HighwaterError(
+        'UNKNOWN_MEMBER',
+        "the member's session timed out; rejoin the group",
+      );
+      for (const member of members) this.#sessions.remove(group, member)?.end(error);
+      this.#removeMembers(state, members);
+    }
+    this.#runPendingRebalances();
+  }
+
+  expireOffsets(times: ExpiryClock): void {
+    for (const state of this.state.values()) {
+      if (!this.writer.isWritable) return;
+      const records = decideExpiry(state, this.#options.image().topics, times);
+      if (records.length > 0) this.#log('offsets-expired', state);
+      this.#apply(state.group, records);
+    }
+  }
+
+  /** Rebalances the groups whose topics changed since `before`, or all groups if it is omitted. */
+  topicsChanged(before?: MetadataImage): void {
+    if (!this.isReady) return;
+    const isAffected = before ? affectedByTopicChange(before, this.#options.image()) : () => true;
+    for (const [group, state] of this.state)
+      if (isAffected(state)) this.#pendingRebalances.add(group);
+    this.#runPendingRebalances();
+  }
+
+  /**
+   * Warms the pattern cache in time slices. Members brought their patterns one at a time, but the
+   * first rebalance needs them all. A hundred slow patterns in one tick would outlast this broker's
+   * lease, and then the next coordinator's.
+   */
+  protected async prepare(): Promise<void> {
+    const slice = new TimeSlice(this.#options.clock, { maxMs: patternSliceMs });
+    for (const { members } of this.state.values()) {
+      const catalog = this.#catalog();
+      for (const { subscription } of members.values()) {
+        if (subscription.pattern === '') continue;
+        catalog.resolve(subscription);
+        if (!slice.isExhausted) continue;
+        await slice.yield();
+        if (!this.#options.log.isLeader) return;
+      }
+    }
+  }
+
+  protected onLoaded(): void {
     const nowMs = this.#options.clock.now();
-    for (const { group, members } of this.#groups.values())
+    for (const { group, members } of this.state.values())
       for (const member of members.keys()) this.#sessions.expect(group, member, nowMs);
     this.topicsChanged();
   }
 
-  /** Refuses everything from now on; members are sent to look for the next coordinator. */
-  close(): void {
-    if (this.#phase === 'closed') return;
-    this.#phase = 'closed';
-    const error = new HighwaterError(
-      'NOT_COORDINATOR',
-      'this broker no longer coordinates the group',
-    );
-    this.#journal.close(error);
+  protected onClosed(error: HighwaterError): void {
     this.#sessions.close(error);
   }
 
-  /** A member's stream says who it is. Throws if that is not possible. */
-  join(group: string, joining: Joining, line: MemberLine): void {
-    this.#throwUnlessReady();
-    checkRoomFor(group, this.#groups);
-    const state = this.#groups.get(group) ?? emptyGroup(group);
-    const { isLeaseHeld } = this.#options.log;
-    const isAwaited = (member: string) => this.#sessions.isAwaited(group, member);
-    const manner = { spreadsLater: this.#spreadsLater(group), isAwaited, isLeaseHeld };
-    const records = recordsOf(decideJoin(state, joining, this.#options.image(), manner));
-    // Without the lease it could not be told what it holds either, and nobody would tell it later.
-    if (records.length > 0 || !isLeaseHeld) this.#journal.checkTaking();
-    this.#sessions.connect(group, joining.member, line, this.#options.clock.now());
-    if (!state.members.has(joining.member)) this.#tell('member-joined', state, [joining.member]);
-    if (records.length > 0 && manner.spreadsLater) this.#putOff(state);
-    if (records.length > 0) this.#commit(group, records);
-    else this.#journal.append([], this.#assignment(group, joining.member));
+  /** A rebalance may rewrite every member, so a burst of joins and leaves shares one. */
+  #shouldDeferRebalance(group: string): boolean {
+    return this.writer.isBusy || this.#pendingRebalances.has(group);
   }
 
-  /** A member says what it holds. False while the log takes nothing: it is to be said again. */
-  owned(group: string, owned: Parameters<typeof decideOwned>[1]): boolean {
-    this.heard(group, owned.member);
-    const state = this.#ready(group);
-    if (state === undefined) return true;
-    const { records } = decideOwned(state, owned);
-    if (records.length > 0 && !this.#journal.isTaking) return false;
-    this.#commit(group, records);
-    return true;
+  #deferRebalance(state: GroupState): void {
+    if (!this.#pendingRebalances.has(state.group)) this.#log('rebalance-deferred', state);
+    this.#pendingRebalances.add(state.group);
   }
 
-  /** A member lives; `answer` is called once nobody else can have coordinated the group before that. */
-  heard(group: string, member: string, answer?: () => void): void {
-    this.#sessions.heard(group, member, this.#options.clock.now());
-    if (answer !== undefined) this.#journal.confirm((error) => error ?? answer());
-  }
-
-  /** Ends the member's stream once that is committed: before, a failover would have it stay in the group. */
-  leave(group: string, member: string): void {
-    const state = this.#ready(group);
-    if (state?.members.has(member) !== true) return;
-    if (!this.#journal.isTaking) return this.#sessions.finish(group, member);
-    this.#tell('member-left', state, [member]);
-    const line = this.#sessions.remove(group, member);
-    this.#remove(state, [member], (error) => line?.end(error));
-  }
-
-  disconnected(group: string, member: string, line: MemberLine): void {
-    this.#sessions.disconnect(group, member, line, this.#options.clock.now());
-  }
-
-  /** Ends the sessions that are over, and makes up for the spreads that were put off. */
-  tick(): void {
-    if (!this.isReady) return;
-    const expired = this.#sessions.expired(this.#groups, this.#options.clock.now());
-    for (const [group, members] of expired) {
-      const state = this.#groups.get(group);
-      if (state === undefined || !this.#journal.isTaking) continue;
-      this.#tell('member-expired', state, members);
-      const error = new HighwaterError('UNKNOWN_MEMBER', 'the session of this member has ended');
-      for (const member of members) this.#sessions.remove(group, member)?.end(error);
-      this.#remove(state, members);
-    }
-    this.#spread();
-  }
-
-  /** Lets go of offsets that nobody came back for. */
-  expire(times: ExpiryClock): void {
-    if (!this.isReady) return;
-    for (const state of this.#groups.values()) {
-      if (!this.#journal.isTaking) return;
-      const records = decideExpiry(state, this.#options.image().topics, times);
-      if (records.length > 0) this.#tell('offsets-expired', state, []);
-      this.#commit(state.group, records);
+  #runPendingRebalances(): void {
+    for (const group of this.#pendingRebalances) {
+      if (!this.writer.isWritable) return;
+      this.#pendingRebalances.delete(group);
+      const state = this.state.get(group) ?? emptyGroup(group);
+      this.#apply(group, decideRebalance(state, this.#catalog()).records);
     }
   }
 
-  /** Topics came, went or grew since that image; without one, any may have. */
-  topicsChanged(before?: MetadataImage): void {
-    if (!this.isReady) return;
-    const isConcerned = before ? concernedBy(before, this.#options.image()) : () => true;
-    for (const [group, state] of this.#groups) if (isConcerned(state)) this.#unspread.add(group);
-    this.#spread();
+  #removeMembers(state: GroupState, members: readonly string[], done?: CommitCallback): void {
+    const deferRebalance = this.#shouldDeferRebalance(state.group);
+    if (deferRebalance) this.#deferRebalance(state);
+    const { records } = decideRemoval(state, members, this.#catalog(), { deferRebalance });
+    this.#apply(state.group, records, done);
   }
 
-  /** Resolves to what became of each offset, once the good ones are committed. */
-  async commit(group: string, commit: Commit): Promise<readonly (ErrorCode | undefined)[]> {
-    this.#throwUnlessReady();
-    this.#sessions.checkInOrder(group, commit);
-    this.#journal.checkTaking();
-    const decision = decideCommit(this.#groups.get(group) ?? emptyGroup(group), commit);
-    if (decision.records.length > 0) checkRoomFor(group, this.#groups);
-    await this.#committed(group, decision.records);
-    return decision.refusals;
-  }
-
-  /** What `pick` takes from a group as it is here, told once all of it is committed. */
-  async read<Picked>(group: string, pick: (state?: GroupState) => Picked): Promise<Picked> {
-    this.#throwUnlessReady();
-    const picked = pick(this.#groups.get(group));
-    await this.#committed(group, []);
-    return picked;
-  }
-
-  /** The same of every group here. */
-  async readAll<Picked>(pick: (state: GroupState) => Picked): Promise<Picked[]> {
-    this.#throwUnlessReady();
-    const picked = Array.from(this.#groups.values(), pick);
-    await this.#committed('', []);
-    return picked;
-  }
-
-  /** False: there is no such group. That, and a refusal, is told like all that is read. */
-  async delete(group: string): Promise<boolean> {
-    this.#throwUnlessReady();
-    const state = this.#groups.get(group);
-    if (state === undefined) return this.read(group, () => false);
-    const decision = decideDelete(state);
-    if (decision.kind === 'refused') throw await this.read(group, () => errorOf(decision));
-    this.#journal.checkTaking();
-    this.#tell('group-deleted', state, []);
-    return this.#committed(group, decision.records).then(() => true);
-  }
-
-  /** A spread may write every member anew: those who come and go in a crowd share one. */
-  #spreadsLater(group: string): boolean {
-    return this.#journal.isBusy || this.#unspread.has(group);
-  }
-
-  #putOff(state: GroupState): void {
-    if (!this.#unspread.has(state.group)) this.#tell('spread-put-off', state, []);
-    this.#unspread.add(state.group);
-  }
-
-  #spread(): void {
-    for (const group of this.#unspread) {
-      if (!this.#journal.isTaking) return;
-      this.#unspread.delete(group);
-      const state = this.#groups.get(group) ?? emptyGroup(group);
-      this.#commit(group, decideTopicsChanged(state, this.#options.image()).records);
-    }
-  }
-
-  #remove(state: GroupState, members: readonly string[], done?: Committed): void {
-    const spreadsLater = this.#spreadsLater(state.group);
-    if (spreadsLater) this.#putOff(state);
-    const { records } = decideRemoval(state, members, this.#options.image(), { spreadsLater });
-    this.#commit(state.group, records, done);
-  }
-
-  #committed(group: string, records: readonly GroupRecord[]): Promise<void> {
-    if (records.length === 0) this.#journal.checkCommitting();
-    return new Promise((resolve, reject) => {
-      this.#commit(group, records, (error) => {
-        if (error === undefined) resolve();
-        else reject(error);
-      });
-    });
-  }
-
-  /** Applies a decision; members whose assignment it changes hear of it once it is committed. */
-  #commit(group: string, records: readonly GroupRecord[], done?: Committed): void {
+  /** Writes a decision, and sends each changed member its assignment after the commit. */
+  #apply(group: string, records: readonly GroupRecord[], done?: CommitCallback): void {
     if (records.length === 0 && done === undefined) return;
-    const nowMs = this.#options.clock.wall();
+    const senders: CommitCallback[] = [];
+    // A decision that changes members starts with the head record of the new generation.
+    let generation = 0;
     for (const record of records) {
-      replay(this.#groups, record, nowMs);
-      // Who left or fell silent has been told; what is left is a process that another one replaced.
+      if (record.kind === 'head') generation = record.generation;
+      if (record.kind === 'member')
+        senders.push(this.#assignmentSender(group, record.member, generation));
+      // Members that left or timed out have no session by now, so this one was replaced.
       if (record.kind === 'member-removed')
-        this.#sessions.remove(group, record.member)?.end(errorOf(replaced));
+        this.#sessions.remove(group, record.member)?.end(toError(memberReplaced));
     }
-    const tell = records.flatMap((record) =>
-      record.kind === 'member' ? [this.#assignment(group, record.member.member)] : [],
-    );
-    this.#journal.append(records, (error) => {
-      for (const one of tell) one(error);
+    this.write(records, (error) => {
+      for (const send of senders) send(error);
       done?.(error);
     });
   }
 
-  /** Tells what a member may hold now, once committed, on its present line: a later one may find it lost. */
-  #assignment(group: string, name: string): Committed {
-    const state = this.#groups.get(group);
-    const member = state?.members.get(name);
-    if (state === undefined || member === undefined) return () => undefined;
-    const { generation } = state;
-    const line = this.#sessions.lineOf(group, name);
+  /**
+   * Returns a callback that sends the member's assignment on its current connection only. By the time
+   * a member has a newer connection, it may have lost these partitions.
+   */
+  #assignmentSender(group: string, member: Member, generation: number): CommitCallback {
+    const connection = this.#sessions.connectionOf(group, member.member);
     return (error) => {
-      const isSameLine = line === this.#sessions.lineOf(group, name);
-      // Not copied before: thousands of these may wait for replicas.
-      if (error === undefined && isSameLine) line?.assign(generation, assignmentOf(member));
+      const isCurrent = connection === this.#sessions.connectionOf(group, member.member);
+      // The assignment is built late, because thousands of these callbacks may be waiting.
+      if (error === undefined && isCurrent)
+        connection?.assign(generation, currentAssignment(member));
     };
   }
 
-  #tell(event: GroupEvent['event'], { group, generation }: GroupState, members: string[]): void {
-    this.#options.onEvent({ event, group, members, generation });
+  /** The error is not OVERLOADED, which a consumer would silently retry forever. */
+  #checkGroupLimit(group: string): void {
+    const maxGroups = limits.maxShardGroups;
+    if (this.state.has(group) || this.state.size < maxGroups) return;
+    const groups = this.state.size + 1;
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `cannot create group ${JSON.stringify(group)}: its __groups partition would hold ${groups} groups; expected at most ${maxGroups}. Delete unused groups.`,
+      { facts: { groups, to: maxGroups } },
+    );
   }
 
-  #ready(group: string): GroupState | undefined {
-    return this.isReady ? this.#groups.get(group) : undefined;
+  #findIfReady(group: string): GroupState | undefined {
+    return this.isReady ? this.state.get(group) : undefined;
   }
 
-  #throwUnlessReady(): void {
-    if (this.#phase === 'loading')
-      throw new HighwaterError('COORDINATOR_LOADING', 'the group log is being read');
-    if (!this.isReady)
-      throw new HighwaterError('NOT_COORDINATOR', 'this broker does not lead the group log');
-    this.#journal.checkRoom();
+  #catalog(): TopicCatalog {
+    return topicCatalog(this.#options.image());
   }
+
+  #log(
+    event: keyof typeof eventMessages,
+    { group, generation }: GroupState,
+    members: readonly string[] = [],
+  ): void {
+    this.#options.logger.info(event, eventMessages[event], { group, members, generation });
+  }
+}
+
+function toError({ code, message, facts = {} }: Rejection): HighwaterError {
+  return new HighwaterError(code, message, { facts });
 }

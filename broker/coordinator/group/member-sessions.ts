@@ -1,138 +1,151 @@
 /**
- * The members of one shard that this node hears: their streams and when each last spoke. A stream is
- * bound to one member; a later stream of the same member takes its place.
+ * Tracks the connection and last activity of each member in one shard. A connection belongs to one
+ * member, and a member's newer connection replaces its older one.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { GroupState, PartitionKey } from './core/group-state.ts';
 import type { Commit } from './core/offsets.ts';
 import { expiredMembers, type Session } from './core/sessions.ts';
 
-/** One member's way to be told. */
-export interface MemberLine {
-  /** What it may hold at present, by partition the generation in which it was given. */
+/** The coordinator's channel to one member. */
+export interface MemberConnection {
+  /** Sends the member's full assignment: each partition with the generation that assigned it. */
   assign(generation: number, partitions: ReadonlyMap<PartitionKey, number>): void;
-  /** Ends the stream; the error says why. */
+  /** Closes the channel. No error means that the member's leave was committed. */
   end(error: HighwaterError | undefined): void;
 }
 
-interface Heard extends Session {
-  line: MemberLine | undefined;
-  /** The greatest sequence that a commit of the member has come with. */
+interface MemberSession extends Session {
+  connection: MemberConnection | undefined;
+  /** The highest commit sequence number received from the member. */
   sequence: number;
 }
 
-/** A gap between two ticks longer than this is a stall of this process, not of its members. */
+/** A longer gap between ticks means that this process stalled, which must not expire members. */
 const stallMs = 1_000;
-/** So long ago that every session is over. */
-const finishedMs = Number.NEGATIVE_INFINITY;
+/** A last-seen time at which any session has expired. */
+const expiredMs = Number.NEGATIVE_INFINITY;
 
 export class MemberSessions {
-  readonly #groups = new Map<string, Map<string, Heard>>();
-  #tickedMs: number | undefined;
+  readonly #groups = new Map<string, Map<string, MemberSession>>();
+  #lastTickMs: number | undefined;
 
-  /** The member is on this line from now on. */
-  connect(group: string, member: string, line: MemberLine, nowMs: number): void {
-    const heard = this.#of(group, member, nowMs);
-    const before = heard.line;
-    heard.line = line;
-    heard.heardMs = nowMs;
-    heard.lostMs = undefined;
-    if (before !== line)
-      before?.end(new HighwaterError('CANCELLED', 'the member opened another stream'));
+  connect(group: string, member: string, connection: MemberConnection, nowMs: number): void {
+    const session = this.#getOrCreate(group, member, nowMs);
+    const previous = session.connection;
+    session.connection = connection;
+    session.lastSeenMs = nowMs;
+    session.disconnectedMs = undefined;
+    if (previous !== connection)
+      previous?.end(
+        new HighwaterError(
+          'CANCELLED',
+          'this stream was replaced by a newer stream of the same member',
+        ),
+      );
   }
 
-  /** A member of a group that was just loaded: it has its whole session to come back. */
+  /** Starts a full session for a member that was loaded from the log. */
   expect(group: string, member: string, nowMs: number): void {
-    this.#of(group, member, nowMs);
+    this.#getOrCreate(group, member, nowMs);
   }
 
-  /** The member's stream spoke. One that has left may send heartbeats until that ends: they do not bring it back. */
-  heard(group: string, member: string, nowMs: number): void {
-    const heard = this.#groups.get(group)?.get(member);
-    if (heard !== undefined && heard.heardMs !== finishedMs) heard.heardMs = nowMs;
+  /**
+   * Extends the session, unless the member has left and is just heartbeating until its stream ends.
+   */
+  touch(group: string, member: string, nowMs: number): void {
+    const session = this.#groups.get(group)?.get(member);
+    if (session !== undefined && session.lastSeenMs !== expiredMs) session.lastSeenMs = nowMs;
   }
 
-  /** Throws for an attempt that was held up on a connection which the member has left, until a later commit had come. */
+  /**
+   * Rejects a commit that was delayed on an abandoned connection and overtaken by a later commit.
+   */
   checkInOrder(group: string, { member, sequence }: Commit): void {
-    const heard = this.#groups.get(group)?.get(member);
-    if (heard === undefined || sequence === undefined) return;
-    if (sequence < heard.sequence) {
-      const text = `commit ${sequence} of this member comes after its commit ${heard.sequence}`;
+    const session = this.#groups.get(group)?.get(member);
+    if (session === undefined || sequence === undefined) return;
+    if (sequence < session.sequence) {
+      const text = `commit ${sequence} arrived after the member's later commit ${session.sequence} and was discarded`;
       throw new HighwaterError('STALE_GENERATION', text);
     }
-    heard.sequence = sequence;
+    session.sequence = sequence;
   }
 
-  /** The stream closed, if it still is the member's. */
-  disconnect(group: string, member: string, line: MemberLine, nowMs: number): void {
-    const heard = this.#groups.get(group)?.get(member);
-    if (heard?.line !== line) return;
-    heard.line = undefined;
-    heard.lostMs = nowMs;
+  /** Records that a connection closed. Ignored if the member already has a newer one. */
+  disconnect(group: string, member: string, connection: MemberConnection, nowMs: number): void {
+    const session = this.#groups.get(group)?.get(member);
+    if (session?.connection !== connection) return;
+    session.connection = undefined;
+    session.disconnectedMs = nowMs;
   }
 
-  /** It was expected, and has had no stream here since. */
+  /** Whether the member has never connected to this coordinator. */
   isAwaited(group: string, member: string): boolean {
-    const heard = this.#groups.get(group)?.get(member);
-    return heard?.line === undefined && heard?.lostMs === undefined;
+    const session = this.#groups.get(group)?.get(member);
+    return session?.connection === undefined && session?.disconnectedMs === undefined;
   }
 
-  lineOf(group: string, member: string): MemberLine | undefined {
-    return this.#groups.get(group)?.get(member)?.line;
+  connectionOf(group: string, member: string): MemberConnection | undefined {
+    return this.#groups.get(group)?.get(member)?.connection;
   }
 
-  /** Nothing more is expected of the member: its session is over. */
-  finish(group: string, member: string): void {
-    const heard = this.#groups.get(group)?.get(member);
-    if (heard !== undefined) heard.heardMs = finishedMs;
+  /** Makes the session expire at the next check. */
+  expireNow(group: string, member: string): void {
+    const session = this.#groups.get(group)?.get(member);
+    if (session !== undefined) session.lastSeenMs = expiredMs;
   }
 
-  /** The member is no more; its line is to be ended. */
-  remove(group: string, member: string): MemberLine | undefined {
+  /** Forgets the member and returns its connection, which the caller must end. */
+  remove(group: string, member: string): MemberConnection | undefined {
     const members = this.#groups.get(group);
-    const line = members?.get(member)?.line;
+    const connection = members?.get(member)?.connection;
     members?.delete(member);
     if (members?.size === 0) this.#groups.delete(group);
-    return line;
+    return connection;
   }
 
-  /** Whose session is over, by group. A stall of this node is added to every session. */
+  /** Returns the expired members by group. Time that this process spent stalled does not count. */
   expired(groups: ReadonlyMap<string, GroupState>, nowMs: number): Map<string, string[]> {
-    const gapMs = this.#tickedMs === undefined ? 0 : nowMs - this.#tickedMs;
-    this.#tickedMs = nowMs;
+    const gapMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs;
+    this.#lastTickMs = nowMs;
     const expired = new Map<string, string[]>();
     for (const [name, members] of this.#groups) {
-      if (gapMs > stallMs) for (const heard of members.values()) forgive(heard, gapMs);
+      if (gapMs > stallMs) for (const session of members.values()) extendSession(session, gapMs);
       const group = groups.get(name);
-      const gone = group === undefined ? [] : expiredMembers(group, members, nowMs);
-      if (gone.length > 0) expired.set(name, gone);
+      const timedOut = group === undefined ? [] : expiredMembers(group, members, nowMs);
+      if (timedOut.length > 0) expired.set(name, timedOut);
     }
     return expired;
   }
 
   /** Ends every stream. */
   close(error: HighwaterError): void {
-    const lines = Array.from(this.#groups.values(), (members) => [...members.values()]).flat();
+    const sessions = Array.from(this.#groups.values(), (members) => [...members.values()]).flat();
     this.#groups.clear();
-    for (const { line } of lines) line?.end(error);
+    for (const { connection } of sessions) connection?.end(error);
   }
 
-  #of(group: string, member: string, nowMs: number): Heard {
+  #getOrCreate(group: string, member: string, nowMs: number): MemberSession {
     let members = this.#groups.get(group);
     if (members === undefined) {
       members = new Map();
       this.#groups.set(group, members);
     }
-    let heard = members.get(member);
-    if (heard === undefined) {
-      heard = { heardMs: nowMs, lostMs: undefined, line: undefined, sequence: 0 };
-      members.set(member, heard);
+    let session = members.get(member);
+    if (session === undefined) {
+      session = {
+        lastSeenMs: nowMs,
+        disconnectedMs: undefined,
+        connection: undefined,
+        sequence: 0,
+      };
+      members.set(member, session);
     }
-    return heard;
+    return session;
   }
 }
 
-function forgive(heard: Heard, gapMs: number): void {
-  heard.heardMs += gapMs;
-  if (heard.lostMs !== undefined) heard.lostMs += gapMs;
+function extendSession(session: MemberSession, gapMs: number): void {
+  session.lastSeenMs += gapMs;
+  if (session.disconnectedMs !== undefined) session.disconnectedMs += gapMs;
 }

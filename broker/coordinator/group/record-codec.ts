@@ -1,6 +1,6 @@
 /**
- * The bytes of a group's records. The key is a JSON list that names what the record is about, so that
- * compaction keeps the latest of each; a null value removes it.
+ * Encodes the records of `__groups`. The key is a JSON array that identifies the entity, so that
+ * compaction keeps the latest record of each. A null value is a tombstone.
  *
  * | key | value |
  * | --- | --- |
@@ -13,21 +13,16 @@ import {
   type PartitionKey as PartitionKeyMessage,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { isUuid, topicId } from '../../../proto/model/ids.ts';
-import { isAssignor } from './core/assignor.ts';
+import type { StoredRecord } from '../runtime/state-machine.ts';
+import { isAssignor } from './core/assignors.ts';
 import {
   type GroupRecord,
-  type Held,
   type Member,
+  type Ownership,
   type PartitionKey,
+  parsePartitionKey,
   partitionKey,
-  placeOf,
 } from './core/group-state.ts';
-
-/** One record as it is stored. */
-export interface StoredRecord {
-  readonly key: Buffer;
-  readonly value: Buffer | null;
-}
 
 const version = 1;
 
@@ -35,37 +30,37 @@ export function encodeGroupRecord(record: GroupRecord): StoredRecord {
   switch (record.kind) {
     case 'head': {
       const { generation, assignor } = record;
-      return stored(['g', record.group], { kind: 'head', value: { generation, assignor } });
+      return encodeValue(['g', record.group], { kind: 'head', value: { generation, assignor } });
     }
     case 'head-removed':
-      return removed(['g', record.group]);
+      return encodeTombstone(['g', record.group]);
     case 'member': {
       const value = memberMessage(record.member);
-      return stored(['m', record.group, record.member.member], { kind: 'member', value });
+      return encodeValue(['m', record.group, record.member.member], { kind: 'member', value });
     }
     case 'member-removed':
-      return removed(['m', record.group, record.member]);
+      return encodeTombstone(['m', record.group, record.member]);
     case 'offset': {
       const { offset, leaderEpoch, note, committedAtMs } = record.offset;
-      return stored(offsetKey(record), {
+      return encodeValue(offsetKey(record), {
         kind: 'offset',
         value: { position: { offset, leaderEpoch }, note, committedAtMs },
       });
     }
     case 'offset-removed':
-      return removed(offsetKey(record));
+      return encodeTombstone(offsetKey(record));
   }
 }
 
-/** Undefined for a record of a later version, or one that nobody here can have written. */
+/** Returns undefined for a record of a newer version or with a malformed key. */
 export function decodeGroupRecord(
   key: Buffer | null,
   value: Buffer | null,
 ): GroupRecord | undefined {
-  const parts = keyParts(key);
+  const parts = parseKey(key);
   const [kind, group, name, partition] = parts;
   if (group === undefined) return undefined;
-  if (value === null) return removal(parts);
+  if (value === null) return decodeTombstone(parts);
   const message = GroupRecordMessage.decode(value);
   const { body } = message;
   if (message.version !== version || body === undefined) return undefined;
@@ -85,53 +80,56 @@ export function decodeGroupRecord(
         subscription: { topics, pattern: topicPattern },
         sessionTimeoutMs,
         held: new Map(
-          body.value.held.flatMap(({ partition: place, given, revoked }): [PartitionKey, Held][] =>
-            place === undefined ? [] : [[keyOf(place), { given, revoked }]],
+          body.value.held.flatMap(
+            ({ partition: id, given, revoked }): [PartitionKey, Ownership][] =>
+              id === undefined ? [] : [[toPartitionKey(id), { given, revoked }]],
           ),
         ),
-        target: new Set(body.value.target.map(keyOf)),
+        target: new Set(body.value.target.map(toPartitionKey)),
       };
       return { kind: 'member', group, member };
     }
     case 'offset': {
       const { position, note, committedAtMs } = body.value;
-      const place = offsetPlace(name, partition);
-      if (kind !== 'o' || place === undefined || position === undefined) return undefined;
+      const id = parsePartition(name, partition);
+      if (kind !== 'o' || id === undefined || position === undefined) return undefined;
       return {
         kind: 'offset',
         group,
-        partition: place,
+        partition: id,
         offset: { ...position, note, committedAtMs },
       };
     }
   }
 }
 
-function stored(key: readonly unknown[], body: GroupRecordMessage['body']): StoredRecord {
+function encodeValue(key: readonly unknown[], body: GroupRecordMessage['body']): StoredRecord {
   const value = Buffer.concat(GroupRecordMessage.encode({ version, body }));
   return { key: Buffer.from(JSON.stringify(key)), value };
 }
 
-function removed(key: readonly unknown[]): StoredRecord {
+function encodeTombstone(key: readonly unknown[]): StoredRecord {
   return { key: Buffer.from(JSON.stringify(key)), value: null };
 }
 
 function offsetKey(record: { readonly group: string; readonly partition: PartitionKey }): string[] {
-  const { topicId: id, partition } = placeOf(record.partition);
+  const { topicId: id, partition } = parsePartitionKey(record.partition);
   return ['o', record.group, id, String(partition)];
 }
 
-function removal([kind, group, name, partition]: readonly string[]): GroupRecord | undefined {
+function decodeTombstone([kind, group, name, partition]: readonly string[]):
+  | GroupRecord
+  | undefined {
   if (group === undefined) return undefined;
   if (kind === 'g') return { kind: 'head-removed', group };
   if (name === undefined) return undefined;
   if (kind === 'm') return { kind: 'member-removed', group, member: name };
-  const place = offsetPlace(name, partition);
-  if (kind !== 'o' || place === undefined) return undefined;
-  return { kind: 'offset-removed', group, partition: place };
+  const id = parsePartition(name, partition);
+  if (kind !== 'o' || id === undefined) return undefined;
+  return { kind: 'offset-removed', group, partition: id };
 }
 
-function keyParts(key: Buffer | null): readonly string[] {
+function parseKey(key: Buffer | null): readonly string[] {
   try {
     const parts: unknown = JSON.parse(key?.toString() ?? '');
     return Array.isArray(parts) && parts.every((part) => typeof part === 'string') ? parts : [];
@@ -140,7 +138,7 @@ function keyParts(key: Buffer | null): readonly string[] {
   }
 }
 
-function offsetPlace(
+function parsePartition(
   id: string | undefined,
   partition: string | undefined,
 ): PartitionKey | undefined {
@@ -159,14 +157,14 @@ function memberMessage(member: Member) {
     topicPattern: subscription.pattern,
     sessionTimeoutMs,
     held: Array.from(member.held, ([key, { given, revoked }]) => ({
-      partition: placeOf(key),
+      partition: parsePartitionKey(key),
       given,
       ...(revoked === undefined ? {} : { revoked }),
     })),
-    target: Array.from(member.target, placeOf),
+    target: Array.from(member.target, parsePartitionKey),
   };
 }
 
-function keyOf(place: PartitionKeyMessage): PartitionKey {
-  return partitionKey(place.topicId, place.partition);
+function toPartitionKey(id: PartitionKeyMessage): PartitionKey {
+  return partitionKey(id.topicId, id.partition);
 }

@@ -9,7 +9,7 @@ import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { imageWithTopics, topicNumber } from '../coordinator/group/group-builders.ts';
+import { imageWithTopics, topicIdFor } from '../coordinator/group/group-builders.ts';
 import { servedGroups } from './served-groups.ts';
 
 const limit = { deadlineMs: 5_000 };
@@ -20,7 +20,7 @@ function groupWith(commits: Readonly<Record<string, number>>): GroupState {
   const commit = { offset: offset(7), leaderEpoch: leaderEpoch(1), note: '', committedAtMs: 0 };
   for (const [name, count] of Object.entries(commits))
     for (let at = 0; at < count; at++)
-      group.offsets.set(partitionKey(topicNumber(name), at), commit);
+      group.offsets.set(partitionKey(topicIdFor(name), at), commit);
   return group;
 }
 

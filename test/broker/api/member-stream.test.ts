@@ -6,19 +6,19 @@ import {
 } from '../../../broker/coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
 import type { GroupShard } from '../../../broker/coordinator/group/group-shard.ts';
-import type { MemberLine } from '../../../broker/coordinator/group/member-sessions.ts';
+import type { MemberConnection } from '../../../broker/coordinator/group/member-sessions.ts';
 import type { CoordinatorMessage } from '../../../proto/generated/highwater/v1/group.ts';
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { RpcStream } from '../../../proto/runtime/rpc.ts';
-import { imageWithTopics, topicNumber } from '../coordinator/group/group-builders.ts';
+import { imageWithTopics, topicIdFor } from '../coordinator/group/group-builders.ts';
 
 /** A stream whose reader takes nothing until told, and a member that joined over it. */
 function joined(image: MetadataImage = emptyImage) {
   const sent: CoordinatorMessage['message'][] = [];
   const refusals: unknown[] = [];
   let hasRoom = true;
-  let line: MemberLine | undefined;
+  let line: MemberConnection | undefined;
   const owned = { isTaken: false, told: 0, last: new Set<PartitionKey>() };
   const stream = {
     send(message: CoordinatorMessage) {
@@ -28,15 +28,15 @@ function joined(image: MetadataImage = emptyImage) {
     cancel: (error) => void refusals.push(error),
   } as RpcStream<CoordinatorMessage>;
   const shard = {
-    join: (_group: string, _member: unknown, given: MemberLine) => (line = given),
-    heard: (_group: string, _member: string, answer?: () => void) => answer?.(),
-    owned: (_group: string, { partitions }: { readonly partitions: Set<PartitionKey> }) => {
+    join: (_group: string, _member: unknown, given: MemberConnection) => (line = given),
+    heartbeat: (_group: string, _member: string, answer?: () => void) => answer?.(),
+    reportOwned: (_group: string, { partitions }: { readonly partitions: Set<PartitionKey> }) => {
       owned.told++;
       owned.last = partitions;
       return owned.isTaken;
     },
   } as unknown as GroupShard;
-  const coordinator = { shardOf: () => shard } as unknown as GroupCoordinator;
+  const coordinator = { shardFor: () => shard } as unknown as GroupCoordinator;
   const { handlers } = new MemberStream(stream, {
     coordinator,
     image: () => image,
@@ -102,7 +102,7 @@ it('a member that names what it holds by the name of the topic has not let go of
   const held = { topicId: '' as TopicId, topic: 'a', partitions: [partitionNumber(1)], given: [] };
   const value = { generation: 1, partitions: [held] };
   handlers.onMessage({ message: { kind: 'owned', value } });
-  expect(owned.last).toEqual(new Set([partitionKey(topicNumber('a'), 1)]));
+  expect(owned.last).toEqual(new Set([partitionKey(topicIdFor('a'), 1)]));
 });
 
 it.each([

@@ -10,7 +10,7 @@ export async function servedGroups(shard: object, image: MetadataImage) {
   const bed = new MemoryRpcFixture();
   onTestFinished(() => bed.close());
   registerGroups(bed.server, {
-    coordinator: { shardOf: () => shard } as unknown as GroupCoordinator,
+    coordinator: { shardFor: () => shard } as unknown as GroupCoordinator,
     authorizer: allowAllAuthorizer,
     clock: bed.serverClock,
     image: () => image,

@@ -1,6 +1,6 @@
 /** A coordinator is cut off from the other nodes, not from clients, and does not know that it has a successor. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
+import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { nextRecord } from '../../client/support/records.ts';
@@ -24,7 +24,7 @@ async function withDeposed() {
     .partitions()
     .find(
       ({ topic, state }) =>
-        topic.name === groupsTopic && state.partition === groupPartitionOf('g', topic),
+        topic.name === groupsTopic && state.partition === coordinatorPartition('g', topic),
     )?.state.leader;
   if (deposed === undefined) throw new Error('there is a group');
   for (const { id } of cluster.nodes) if (id !== deposed) network.cutBoth(id, deposed);

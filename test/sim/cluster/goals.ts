@@ -56,7 +56,7 @@ export const clusterGoals: readonly string[] = [
   'tight journalFileBytes',
   'tight checkpointMs',
   // Members of a group come or go while its log is busy.
-  'spread-put-off',
+  'rebalance-deferred',
   // Compaction.
   'log-compacted',
   // Topics come and go, and logs with them; a node that was away finds logs that it has no more.

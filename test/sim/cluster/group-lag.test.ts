@@ -1,6 +1,6 @@
 /** The lag of a group, where the replica on its coordinator's node is not as the leader wrote it. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
+import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -12,7 +12,7 @@ it('is not taken from a replica that has fallen behind', async () => {
     await client.groups.reset('g', { topic: 't', to: 'earliest' });
     const shards = cluster.partitions().filter(({ topic }) => topic.name === groupsTopic);
     const coordinator = shards.find(
-      ({ topic, state }) => state.partition === groupPartitionOf('g', topic),
+      ({ topic, state }) => state.partition === coordinatorPartition('g', topic),
     )?.state.leader;
     const leader = cluster.brokers.find(({ id }) => id !== coordinator)?.id;
     if (coordinator === undefined || leader === undefined) throw new Error('there is a group');

@@ -1,11 +1,10 @@
 /** The log of a group loses its followers under a commit, as it mostly does where members commit all the time. */
 import { expect, it } from 'vitest';
 import { noTopicId } from '../../../broker/api/hosted.ts';
-import {
-  groupPartitionOf,
-  groupsTopicOf,
-} from '../../../broker/coordinator/group/internal-topic.ts';
+import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
+import { topicNamed } from '../../../proto/metadata/image.ts';
+import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { nextRecord } from '../../client/support/records.ts';
@@ -22,8 +21,8 @@ it('the member keeps its partitions meanwhile, and the commit is done once they 
   const options = { group: 'g', topics: ['t'], from: 'earliest' } as const;
   const consumer = client.consumer({ ...options, sessionTimeoutMs: 4_000 });
   const record = await time.complete(nextRecord(consumer[Symbol.asyncIterator]()), 30_000);
-  const topic = groupsTopicOf(cluster.image);
-  const log = topic?.partitions.get(partitionNumber(groupPartitionOf('g', topic)));
+  const topic = topicNamed(cluster.image, groupsTopic);
+  const log = topic?.partitions.get(partitionNumber(coordinatorPartition('g', topic)));
   const followers = cluster.brokers.filter(({ id }) => id !== log?.leader);
 
   let isCommitted = false;

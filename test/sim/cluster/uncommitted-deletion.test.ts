@@ -1,6 +1,6 @@
 /** The deletion of a group is decided, cannot be committed, and is asked for again. */
 import { expect, it } from 'vitest';
-import { groupPartitionOf } from '../../../broker/coordinator/group/internal-topic.ts';
+import { coordinatorPartition } from '../../../broker/coordinator/runtime/coordinator-runtime.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { runningCluster } from './calm-cluster.ts';
 
@@ -15,7 +15,7 @@ it('a group that was said to be deleted is not back with the next coordinator', 
     .partitions()
     .find(
       ({ topic, state }) =>
-        topic.name === groupsTopic && state.partition === groupPartitionOf('g', topic),
+        topic.name === groupsTopic && state.partition === coordinatorPartition('g', topic),
     );
   const coordinator = cluster.node(log?.state.leader ?? 0);
   if (coordinator === undefined) throw new Error('there is a group');

@@ -1,22 +1,22 @@
 /**
- * A consumer group: the fold of the records of the internal topic that carry its name. Nothing else of
- * a group survives a crash, so a failover of its coordinator is a replay and nothing more.
+ * The state of a consumer group, built by replaying its records in `__groups`. Nothing else about a
+ * group is persistent, so a coordinator failover is just a replay.
  *
- * Invariants: (1) a partition is held by at most one member; (2) it is given to the next one only after
- * the one before released it or was removed; (3) the generation grows with every change of what the
- * members hold or are to hold.
+ * Invariants:
+ * 1. At most one member holds a partition.
+ * 2. A partition is reassigned only after its holder has released it or has been removed.
+ * 3. The generation increases whenever a member's held or target partitions change.
  */
 import type { PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 
-/** How partitions are spread over members. */
 export type AssignorName = 'uniform' | 'range';
 
 /** A partition as the key of a map: `<topic id>/<number>`. */
 export type PartitionKey = `${TopicId}/${number}`;
 
-export interface PartitionPlace {
+export interface PartitionId {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
 }
@@ -24,52 +24,54 @@ export interface PartitionPlace {
 /** One group. Only `replay` changes it. */
 export interface GroupState {
   readonly group: string;
-  /** Grows with each change of members or assignment; 0 for a group that only has offsets. */
+  /** Increases with each change of membership or assignment. 0 if the group only has offsets. */
   generation: number;
-  /** Wall clock at which the generation last grew; of a group without members: when it was left. */
+  /**
+   * Wall-clock time of the last generation change. For an empty group, when the last member left.
+   */
   changedAtMs: number;
   assignor: AssignorName;
   readonly members: Map<string, Member>;
   readonly offsets: Map<PartitionKey, OffsetRecord>;
 }
 
-/** One member, whole: a change of anything in it is one record. */
+/** A group member. Any change rewrites the whole member as one record. */
 export interface Member {
   readonly member: string;
-  /** Name of a static member; empty for the others. */
+  /** The static member ID (Kafka's `group.instance.id`). Empty for a dynamic member. */
   readonly instance: string;
   readonly clientHost: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
-  /** What it was told that it may hold and has not released. */
-  readonly held: ReadonlyMap<PartitionKey, Held>;
-  /** What it is to hold in the end. */
+  /** Partitions that were assigned to the member and that it has not released yet. */
+  readonly held: ReadonlyMap<PartitionKey, Ownership>;
+  /** Partitions that the member will hold once the rebalance completes. */
   readonly target: ReadonlySet<PartitionKey>;
 }
 
 export interface Subscription {
   readonly topics: readonly string[];
-  /** Empty: none. */
+  /** A regular expression for topic names. Empty if there is none. */
   readonly pattern: string;
 }
 
-export interface Held {
-  /** The generation in which the member was given it: commits of earlier ones are refused. */
+export interface Ownership {
+  /** The generation that assigned the partition. Commits from earlier generations are rejected. */
   readonly given: number;
-  /** The generation that asks the member to release it; undefined while it may keep it. */
+  /** The generation that asked the member to release the partition, if any. */
   readonly revoked: number | undefined;
 }
 
-/** What a member has handled of a partition: everything below `offset`. */
+/** A committed offset: the group has processed every record below `offset`. */
 export interface OffsetRecord {
   readonly offset: Offset;
-  /** Epoch of the record before it (rule B6.8). */
+  /** Leader epoch of the record before `offset`, used to detect truncation (rule B6.8). */
   readonly leaderEpoch: LeaderEpoch;
   readonly note: string;
   readonly committedAtMs: number;
 }
 
-/** A committed fact about a group. */
+/** A record in `__groups`. A `head` holds the group-level fields; `*-removed` are tombstones. */
 export type GroupRecord =
   | {
       readonly kind: 'head';
@@ -92,10 +94,12 @@ export type GroupRecord =
       readonly partition: PartitionKey;
     };
 
-/** All groups of one partition of the internal topic. */
+/** The groups of one `__groups` partition, by name. */
 export type Groups = Map<string, GroupState>;
 
-/** Folds one record that was decided at this time of the wall clock: in the log, its timestamp. */
+/**
+ * Applies one record. `decidedAtMs` is its wall-clock time: during a load, the record timestamp.
+ */
 export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number): void {
   if (record.kind === 'head-removed') {
     groups.delete(record.group);
@@ -124,12 +128,11 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
     case 'offset-removed':
       group.offsets.delete(record.partition);
   }
-  // Removals may be read after the group itself is gone: nothing of it comes back by them.
-  const isNothing = group.members.size === 0 && group.offsets.size === 0 && group.generation === 0;
-  if (isNothing) groups.delete(record.group);
+  // A tombstone may be replayed after its group was deleted, and must not recreate the group.
+  const isBlank = group.members.size === 0 && group.offsets.size === 0 && group.generation === 0;
+  if (isBlank) groups.delete(record.group);
 }
 
-/** A group that nobody has joined. */
 export function emptyGroup(group: string): GroupState {
   return {
     group,
@@ -141,13 +144,11 @@ export function emptyGroup(group: string): GroupState {
   };
 }
 
-/** The key of a partition. */
 export function partitionKey(topicId: TopicId, partition: number): PartitionKey {
   return `${topicId}/${partition}`;
 }
 
-/** The partition of a key. */
-export function placeOf(key: PartitionKey): PartitionPlace {
+export function parsePartitionKey(key: PartitionKey): PartitionId {
   const slash = key.lastIndexOf('/');
   return {
     topicId: key.slice(0, slash) as TopicId,
@@ -155,11 +156,10 @@ export function placeOf(key: PartitionKey): PartitionPlace {
   };
 }
 
-/** `empty`: no members. `reconciling`: some partition is on its way. */
+/** A group is `reconciling` while a partition is waiting to be released or assigned. */
 export type GroupPhase = 'empty' | 'reconciling' | 'stable';
 
-/** In which phase a group is. */
-export function phaseOf(group: GroupState): GroupPhase {
+export function groupPhase(group: GroupState): GroupPhase {
   if (group.members.size === 0) return 'empty';
   for (const { held, target } of group.members.values()) {
     for (const { revoked } of held.values()) if (revoked !== undefined) return 'reconciling';

@@ -1,166 +1,189 @@
 /**
- * Decisions about members: who comes, goes, falls silent or lets go of a partition. Each is a list of
- * records; what members are told of it follows from the records and is sent once they are committed.
+ * Membership decisions: join, leave, session expiry and partition release. Each returns the records
+ * to write. Members are sent their new assignments once those records are committed.
  */
-import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { ErrorCode, ErrorFacts } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
-import { isAssignor } from './assignor.ts';
+import { isAssignor } from './assignors.ts';
 import type {
   AssignorName,
   GroupRecord,
   GroupState,
-  Held,
   Member,
+  Ownership,
   PartitionKey,
   Subscription,
 } from './group-state.ts';
-import { partitionsMax, wantedPartitions } from './partition-bound.ts';
-import { difference, draftOf, handOn, reconcile, topicsIn } from './reconcile.ts';
+import {
+  countSubscribedPartitions,
+  createDraft,
+  diffToRecords,
+  maxGroupPartitions,
+  reassignReleased,
+  reconcile,
+  type TopicCatalog,
+} from './reconcile.ts';
 import { everyGroupRule, type GroupRules } from './rules.ts';
-import { compilePattern } from './topic-pattern.ts';
 
-export interface Refusal {
-  readonly kind: 'refused';
+export interface Rejection {
+  readonly kind: 'rejected';
   readonly code: ErrorCode;
   readonly message: string;
   readonly facts?: ErrorFacts;
 }
 
-/** Records to commit, in order and together; empty if there is nothing to change. */
+/** Records to commit atomically and in order. Empty if nothing changes. */
 export interface Decided {
   readonly kind: 'decided';
   readonly records: readonly GroupRecord[];
 }
 
-/** Who wants to be a member. */
-export interface Joining {
+export interface JoinRequest {
   readonly member: string;
   readonly instance: string;
   readonly clientHost: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
-  /** Empty: the group's, or uniform. */
+  /** Only honoured for the first member. Empty keeps the group's assignor, uniform by default. */
   readonly assignor: string;
-  /** The latest that it was told of; 0 for a member that is new. */
+  /** The latest generation that the member has seen. 0 for a new member. */
   readonly generation: number;
 }
 
-/** How a member's coming or going is decided. */
-export interface Manner {
-  /** The others stay as they are until `decideTopicsChanged`, which serves any number of such changes with one write. */
-  readonly spreadsLater?: boolean;
-  /** Whether the log alone names this member: it has not come to this coordinator yet. */
+/** The partitions that a member owns after applying the assignment of `generation`. */
+export interface OwnedReport {
+  readonly member: string;
+  readonly generation: number;
+  readonly partitions: ReadonlySet<PartitionKey>;
+}
+
+export interface MembershipOptions {
+  /**
+   * Leaves other members unchanged until `decideRebalance`, which covers many changes in one write.
+   */
+  readonly deferRebalance?: boolean;
+  /** Whether a member was loaded from the log and has not connected to this coordinator yet. */
   readonly isAwaited?: (member: string) => boolean;
-  /** False: another broker may coordinate by now, and what is known here be outdated. */
+  /** False if another broker may have become the coordinator, so this state may be outdated. */
   readonly isLeaseHeld?: boolean;
   readonly rules?: GroupRules;
 }
 
-/** Each change of a group costs work in the number of its members. */
-const membersMax = 2_000;
-/** Shorter ones would end by a pause of the garbage collector; longer ones would hide the dead. */
-const sessionMs = { min: 1_000, max: 600_000 };
-const subscribedMax = 1_000;
-/** Of all members together: a change may write every member anew, and it is one batch of the group log. */
-const namesBytesMax = 2 * 1024 * 1024;
-/** What a name takes in a record beside its own bytes, at most. */
+/** Every change to a group takes time proportional to its member count. */
+const maxMembers = 2_000;
+/** A shorter session could expire in a GC pause. A longer one would hide dead members. */
+const sessionTimeoutRangeMs = { min: 1_000, max: 600_000 };
+const maxSubscribedTopics = 1_000;
+/** Across all members: a rebalance may rewrite every member, and must fit in one batch. */
+const maxNameBytes = 2 * 1024 * 1024;
+/** Upper bound on the encoding overhead of one name. */
 const nameOverhead = 3;
 
-/** No group gets there by itself; one that was said to be beyond would soon have no next generation. */
-const generationMax = 2 ** 40;
+/** Unreachable in normal use. Stops a client from claiming a generation close to overflow. */
+const maxGeneration = 2 ** 40;
 
-/** A static member was started again under another id: the process before it is over. */
-export const replaced: Refusal = {
-  kind: 'refused',
+/** The error for a static member whose instance has rejoined under a new member ID. */
+export const memberReplaced: Rejection = {
+  kind: 'rejected',
   code: 'UNKNOWN_MEMBER',
-  message: 'another process took the place of this member',
+  message: 'this member was replaced by another process with the same instance ID',
   facts: { replaced: true },
 };
 
 /**
- * Who is only named by the log may be an earlier process, there again because the log has lost its end. Generations
- * do not tell: they go back with the log, and begin anew with the group. So it comes, or its session ends.
+ * A member known only from the log may be an older process, resurrected because the log lost its
+ * tail. Generations cannot tell which process is newer: they roll back with the log, and restart
+ * when a group is recreated. So wait until that member reconnects or its session expires.
  */
-const undecided = refused(
+const instanceContested = rejected(
   'COORDINATOR_LOADING',
-  'the group names another process of this instance, which has its session to come back',
+  'another process is registered with this instance ID; waiting for it to reconnect or time out',
 );
 
-/** Who comes may have taken the place under a later coordinator. With this code it looks for that one. */
-const unsure = refused('NOT_COORDINATOR', 'another broker may coordinate the group by now');
+/**
+ * The joiner may be the rightful instance under a newer coordinator, so send it to look for one.
+ */
+const leaseLost = rejected(
+  'NOT_COORDINATOR',
+  'this broker has lost its lease and may no longer be the group coordinator',
+);
 
 /**
- * A member comes, comes back, or changes what it subscribes to. One that knows a later generation was in
- * the group before it was deleted: the group goes on behind that, so that what is older stays older.
+ * Handles a new member, a reconnect or a subscription change. A member that reports a higher
+ * generation than the group's was in the group before it was deleted. The group then continues from
+ * that generation, so that old commits stay fenced.
  */
 export function decideJoin(
   current: GroupState,
-  joining: Joining,
-  image: MetadataImage,
-  { spreadsLater = false, isAwaited, isLeaseHeld = true, rules }: Manner = {},
-): Decided | Refusal {
-  const fault = faultOf(current, joining);
-  if (fault !== undefined) return refused('INVALID_REQUEST', fault);
-  const isBehind = joining.generation > current.generation;
-  const group = isBehind ? { ...current, generation: joining.generation } : current;
-  const draft = draftOf(group, rules);
-  const known = group.members.get(joining.member);
-  const before = known ?? staticBefore(group, joining.instance);
-  if (known !== undefined && !isBehind && isSame(known, joining)) return decided([]);
-  // It was in the group before, and away when its successor came.
-  if (known === undefined && before !== undefined && joining.generation > 0) {
-    if (!isLeaseHeld) return unsure;
-    return isAwaited?.(before.member) ? undecided : replaced;
+  request: JoinRequest,
+  catalog: TopicCatalog,
+  { deferRebalance = false, isAwaited, isLeaseHeld = true, rules }: MembershipOptions = {},
+): Decided | Rejection {
+  const problem =
+    validateJoin(current, request) ?? catalog.validatePattern(request.subscription.pattern);
+  if (problem !== undefined) return rejected('INVALID_REQUEST', problem);
+  const isBehind = request.generation > current.generation;
+  const group = isBehind ? { ...current, generation: request.generation } : current;
+  const draft = createDraft(group, rules);
+  const known = group.members.get(request.member);
+  const previous = known ?? findStaticMember(group, request.instance);
+  if (known !== undefined && !isBehind && isUnchanged(known, request)) return decided([]);
+  // The joiner is a former member, and its instance was taken over while it was disconnected.
+  if (known === undefined && previous !== undefined && request.generation > 0) {
+    if (!isLeaseHeld) return leaseLost;
+    return isAwaited?.(previous.member) ? instanceContested : memberReplaced;
   }
-  if (before !== undefined) draft.members.delete(before.member);
-  draft.members.set(joining.member, {
-    member: joining.member,
-    instance: joining.instance,
-    clientHost: joining.clientHost,
-    subscription: joining.subscription,
-    sessionTimeoutMs: joining.sessionTimeoutMs,
-    held: heldAfter(group, before, joining.member),
-    target: before?.target ?? new Set(),
+  if (previous !== undefined) draft.members.delete(previous.member);
+  draft.members.set(request.member, {
+    member: request.member,
+    instance: request.instance,
+    clientHost: request.clientHost,
+    subscription: request.subscription,
+    sessionTimeoutMs: request.sessionTimeoutMs,
+    held: inheritPartitions(group, previous, request.member),
+    target: previous?.target ?? new Set(),
   });
-  draft.retargets = before === undefined || !isSameSubscription(before, joining);
-  if (group.members.size === 0) draft.assignor = assignorNamed(joining.assignor) ?? group.assignor;
-  // Who takes over a place with other topics is not to be told, even for a moment, to read the old ones.
-  const isPutOff = spreadsLater && (before === undefined || !draft.retargets);
-  const records = isPutOff ? difference(group, draft) : reconcile(group, draft, image);
-  const mayBeFull = isPutOff || targeted(draft.members.values()) >= partitionsMax;
-  const partitions = draft.retargets && mayBeFull ? wantedBy(draft.members, image) : 0;
-  // Topics may have grown under the group: it goes on with what it takes of them, whoever comes and goes.
-  if (partitions <= partitionsMax || partitions <= wantedBy(group.members, image))
+  draft.needsNewTargets = previous === undefined || !isSameSubscription(previous, request);
+  if (group.members.size === 0) draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
+  // Never defer a subscription change: the member would briefly be assigned its old topics.
+  const isDeferred = deferRebalance && (previous === undefined || !draft.needsNewTargets);
+  const records = isDeferred ? diffToRecords(group, draft) : reconcile(group, draft, catalog);
+  const mayBeFull =
+    isDeferred || countTargetPartitions(draft.members.values()) >= maxGroupPartitions;
+  const partitions =
+    draft.needsNewTargets && mayBeFull ? countGroupPartitions(draft.members, catalog) : 0;
+  // Topics may have grown past the limit on their own. Reject only a join that adds to the excess.
+  if (
+    partitions <= maxGroupPartitions ||
+    partitions <= countGroupPartitions(group.members, catalog)
+  )
     return decided(records);
-  const fact = `the group would take ${partitions} partitions`;
-  return refused('INVALID_REQUEST', `${fact}; expected at most ${partitionsMax}`);
+  const reason = `the group would subscribe to ${partitions} partitions`;
+  return rejected('INVALID_REQUEST', `${reason}; expected at most ${maxGroupPartitions}`);
 }
 
-/** Members leave, or their sessions have ended: what they held is free at once. */
+/** Removes members that left or timed out. Their partitions are available immediately. */
 export function decideRemoval(
   group: GroupState,
   members: readonly string[],
-  image: MetadataImage,
-  { spreadsLater = false, rules }: Manner = {},
+  catalog: TopicCatalog,
+  { deferRebalance = false, rules }: MembershipOptions = {},
 ): Decided {
-  const draft = draftOf(group, rules);
-  for (const member of members) draft.retargets = draft.members.delete(member) || draft.retargets;
-  if (!draft.retargets) return decided([]);
-  return decided(spreadsLater ? difference(group, draft) : reconcile(group, draft, image));
+  const draft = createDraft(group, rules);
+  for (const member of members)
+    draft.needsNewTargets = draft.members.delete(member) || draft.needsNewTargets;
+  if (!draft.needsNewTargets) return decided([]);
+  return decided(deferRebalance ? diffToRecords(group, draft) : reconcile(group, draft, catalog));
 }
 
 /**
- * A member says what it holds. What it was asked to release before the generation that it speaks of,
- * and no longer names, is free; nothing else is, since the message may be older than an assignment.
+ * Handles a member's report of the partitions it owns. A missing partition counts as released only
+ * if it was revoked in or before the report's generation, because the report may predate the latest
+ * assignment.
  */
 export function decideOwned(
   group: GroupState,
-  owned: {
-    readonly member: string;
-    readonly generation: number;
-    readonly partitions: ReadonlySet<PartitionKey>;
-  },
+  owned: OwnedReport,
   rules: GroupRules = everyGroupRule,
 ): Decided {
   const member = group.members.get(owned.member);
@@ -168,122 +191,126 @@ export function decideOwned(
   const released: PartitionKey[] = [];
   for (const [key, { revoked }] of member.held) {
     if (owned.partitions.has(key)) continue;
-    const isAsked = revoked !== undefined && revoked <= owned.generation;
-    if (!isAsked && rules.comparesGeneration) continue;
+    const wasRevoked = revoked !== undefined && revoked <= owned.generation;
+    if (!wasRevoked && rules.comparesGeneration) continue;
     released.push(key);
   }
   if (released.length === 0) return decided([]);
   const held = new Map(member.held);
   for (const key of released) held.delete(key);
-  const draft = draftOf(group, rules);
+  const draft = createDraft(group, rules);
   draft.members.set(member.member, { ...member, held });
-  return decided(handOn(group, draft, released));
+  return decided(reassignReleased(group, draft, released));
 }
 
-/** Topics came, went or grew, members did so without a spread, or this coordinator has just begun. */
-export function decideTopicsChanged(group: GroupState, image: MetadataImage): Decided {
+/** Recomputes the target assignment after a topic change, a deferred rebalance or a failover. */
+export function decideRebalance(group: GroupState, catalog: TopicCatalog): Decided {
   if (group.members.size === 0) return decided([]);
-  return decided(reconcile(group, { ...draftOf(group), retargets: true }, image));
+  return decided(reconcile(group, { ...createDraft(group), needsNewTargets: true }, catalog));
 }
 
-/** What one member may hold at present, and since when. */
-export function assignmentOf(member: Member): Map<PartitionKey, number> {
+/** The partitions that a member may consume now, each with the generation that assigned it. */
+export function currentAssignment(member: Member): Map<PartitionKey, number> {
   const partitions = new Map<PartitionKey, number>();
   for (const [key, { given, revoked }] of member.held)
     if (revoked === undefined) partitions.set(key, given);
   return partitions;
 }
 
-function faultOf(group: GroupState, joining: Joining): string | undefined {
-  const { subscription, sessionTimeoutMs, assignor } = joining;
-  if (joining.member === '') return 'a member without a name';
+function validateJoin(group: GroupState, request: JoinRequest): string | undefined {
+  const { subscription, sessionTimeoutMs, assignor } = request;
+  if (request.member === '') return 'the member ID must not be empty';
   if (subscription.topics.length === 0 && subscription.pattern === '')
-    return 'a member subscribes to topics or to a pattern';
-  if (subscription.topics.length > subscribedMax)
-    return `${subscription.topics.length} topics; expected at most ${subscribedMax}`;
+    return 'a member must subscribe to at least one topic or to a pattern';
+  if (subscription.topics.length > maxSubscribedTopics)
+    return `the subscription lists ${subscription.topics.length} topics; expected at most ${maxSubscribedTopics}`;
   if (subscription.topics.some((topic) => topic.length > limits.maxTopicNameBytes))
-    return `a topic name of more than ${limits.maxTopicNameBytes} bytes`;
+    return `the subscription has a topic name longer than ${limits.maxTopicNameBytes} bytes`;
   if (assignor !== '' && !isAssignor(assignor))
-    return `assignor ${JSON.stringify(assignor)}; expected uniform or range`;
-  if (sessionTimeoutMs < sessionMs.min || sessionTimeoutMs > sessionMs.max)
-    return `a session of ${sessionTimeoutMs} ms; expected ${sessionMs.min} to ${sessionMs.max}`;
-  if (joining.generation > Math.max(generationMax, group.generation))
-    return `generation ${joining.generation}; expected at most ${generationMax}`;
-  const known = group.members.get(joining.member);
-  if (known && known.instance !== joining.instance && staticBefore(group, joining.instance))
-    return `instance ${JSON.stringify(joining.instance)} is that of another member`;
-  if (known === undefined && group.members.size >= membersMax)
-    return `the group has ${membersMax} members, which is the most`;
-  if (namesBytes(group, joining) > namesBytesMax)
-    return `the names of the members and of what they subscribe to take more than ${namesBytesMax} bytes together`;
-  const compiled = subscription.pattern === '' ? undefined : compilePattern(subscription.pattern);
-  return compiled?.kind === 'fault' ? `topic pattern: ${compiled.reason}` : undefined;
+    return `unknown assignor ${JSON.stringify(assignor)}; expected uniform or range`;
+  if (sessionTimeoutMs < sessionTimeoutRangeMs.min || sessionTimeoutMs > sessionTimeoutRangeMs.max)
+    return `invalid session timeout ${sessionTimeoutMs} ms; expected ${sessionTimeoutRangeMs.min} to ${sessionTimeoutRangeMs.max}`;
+  if (request.generation > Math.max(maxGeneration, group.generation))
+    return `invalid generation ${request.generation}; expected at most ${maxGeneration}`;
+  const known = group.members.get(request.member);
+  if (known && known.instance !== request.instance && findStaticMember(group, request.instance))
+    return `instance ID ${JSON.stringify(request.instance)} is in use by another member`;
+  if (known === undefined && group.members.size >= maxMembers)
+    return `the group has reached the limit of ${maxMembers} members`;
+  if (groupNameBytes(group, request) > maxNameBytes)
+    return `the group's member IDs and subscribed topic names exceed ${maxNameBytes} bytes in total`;
+  return undefined;
 }
 
-/** With the one that joins, in the place of its earlier self. */
-function namesBytes(group: GroupState, joining: Joining): number {
-  let bytes = bytesOf(joining);
+/** The size of all names in the group once the join is applied. */
+function groupNameBytes(group: GroupState, request: JoinRequest): number {
+  let bytes = memberNameBytes(request);
   for (const other of group.members.values())
-    if (other.member !== joining.member) bytes += bytesOf(other);
+    if (other.member !== request.member) bytes += memberNameBytes(other);
   return bytes;
 }
 
-function bytesOf({ member, instance, clientHost, subscription }: Member | Joining): number {
+function memberNameBytes({
+  member,
+  instance,
+  clientHost,
+  subscription,
+}: Member | JoinRequest): number {
   const names = [member, instance, clientHost, subscription.pattern, ...subscription.topics];
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
 
-/** Partitions that these members are to hold together. */
-function targeted(members: Iterable<Member>): number {
+function countTargetPartitions(members: Iterable<Member>): number {
   let count = 0;
   for (const { target } of members) count += target.size;
   return count;
 }
 
-/** Partitions that these members subscribe to together. */
-function wantedBy(members: ReadonlyMap<string, Member>, image: MetadataImage): number {
-  const topicsOf = topicsIn(image);
-  return wantedPartitions(Array.from(members.values(), (member) => ({ topics: topicsOf(member) })));
+function countGroupPartitions(members: ReadonlyMap<string, Member>, catalog: TopicCatalog): number {
+  return countSubscribedPartitions(
+    Array.from(members.values(), ({ subscription }) => ({ topics: catalog.resolve(subscription) })),
+  );
 }
 
-function assignorNamed(name: string): AssignorName | undefined {
+function parseAssignor(name: string): AssignorName | undefined {
   return isAssignor(name) ? name : undefined;
 }
 
-/** The member of this instance name: the same process, started again under another member id. */
-function staticBefore(group: GroupState, instance: string): Member | undefined {
+function findStaticMember(group: GroupState, instance: string): Member | undefined {
   if (instance === '') return undefined;
   for (const member of group.members.values()) if (member.instance === instance) return member;
   return undefined;
 }
 
-/** A restarted static member gets everything anew, so that its predecessor's commits are refused. */
-function heldAfter(
+/**
+ * A restarted static member inherits its partitions in a new generation, which fences old commits.
+ */
+function inheritPartitions(
   group: GroupState,
-  before: Member | undefined,
+  previous: Member | undefined,
   member: string,
-): ReadonlyMap<PartitionKey, Held> {
-  if (before === undefined) return new Map();
-  if (before.member === member) return before.held;
+): ReadonlyMap<PartitionKey, Ownership> {
+  if (previous === undefined) return new Map();
+  if (previous.member === member) return previous.held;
   const given = group.generation + 1;
-  const held = new Map<PartitionKey, Held>();
-  for (const [key, { revoked }] of before.held)
+  const held = new Map<PartitionKey, Ownership>();
+  for (const [key, { revoked }] of previous.held)
     if (revoked === undefined) held.set(key, { given, revoked });
   return held;
 }
 
-function isSame(known: Member, joining: Joining): boolean {
+function isUnchanged(known: Member, request: JoinRequest): boolean {
   return (
-    isSameSubscription(known, joining) &&
-    known.sessionTimeoutMs === joining.sessionTimeoutMs &&
-    known.instance === joining.instance &&
-    known.clientHost === joining.clientHost
+    isSameSubscription(known, request) &&
+    known.sessionTimeoutMs === request.sessionTimeoutMs &&
+    known.instance === request.instance &&
+    known.clientHost === request.clientHost
   );
 }
 
-function isSameSubscription(known: Member, joining: Joining): boolean {
+function isSameSubscription(known: Member, request: JoinRequest): boolean {
   const { topics, pattern } = known.subscription;
-  const other = joining.subscription;
+  const other = request.subscription;
   if (pattern !== other.pattern || topics.length !== other.topics.length) return false;
   return topics.every((topic, index) => topic === other.topics[index]);
 }
@@ -292,6 +319,6 @@ function decided(records: readonly GroupRecord[]): Decided {
   return { kind: 'decided', records };
 }
 
-function refused(code: ErrorCode, message: string): Refusal {
-  return { kind: 'refused', code, message };
+function rejected(code: ErrorCode, message: string): Rejection {
+  return { kind: 'rejected', code, message };
 }

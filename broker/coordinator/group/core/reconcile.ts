@@ -1,134 +1,105 @@
 /**
- * From who wants what to who holds what, one careful step at a time: what a member is not to keep is
- * taken back first and given on only when nobody holds it any more.
+ * Incremental rebalancing, as in KIP-848. A partition that changes owner is first revoked, and is
+ * assigned to its new owner only after the old one has released it.
  */
-import { type MetadataImage, topicNamed } from '../../../../proto/metadata/image.ts';
-import { type AssignableTopic, assign } from './assignor.ts';
-import type {
-  AssignorName,
-  GroupRecord,
-  GroupState,
-  Held,
-  Member,
-  PartitionKey,
-  Subscription,
+
+import type { TopicId } from '../../../../proto/model/ids.ts';
+import { type AssignableTopic, assign, type Candidate } from './assignors.ts';
+import {
+  type AssignorName,
+  type GroupRecord,
+  type GroupState,
+  type Member,
+  type Ownership,
+  type PartitionKey,
+  parsePartitionKey,
+  type Subscription,
 } from './group-state.ts';
-import { matchedTopics } from './matched-topics.ts';
-import { bounded, partitionsMax } from './partition-bound.ts';
 import { everyGroupRule, type GroupRules } from './rules.ts';
 
-/** A group as a decision wants it: members before partitions are given and taken. */
+/** Resolves subscriptions against one metadata image. */
+export interface TopicCatalog {
+  /** The existing, non-internal topics that a subscription covers, sorted by name. */
+  resolve(subscription: Subscription): readonly AssignableTopic[];
+  /** Returns an error message if the pattern is not acceptable. */
+  validatePattern(pattern: string): string | undefined;
+}
+
+/** A mutable copy of a group that a decision edits, and then diffs into records. */
 export interface Draft {
   readonly members: Map<string, Member>;
   assignor: AssignorName;
-  /** The targets are to be worked out anew. */
-  retargets: boolean;
+  /** Whether the assignor must compute new targets. */
+  needsNewTargets: boolean;
   readonly rules: GroupRules;
 }
 
-/** A draft that changes nothing. */
-export function draftOf(group: GroupState, rules: GroupRules = everyGroupRule): Draft {
-  return { members: new Map(group.members), assignor: group.assignor, retargets: false, rules };
+export function createDraft(group: GroupState, rules: GroupRules = everyGroupRule): Draft {
+  return {
+    members: new Map(group.members),
+    assignor: group.assignor,
+    needsNewTargets: false,
+    rules,
+  };
 }
 
-/** What the draft makes of the group, as records; none if nothing changes. */
-export function reconcile(group: GroupState, draft: Draft, image: MetadataImage): GroupRecord[] {
+/** Moves the draft one step towards its target assignment, and returns the changes as records. */
+export function reconcile(group: GroupState, draft: Draft, catalog: TopicCatalog): GroupRecord[] {
   const generation = group.generation + 1;
-  if (draft.retargets) retarget(draft, image);
-  takeBack(draft, generation);
-  giveOut(draft, generation, takenIn(draft), ({ target }) => target);
-  return difference(group, draft);
+  if (draft.needsNewTargets) computeTargets(draft, catalog);
+  revokeUnwanted(draft, generation);
+  assignUnheld(draft, generation, heldPartitions(draft), ({ target }) => target);
+  return diffToRecords(group, draft);
 }
 
 /**
- * The same where nothing has changed but that these were released: all else is as the last decision left it. Every
- * member releases something for each that joins, so that this must not cost all partitions of the group.
+ * A cheaper `reconcile` for when the only change is that `released` were released. One join makes
+ * every member release something, so this must not scan all partitions of the group.
  */
-export function handOn(
+export function reassignReleased(
   group: GroupState,
   draft: Draft,
   released: readonly PartitionKey[],
 ): GroupRecord[] {
   const generation = group.generation + 1;
-  giveOut(draft, generation, new Set(), ({ target }) => released.filter((key) => target.has(key)));
-  // Others may have waited for the room.
-  if (roomIn(group) <= 0 && roomIn(draft) > 0)
-    giveOut(draft, generation, takenIn(draft), ({ target }) => target);
-  return difference(group, draft);
-}
-
-/**
- * The topics that a member subscribes to and that exist, in order of their names. Found once for all members
- * that subscribe alike: a pattern is held against the name of every topic.
- */
-export function topicsIn(image: MetadataImage): (member: Member) => readonly AssignableTopic[] {
-  const known = new Map<string, readonly AssignableTopic[]>();
-  return ({ subscription }) => {
-    const key = JSON.stringify(subscription);
-    const topics = known.get(key) ?? topicsOf(subscription, image);
-    known.set(key, topics);
-    return topics;
-  };
-}
-
-/** Whether a member of a group reads a topic that came, went or grew between the two images. */
-export function concernedBy(
-  before: MetadataImage,
-  after: MetadataImage,
-): (group: GroupState) => boolean {
-  const [then, now] = [topicsIn(before), topicsIn(after)];
-  return ({ members }) => [...members.values()].some((one) => !isSameList(then(one), now(one)));
-}
-
-function isSameList(a: readonly AssignableTopic[], b: readonly AssignableTopic[]): boolean {
-  if (a.length !== b.length) return false;
-  return a.every(
-    (one, at) => one.topicId === b[at]?.topicId && one.partitions === b[at].partitions,
+  assignUnheld(draft, generation, new Set(), ({ target }) =>
+    released.filter((key) => target.has(key)),
   );
+  // Other partitions may have been held back by the group's partition limit.
+  if (remainingCapacity(group) <= 0 && remainingCapacity(draft) > 0)
+    assignUnheld(draft, generation, heldPartitions(draft), ({ target }) => target);
+  return diffToRecords(group, draft);
 }
 
-function topicsOf(subscription: Subscription, image: MetadataImage): AssignableTopic[] {
-  const found = new Map<string, AssignableTopic>();
-  const take = (topic: ReturnType<typeof topicNamed>): void => {
-    if (topic === undefined || topic.isInternal) return;
-    const { topicId, name } = topic;
-    found.set(name, { topicId, name, partitions: topic.partitions.size });
-  };
-  for (const name of subscription.topics) take(topicNamed(image, name));
-  for (const topic of matchedTopics(subscription, image.topics)) take(topic);
-  return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-}
-
-function retarget(draft: Draft, image: MetadataImage): void {
-  const topicsOfMember = topicsIn(image);
+function computeTargets(draft: Draft, catalog: TopicCatalog): void {
   const candidates = Array.from(draft.members.values(), (member) => ({
     member: member.member,
     instance: member.instance,
-    topics: topicsOfMember(member),
+    topics: catalog.resolve(member.subscription),
     target: member.target,
   }));
-  for (const [name, target] of assign(draft.assignor, bounded(candidates))) {
+  for (const [name, target] of assign(draft.assignor, capSubscriptions(candidates))) {
     const member = draft.members.get(name);
     if (member !== undefined && !isSameSet(member.target, target))
       draft.members.set(name, { ...member, target });
   }
 }
 
-/** Asks for the release of what is held and not wanted; what is wanted again is kept. */
-function takeBack(draft: Draft, generation: number): void {
+/** Revokes held partitions outside the target, and cancels the revocation of those back in it. */
+function revokeUnwanted(draft: Draft, generation: number): void {
   for (const [name, member] of draft.members) {
-    let held: Map<PartitionKey, Held> | undefined;
-    for (const [key, one] of member.held) {
+    let held: Map<PartitionKey, Ownership> | undefined;
+    for (const [key, ownership] of member.held) {
       const isWanted = member.target.has(key);
-      if (isWanted === (one.revoked === undefined)) continue;
+      if (isWanted === (ownership.revoked === undefined)) continue;
       held ??= new Map(member.held);
-      held.set(key, { given: one.given, revoked: isWanted ? undefined : generation });
+      held.set(key, { given: ownership.given, revoked: isWanted ? undefined : generation });
     }
     if (held !== undefined) draft.members.set(name, { ...member, held });
   }
 }
 
-function takenIn(draft: Draft): Set<PartitionKey> {
+function heldPartitions(draft: Draft): Set<PartitionKey> {
   const taken = new Set<PartitionKey>();
   if (draft.rules.takesBackFirst) {
     for (const { held } of draft.members.values()) for (const key of held.keys()) taken.add(key);
@@ -136,27 +107,29 @@ function takenIn(draft: Draft): Set<PartitionKey> {
   return taken;
 }
 
-/** What is not released counts, wanted or not: else a member's record could outgrow what is read again. */
-function roomIn({ members }: GroupState | Draft): number {
-  let room = partitionsMax;
-  for (const { held } of members.values()) room -= held.size;
-  return room;
+/**
+ * Revoked but unreleased partitions count too, or a member's record could grow too large to load.
+ */
+function remainingCapacity({ members }: GroupState | Draft): number {
+  let capacity = maxGroupPartitions;
+  for (const { held } of members.values()) capacity -= held.size;
+  return capacity;
 }
 
-/** Gives what nobody holds to the member that is to hold it, as far as the group has room. */
-function giveOut(
+/** Assigns unheld partitions to their target members, up to the group's partition limit. */
+function assignUnheld(
   draft: Draft,
   generation: number,
   taken: Set<PartitionKey>,
   wantedBy: (member: Member) => Iterable<PartitionKey>,
 ): void {
-  let room = roomIn(draft);
+  let capacity = remainingCapacity(draft);
   for (const [name, member] of draft.members) {
-    let held: Map<PartitionKey, Held> | undefined;
+    let held: Map<PartitionKey, Ownership> | undefined;
     for (const key of wantedBy(member)) {
-      if (room <= 0) break;
+      if (capacity <= 0) break;
       if (taken.has(key) || member.held.has(key)) continue;
-      room--;
+      capacity--;
       taken.add(key);
       held ??= new Map(member.held);
       held.set(key, { given: generation, revoked: undefined });
@@ -165,8 +138,8 @@ function giveOut(
   }
 }
 
-/** The draft as it is, as records of the next generation; none if nothing changes. */
-export function difference(group: GroupState, draft: Draft): GroupRecord[] {
+/** Returns the records that turn `group` into `draft` in the next generation, if they differ. */
+export function diffToRecords(group: GroupState, draft: Draft): GroupRecord[] {
   const generation = group.generation + 1;
   const records: GroupRecord[] = [];
   const name = group.group;
@@ -182,4 +155,56 @@ function isSameSet(a: ReadonlySet<PartitionKey>, b: ReadonlySet<PartitionKey>): 
   if (a.size !== b.size) return false;
   for (const key of a) if (!b.has(key)) return false;
   return true;
+}
+
+/**
+ * The most partitions a group can consume. A rebalance may rewrite every member, listing each
+ * partition twice (held and target), and must fit in one batch.
+ */
+export const maxGroupPartitions = 40_000;
+
+/** Counts the distinct partitions that the candidates subscribe to. */
+export function countSubscribedPartitions(
+  candidates: readonly Pick<Candidate, 'topics'>[],
+): number {
+  let count = 0;
+  for (const { partitions } of distinctTopics(candidates).values()) count += partitions;
+  return count;
+}
+
+/** Trims subscriptions to `maxGroupPartitions`, preferring partitions that are already assigned. */
+function capSubscriptions(candidates: readonly Candidate[]): readonly Candidate[] {
+  if (countSubscribedPartitions(candidates) <= maxGroupPartitions) return candidates;
+  const targeted = new Map<TopicId, number>();
+  for (const { target } of candidates) {
+    for (const key of target) {
+      const { topicId } = parsePartitionKey(key);
+      targeted.set(topicId, (targeted.get(topicId) ?? 0) + 1);
+    }
+  }
+  let capacity = maxGroupPartitions;
+  const taken = new Map<TopicId, AssignableTopic>();
+  const take = (topic: AssignableTopic, upTo: number): void => {
+    const before = taken.get(topic.topicId)?.partitions ?? 0;
+    const partitions = Math.min(upTo, before + capacity);
+    capacity -= partitions - before;
+    taken.set(topic.topicId, { ...topic, partitions });
+  };
+  const topics = distinctTopics(candidates);
+  for (const topic of topics.values())
+    take(topic, Math.min(topic.partitions, targeted.get(topic.topicId) ?? 0));
+  for (const topic of topics.values()) take(topic, topic.partitions);
+  return candidates.map((candidate) => ({
+    ...candidate,
+    topics: candidate.topics.map((topic) => taken.get(topic.topicId) ?? topic),
+  }));
+}
+
+function distinctTopics(
+  candidates: readonly Pick<Candidate, 'topics'>[],
+): ReadonlyMap<TopicId, AssignableTopic> {
+  const topics = new Map<TopicId, AssignableTopic>();
+  for (const candidate of candidates)
+    for (const topic of candidate.topics) topics.set(topic.topicId, topic);
+  return topics;
 }

@@ -1,35 +1,37 @@
 /**
- * Who is alive. A member lives as long as its stream speaks; its handler has no say in it. Sessions do
- * not survive a crash: after a failover every member gets its whole session to come back.
+ * Member liveness. A session lasts while messages arrive on the member's stream, however slowly the
+ * application processes records. Sessions are not persisted: after a failover, every member gets a
+ * full session timeout to reconnect.
  *
- * A stream that closed is a hint that the process is gone: a member that does not come back within a
- * short grace is taken as dead. A static member has its whole session, since it may be restarting.
- * So has one that was silent before: this node closes such a connection itself, which says no more than the silence.
+ * A closed stream suggests that the process has died, so its member only gets a short grace period.
+ * Two kinds of member keep their full timeout: a static member, which may be restarting, and one
+ * that was already silent, whose connection the broker's own keepalive may have closed.
  */
 import { limits } from '../../../../proto/model/limits.ts';
 import type { GroupState, Member } from './group-state.ts';
 
 export interface Session {
-  /** When its stream last spoke, or when this coordinator began. */
-  heardMs: number;
-  /** When its stream closed; undefined while it is open or has not been opened here. */
-  lostMs: number | undefined;
+  /** When the last message arrived, or when this coordinator loaded the member. */
+  lastSeenMs: number;
+  /** When the stream closed. Undefined while it is open, or if it was never opened here. */
+  disconnectedMs: number | undefined;
 }
 
-/** How long a member whose stream closed may take to come back. */
-export const returnGraceMs = 1_200;
-/** The keepalive closes no connection after less; a last word may have crossed its ping. */
-const silentMsMin = limits.rpcKeepaliveTimeoutMs - 1_000;
+/** How long a dynamic member has to reconnect after its stream closes. */
+export const reconnectGraceMs = 1_200;
+/**
+ * The shortest silence before a keepalive close. The margin allows for a message crossing a ping.
+ */
+const minKeepaliveSilenceMs = limits.rpcKeepaliveTimeoutMs - 1_000;
 
-/** When the session of a member ends unless something is heard of it. */
+/** When the session expires unless another message arrives. */
 export function sessionEndsAt(member: Member, session: Session): number {
-  const end = session.heardMs + member.sessionTimeoutMs;
-  if (session.lostMs === undefined || member.instance !== '') return end;
-  if (session.lostMs - session.heardMs >= silentMsMin) return end;
-  return Math.min(end, session.lostMs + returnGraceMs);
+  const end = session.lastSeenMs + member.sessionTimeoutMs;
+  if (session.disconnectedMs === undefined || member.instance !== '') return end;
+  if (session.disconnectedMs - session.lastSeenMs >= minKeepaliveSilenceMs) return end;
+  return Math.min(end, session.disconnectedMs + reconnectGraceMs);
 }
 
-/** The members whose session has ended. */
 export function expiredMembers(
   group: GroupState,
   sessions: ReadonlyMap<string, Session>,

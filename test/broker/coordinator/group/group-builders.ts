@@ -1,15 +1,15 @@
-import type { Joining } from '../../../../broker/coordinator/group/core/membership.ts';
+import type { JoinRequest } from '../../../../broker/coordinator/group/core/membership.ts';
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../../proto/model/ids.ts';
 import { after, clusterOf, state, uuid } from '../../../proto/metadata/metadata-builders.ts';
 
-/** The id that the topic of a name has here. */
-export function topicNumber(name: string): TopicId {
+/** A stable topic ID derived from the first letter of the name. */
+export function topicIdFor(name: string): TopicId {
   return topicId(uuid(name.charCodeAt(0)));
 }
 
-/** An image with these topics, by name their partitions. */
+/** Builds an image from a map of topic name to partition count. */
 export function imageWithTopics(topics: Readonly<Record<string, number>>): MetadataImage {
   let image = clusterOf(1);
   for (const [name, count] of Object.entries(topics)) {
@@ -18,18 +18,17 @@ export function imageWithTopics(topics: Readonly<Record<string, number>>): Metad
     );
     const isInternal = name.startsWith('__');
     const config = new Map<string, string>();
-    const created = { topicId: topicNumber(name), name, isInternal, config, partitions };
+    const created = { topicId: topicIdFor(name), name, isInternal, config, partitions };
     image = after(image, record('topicCreated', created));
   }
   return image;
 }
 
-/** Who wants to join. */
-export function joining(
+export function joinRequest(
   member: string,
   topics: readonly string[],
-  more: Partial<Joining> = {},
-): Joining {
+  overrides: Partial<JoinRequest> = {},
+): JoinRequest {
   return {
     member,
     instance: '',
@@ -38,6 +37,6 @@ export function joining(
     sessionTimeoutMs: 10_000,
     assignor: '',
     generation: 0,
-    ...more,
+    ...overrides,
   };
 }

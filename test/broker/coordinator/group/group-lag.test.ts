@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   emptyGroup,
   type GroupState,
@@ -15,7 +15,7 @@ const partitions = Array.from({ length: 2_000 }, (_, at) =>
 );
 const image = after(clusterOf(1, 2), topicWith(...partitions));
 
-/** Members that wait for their share of every topic. */
+/** A group whose members subscribe to every topic and hold nothing yet. */
 function groupOf(members: number): GroupState {
   const group = emptyGroup('readers');
   for (let at = 0; at < members; at++)
@@ -27,21 +27,20 @@ function groupOf(members: number): GroupState {
   return group;
 }
 
-it('what a group is behind costs as much as it has partitions, however many members share them', () => {
-  const [one, many] = [groupOf(1), groupOf(1_000)];
-  expect(lagFacts(many, image)).toEqual(lagFacts(one, image));
-  expect(lagFacts(many, image)).toHaveLength(2_000);
-  const adds = (group: GroupState): number =>
-    callsOf(Set.prototype, 'add', () => lagFacts(group, image));
-  expect(adds(many)).toBeLessThan(2 * adds(one));
-});
+describe('group lag', () => {
+  it('takes time proportional to the partition count, however many members subscribe', () => {
+    const [one, many] = [groupOf(1), groupOf(1_000)];
+    expect(lagFacts(many, image)).toEqual(lagFacts(one, image));
+    expect(lagFacts(many, image)).toHaveLength(2_000);
+    const adds = (group: GroupState): number =>
+      callsOf(Set.prototype, 'add', () => lagFacts(group, image));
+    expect(adds(many)).toBeLessThan(2 * adds(one));
+  });
 
-it.each<[number, unknown]>([
-  [1, expect.any(Number)],
-  [-1, undefined],
-])(
-  'a record of the timestamp %i has waited for a time only if that is one',
-  async (timestamp, lagMs) => {
+  it.each<[number, unknown]>([
+    [1, expect.any(Number)],
+    [-1, undefined],
+  ])('reports a time lag only for a valid record timestamp (%i)', async (timestamp, lagMs) => {
     const { world, driver, produce, commit } = await leaderOfOne();
     await produce(1, 10, 0, timestamp);
     await commit();
@@ -50,20 +49,20 @@ it.each<[number, unknown]>([
     const time = { clock: world.clock, endMs: Infinity };
     const lags = await world.run(lagsOf(facts, image, () => driver, time));
     expect(lags).toMatchObject([{ lagRecords: 1, lagMs }]);
-  },
-);
+  });
 
-it('a topic is looked for once, however many of its partitions are named', () => {
-  let looks = 0;
-  const counting = {
-    ...image,
-    get topicIds() {
-      looks++;
-      return image.topicIds;
-    },
-  };
-  const [topic = ''] = Array.from(image.topics.values(), ({ name }) => name);
-  const place = { topicId: '' as TopicId, topic, partitions: [0, 1, 2].map(partitionNumber) };
-  expect(keysNamed(counting, [place]).size).toBe(3);
-  expect(looks).toBe(1);
+  it('resolves a topic name once for all its partitions', () => {
+    let lookups = 0;
+    const counting = {
+      ...image,
+      get topicIds() {
+        lookups++;
+        return image.topicIds;
+      },
+    };
+    const [topic = ''] = Array.from(image.topics.values(), ({ name }) => name);
+    const selection = { topicId: '' as TopicId, topic, partitions: [0, 1, 2].map(partitionNumber) };
+    expect(keysNamed(counting, [selection]).size).toBe(3);
+    expect(lookups).toBe(1);
+  });
 });

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   type GroupRecord,
   partitionKey,
@@ -7,24 +7,26 @@ import {
   decodeGroupRecord,
   encodeGroupRecord,
 } from '../../../../broker/coordinator/group/record-codec.ts';
-import { topicNumber } from './group-builders.ts';
+import { topicIdFor } from './group-builders.ts';
 
-it('a member that holds more partitions than a message from outside may name is read back', () => {
-  const keys = Array.from({ length: 20_001 }, (_, at) => partitionKey(topicNumber('a'), at));
-  const record: GroupRecord = {
-    kind: 'member',
-    group: 'g',
-    member: {
-      member: 'm',
-      instance: '',
-      clientHost: '',
-      subscription: { topics: ['a'], pattern: '' },
-      sessionTimeoutMs: 10_000,
-      held: new Map(keys.map((key) => [key, { given: 1, revoked: undefined }])),
-      target: new Set(keys),
-    },
-  };
-  const { key, value } = encodeGroupRecord(record);
-  const read = decodeGroupRecord(key, value);
-  expect(read?.kind === 'member' && read.member.held.size).toBe(keys.length);
+describe('group record codec', () => {
+  it('round-trips a member with more partitions than a client request may list', () => {
+    const keys = Array.from({ length: 20_001 }, (_, at) => partitionKey(topicIdFor('a'), at));
+    const record: GroupRecord = {
+      kind: 'member',
+      group: 'g',
+      member: {
+        member: 'm',
+        instance: '',
+        clientHost: '',
+        subscription: { topics: ['a'], pattern: '' },
+        sessionTimeoutMs: 10_000,
+        held: new Map(keys.map((key) => [key, { given: 1, revoked: undefined }])),
+        target: new Set(keys),
+      },
+    };
+    const { key, value } = encodeGroupRecord(record);
+    const read = decodeGroupRecord(key, value);
+    expect(read?.kind === 'member' && read.member.held.size).toBe(keys.length);
+  });
 });

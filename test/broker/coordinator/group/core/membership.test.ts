@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   emptyGroup,
   type GroupState,
@@ -7,223 +7,260 @@ import {
   replay,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
 import {
-  assignmentOf,
+  currentAssignment,
   type Decided,
   decideJoin,
   decideOwned,
+  decideRebalance,
   decideRemoval,
-  decideTopicsChanged,
-  type Refusal,
+  type Rejection,
 } from '../../../../../broker/coordinator/group/core/membership.ts';
 import {
   decideCommit,
   decideDelete,
 } from '../../../../../broker/coordinator/group/core/offsets.ts';
 import {
-  returnGraceMs,
+  reconnectGraceMs,
   sessionEndsAt,
 } from '../../../../../broker/coordinator/group/core/sessions.ts';
+import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
-import { imageWithTopics, joining, topicNumber } from '../group-builders.ts';
+import { imageWithTopics, joinRequest, topicIdFor } from '../group-builders.ts';
 
-const image = imageWithTopics({ a: 4, b: 2, __groups: 3 });
-const key = (number: number) => partitionKey(topicNumber('a'), number);
+const metadataImage = imageWithTopics({ a: 4, b: 2, __groups: 3 });
+const catalog = topicCatalog(metadataImage);
+const key = (number: number) => partitionKey(topicIdFor('a'), number);
 
-function after(group: GroupState, decision: Decided | Refusal): GroupState {
-  if (decision.kind === 'refused') throw new Error(decision.message);
+function apply(group: GroupState, decision: Decided | Rejection): GroupState {
+  if (decision.kind === 'rejected') throw new Error(decision.message);
   const groups = new Map([[group.group, group]]);
   for (const record of decision.records) replay(groups, record, 0);
   return groups.get(group.group) ?? group;
 }
 
 function sizes(group: GroupState): number[] {
-  return Array.from(group.members.values(), (member) => assignmentOf(member).size);
+  return Array.from(group.members.values(), (member) => currentAssignment(member).size);
 }
 
-it('a partition moves only after its holder has released it', () => {
-  let group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', ['a']), image));
-  group = after(group, decideJoin(group, joining('m2', ['a']), image));
-  expect(sizes(group)).toEqual([2, 0]);
-  const partitions = new Set([...assignmentOf(group.members.get('m1') as never).keys()]);
-  const stale = { member: 'm1', generation: 1, partitions };
-  expect(decideOwned(group, stale).records).toEqual([]);
-  group = after(group, decideOwned(group, { ...stale, generation: 2 }));
-  expect(sizes(group)).toEqual([2, 2]);
-});
-
-it('a release is decided without a look through what other members hold', () => {
-  let group = emptyGroup('g');
-  for (const name of ['m1', 'm2'])
-    group = after(group, decideJoin(group, joining(name, ['a']), image));
-  group = after(group, decideJoin(group, joining('other', ['b']), image));
-  let looks = 0;
-  const other = group.members.get('other') as Member;
-  const held = new Map(other.held);
-  held[Symbol.iterator] = () => {
-    looks++;
-    return held.entries();
-  };
-  group.members.set('other', { ...other, held });
-  group = after(group, decideOwned(group, { member: 'm1', generation: 3, partitions: new Set() }));
-  expect(looks).toBe(0);
-  expect(sizes(group)).toEqual([2, 2, 2]);
-});
-
-it('what a member held is free at once when its session ends', () => {
-  let group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', ['a']), image));
-  group = after(group, decideJoin(group, joining('m2', ['a']), image));
-  group = after(group, decideRemoval(group, ['m1'], image));
-  expect(sizes(group)).toEqual([4]);
-});
-
-it('a static member that was restarted takes its place, and its predecessor commits nothing more', () => {
-  const instance = { instance: 'one' };
-  let group = after(
-    emptyGroup('g'),
-    decideJoin(emptyGroup('g'), joining('m1', ['a'], instance), image),
-  );
-  const before = group.generation;
-  group = after(group, decideJoin(group, joining('m2', ['a'], instance), image));
-  expect([...group.members.keys()]).toEqual(['m2']);
-  expect(sizes(group)).toEqual([4]);
-  const one = {
-    partition: key(0),
-    offset: offset(5),
-    leaderEpoch: leaderEpoch(1),
-    note: '',
-    committedAtMs: 0,
-  };
-  const old = { member: 'm1', generation: before, offsets: [one] };
-  expect(decideCommit(group, old).refusals).toEqual(['UNKNOWN_MEMBER']);
-  expect(decideCommit(group, { ...old, member: 'm2' }).refusals).toEqual(['STALE_GENERATION']);
-  const fresh = { member: 'm2', generation: group.generation, offsets: [one] };
-  expect(decideCommit(group, fresh).refusals).toEqual([undefined]);
-});
-
-it('a static member that was restarted keeps its place among the others at the next change too', () => {
-  const range = (instance: string) => ({ instance, assignor: 'range' });
-  let group = emptyGroup('g');
-  for (const [member, instance] of [
-    ['m1', 'one'],
-    ['m2', 'two'],
-    ['m3', 'one'],
-  ] as const)
-    group = after(group, decideJoin(group, joining(member, ['b'], range(instance)), image));
-  group = after(group, decideTopicsChanged(group, image));
-  expect([...(group.members.get('m3')?.target ?? [])]).toEqual([partitionKey(topicNumber('b'), 0)]);
-});
-
-it('a static member that was away when it was replaced does not take its place back', () => {
-  const instance = { instance: 'one' };
-  let group = after(
-    emptyGroup('g'),
-    decideJoin(emptyGroup('g'), joining('m1', ['a'], instance), image),
-  );
-  const { generation } = group;
-  group = after(group, decideJoin(group, joining('m2', ['a'], instance), image));
-  expect(decideJoin(group, joining('m1', ['a'], { ...instance, generation }), image)).toMatchObject(
-    { code: 'UNKNOWN_MEMBER', facts: { replaced: true } },
-  );
-  const left = after(group, decideRemoval(group, ['m2'], image));
-  const back = decideJoin(left, joining('m1', ['a'], { ...instance, generation }), image);
-  expect(sizes(after(left, back))).toEqual([4]);
-});
-
-it('a member does not take the instance of another beside it', () => {
-  let group = emptyGroup('g');
-  for (const member of ['m1', 'm2'])
-    group = after(group, decideJoin(group, joining(member, ['a'], { instance: member }), image));
-  const again = (instance: string) => decideJoin(group, joining('m1', ['a'], { instance }), image);
-  expect(again('m2')).toMatchObject({ code: 'INVALID_REQUEST' });
-  expect(again('free').kind).toBe('decided');
-});
-
-it('a member that comes back as it was changes nothing', () => {
-  const group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', ['a']), image));
-  expect(decideJoin(group, joining('m1', ['a']), image)).toEqual({ kind: 'decided', records: [] });
-});
-
-it('a group that was deleted goes on behind what a member that comes back knows of it', () => {
-  const back = joining('m1', ['a'], { generation: 10 });
-  const group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), back, image));
-  expect(group.generation).toBe(11);
-  const one = { partition: key(0), offset: offset(5), leaderEpoch: leaderEpoch(1) };
-  const late = { ...one, note: '', committedAtMs: 0 };
-  const commit = { member: 'm1', generation: 10, offsets: [late] };
-  expect(decideCommit(group, commit).refusals).toEqual(['STALE_GENERATION']);
-  const other = after(group, decideJoin(group, { ...back, generation: 20 }, image));
-  expect(other.generation).toBe(21);
-  const impossible = joining('m1', ['a'], { generation: 2 ** 53 - 1 });
-  expect(decideJoin(group, impossible, image)).toMatchObject({ code: 'INVALID_REQUEST' });
-});
-
-it('a member that names the highest generation keeps nobody from coming back', () => {
-  const highest = joining('m1', ['a'], { generation: 2 ** 40 });
-  let group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), highest, image));
-  group = after(group, decideJoin(group, joining('m2', ['a']), image));
-  const back = joining('m2', ['a'], { generation: group.generation });
-  expect(decideJoin(group, back, image)).toEqual({ kind: 'decided', records: [] });
-});
-
-it('a group takes no more partitions than one change of it could hold', () => {
-  const many = imageWithTopics({ a: 40_001 });
-  const decision = decideJoin(emptyGroup('g'), joining('m1', ['a']), many);
-  expect(decision).toMatchObject({ code: 'INVALID_REQUEST' });
-});
-
-it('a pattern takes the topics that match, and never the internal ones', () => {
-  const all = { subscription: { topics: [], pattern: '.*' } };
-  const group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', [], all), image));
-  expect(sizes(group)).toEqual([6]);
-  const bad = { subscription: { topics: [], pattern: '(' } };
-  expect(decideJoin(group, joining('m2', [], bad), image)).toMatchObject({
-    code: 'INVALID_REQUEST',
+describe('group membership', () => {
+  it('reassigns a partition only after its holder has released it', () => {
+    let group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), catalog),
+    );
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a']), catalog));
+    expect(sizes(group)).toEqual([2, 0]);
+    const partitions = new Set([...currentAssignment(group.members.get('m1') as never).keys()]);
+    const stale = { member: 'm1', generation: 1, partitions };
+    expect(decideOwned(group, stale).records).toEqual([]);
+    group = apply(group, decideOwned(group, { ...stale, generation: 2 }));
+    expect(sizes(group)).toEqual([2, 2]);
   });
-});
 
-it('a pattern is held against the topics once, however many members have it', () => {
-  let looks = 0;
-  const watched = {
-    ...image,
-    get topics() {
-      looks++;
-      return image.topics;
-    },
-  };
-  const all = { subscription: { topics: [], pattern: '.*' } };
-  const looksOfJoins = Array.from({ length: 5 }, (_, at) => `m${at}`).reduce(
-    ({ group, counts }, member) => {
-      looks = 0;
-      const joined = after(group, decideJoin(group, joining(member, [], all), watched));
-      return { group: joined, counts: [...counts, looks] };
-    },
-    { group: emptyGroup('g'), counts: [] as number[] },
-  ).counts;
-  expect(looksOfJoins).toEqual([1, 1, 1, 1, 1]);
-});
+  it('handles a release without scanning the partitions of other members', () => {
+    let group = emptyGroup('g');
+    for (const name of ['m1', 'm2'])
+      group = apply(group, decideJoin(group, joinRequest(name, ['a']), catalog));
+    group = apply(group, decideJoin(group, joinRequest('other', ['b']), catalog));
+    let scans = 0;
+    const other = group.members.get('other') as Member;
+    const held = new Map(other.held);
+    held[Symbol.iterator] = () => {
+      scans++;
+      return held.entries();
+    };
+    group.members.set('other', { ...other, held });
+    group = apply(
+      group,
+      decideOwned(group, { member: 'm1', generation: 3, partitions: new Set() }),
+    );
+    expect(scans).toBe(0);
+    expect(sizes(group)).toEqual([2, 2, 2]);
+  });
 
-it('a group with members is not deleted, and nobody commits to it from outside', () => {
-  const group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', ['a']), image));
-  expect(decideDelete(group)).toMatchObject({ code: 'GROUP_NOT_EMPTY' });
-  const one = {
-    partition: key(0),
-    offset: offset(5),
-    leaderEpoch: leaderEpoch(1),
-    note: '',
-    committedAtMs: 0,
-  };
-  const outside = { member: '', generation: 0, offsets: [one] };
-  expect(decideCommit(group, outside).refusals).toEqual(['GROUP_NOT_EMPTY']);
-  const empty = after(group, decideRemoval(group, ['m1'], image));
-  expect(decideCommit(empty, outside).refusals).toEqual([undefined]);
-  expect(decideDelete(empty)).toMatchObject({ kind: 'decided' });
-});
+  it('reassigns the partitions of a removed member immediately', () => {
+    let group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), catalog),
+    );
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a']), catalog));
+    group = apply(group, decideRemoval(group, ['m1'], catalog));
+    expect(sizes(group)).toEqual([4]);
+  });
 
-it('a closed stream shortens the session of a dynamic member, not that of a static one', () => {
-  const group = after(emptyGroup('g'), decideJoin(emptyGroup('g'), joining('m1', ['a']), image));
-  const member = group.members.get('m1');
-  if (member === undefined) throw new Error('m1 has joined');
-  const session = { heardMs: 100, lostMs: 200 };
-  expect(sessionEndsAt(member, session)).toBe(200 + returnGraceMs);
-  expect(sessionEndsAt({ ...member, instance: 'one' }, session)).toBe(10_100);
+  it('gives a restarted static member its partitions and fences its predecessor', () => {
+    const instance = { instance: 'one' };
+    let group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a'], instance), catalog),
+    );
+    const before = group.generation;
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a'], instance), catalog));
+    expect([...group.members.keys()]).toEqual(['m2']);
+    expect(sizes(group)).toEqual([4]);
+    const entry = {
+      partition: key(0),
+      offset: offset(5),
+      leaderEpoch: leaderEpoch(1),
+      note: '',
+      committedAtMs: 0,
+    };
+    const old = { member: 'm1', generation: before, offsets: [entry] };
+    expect(decideCommit(group, old).errors).toEqual(['UNKNOWN_MEMBER']);
+    expect(decideCommit(group, { ...old, member: 'm2' }).errors).toEqual(['STALE_GENERATION']);
+    const fresh = { member: 'm2', generation: group.generation, offsets: [entry] };
+    expect(decideCommit(group, fresh).errors).toEqual([undefined]);
+  });
+
+  it('keeps the range of a restarted static member in the next rebalance', () => {
+    const range = (instance: string) => ({ instance, assignor: 'range' });
+    let group = emptyGroup('g');
+    for (const [member, instance] of [
+      ['m1', 'one'],
+      ['m2', 'two'],
+      ['m3', 'one'],
+    ] as const)
+      group = apply(group, decideJoin(group, joinRequest(member, ['b'], range(instance)), catalog));
+    group = apply(group, decideRebalance(group, catalog));
+    expect([...(group.members.get('m3')?.target ?? [])]).toEqual([
+      partitionKey(topicIdFor('b'), 0),
+    ]);
+  });
+
+  it('rejects a static member that was replaced while disconnected', () => {
+    const instance = { instance: 'one' };
+    let group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a'], instance), catalog),
+    );
+    const { generation } = group;
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a'], instance), catalog));
+    expect(
+      decideJoin(group, joinRequest('m1', ['a'], { ...instance, generation }), catalog),
+    ).toMatchObject({ code: 'UNKNOWN_MEMBER', facts: { replaced: true } });
+    const left = apply(group, decideRemoval(group, ['m2'], catalog));
+    const back = decideJoin(left, joinRequest('m1', ['a'], { ...instance, generation }), catalog);
+    expect(sizes(apply(left, back))).toEqual([4]);
+  });
+
+  it('rejects a member that switches to the instance ID of another member', () => {
+    let group = emptyGroup('g');
+    for (const member of ['m1', 'm2'])
+      group = apply(
+        group,
+        decideJoin(group, joinRequest(member, ['a'], { instance: member }), catalog),
+      );
+    const again = (instance: string) =>
+      decideJoin(group, joinRequest('m1', ['a'], { instance }), catalog);
+    expect(again('m2')).toMatchObject({ code: 'INVALID_REQUEST' });
+    expect(again('free').kind).toBe('decided');
+  });
+
+  it('writes nothing when a member rejoins unchanged', () => {
+    const group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), catalog),
+    );
+    expect(decideJoin(group, joinRequest('m1', ['a']), catalog)).toEqual({
+      kind: 'decided',
+      records: [],
+    });
+  });
+
+  it('continues a deleted group from the generation that a rejoining member reports', () => {
+    const back = joinRequest('m1', ['a'], { generation: 10 });
+    const group = apply(emptyGroup('g'), decideJoin(emptyGroup('g'), back, catalog));
+    expect(group.generation).toBe(11);
+    const entry = { partition: key(0), offset: offset(5), leaderEpoch: leaderEpoch(1) };
+    const late = { ...entry, note: '', committedAtMs: 0 };
+    const commit = { member: 'm1', generation: 10, offsets: [late] };
+    expect(decideCommit(group, commit).errors).toEqual(['STALE_GENERATION']);
+    const other = apply(group, decideJoin(group, { ...back, generation: 20 }, catalog));
+    expect(other.generation).toBe(21);
+    const impossible = joinRequest('m1', ['a'], { generation: 2 ** 53 - 1 });
+    expect(decideJoin(group, impossible, catalog)).toMatchObject({ code: 'INVALID_REQUEST' });
+  });
+
+  it('lets members rejoin after one has claimed the maximum generation', () => {
+    const highest = joinRequest('m1', ['a'], { generation: 2 ** 40 });
+    let group = apply(emptyGroup('g'), decideJoin(emptyGroup('g'), highest, catalog));
+    group = apply(group, decideJoin(group, joinRequest('m2', ['a']), catalog));
+    const back = joinRequest('m2', ['a'], { generation: group.generation });
+    expect(decideJoin(group, back, catalog)).toEqual({ kind: 'decided', records: [] });
+  });
+
+  it('rejects a join that exceeds the partition limit of a group', () => {
+    const many = topicCatalog(imageWithTopics({ a: 40_001 }));
+    const decision = decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), many);
+    expect(decision).toMatchObject({ code: 'INVALID_REQUEST' });
+  });
+
+  it('assigns topics that match a pattern, except internal ones, and rejects an invalid pattern', () => {
+    const all = { subscription: { topics: [], pattern: '.*' } };
+    const group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', [], all), catalog),
+    );
+    expect(sizes(group)).toEqual([6]);
+    const bad = { subscription: { topics: [], pattern: '(' } };
+    expect(decideJoin(group, joinRequest('m2', [], bad), catalog)).toMatchObject({
+      code: 'INVALID_REQUEST',
+    });
+  });
+
+  it('evaluates a pattern once per join, however many members share it', () => {
+    let scans = 0;
+    const watched = {
+      ...metadataImage,
+      get topics() {
+        scans++;
+        return metadataImage.topics;
+      },
+    };
+    const all = { subscription: { topics: [], pattern: '.*' } };
+    const scansPerJoin = Array.from({ length: 5 }, (_, at) => `m${at}`).reduce(
+      ({ group, counts }, member) => {
+        scans = 0;
+        const joined = apply(
+          group,
+          decideJoin(group, joinRequest(member, [], all), topicCatalog(watched)),
+        );
+        return { group: joined, counts: [...counts, scans] };
+      },
+      { group: emptyGroup('g'), counts: [] as number[] },
+    ).counts;
+    expect(scansPerJoin).toEqual([1, 1, 1, 1, 1]);
+  });
+
+  it('rejects deletion and non-member commits while the group has members', () => {
+    const group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), catalog),
+    );
+    expect(decideDelete(group)).toMatchObject({ code: 'GROUP_NOT_EMPTY' });
+    const entry = {
+      partition: key(0),
+      offset: offset(5),
+      leaderEpoch: leaderEpoch(1),
+      note: '',
+      committedAtMs: 0,
+    };
+    const outside = { member: '', generation: 0, offsets: [entry] };
+    expect(decideCommit(group, outside).errors).toEqual(['GROUP_NOT_EMPTY']);
+    const empty = apply(group, decideRemoval(group, ['m1'], catalog));
+    expect(decideCommit(empty, outside).errors).toEqual([undefined]);
+    expect(decideDelete(empty)).toMatchObject({ kind: 'decided' });
+  });
+
+  it('shortens the session after a disconnect for a dynamic member but not a static one', () => {
+    const group = apply(
+      emptyGroup('g'),
+      decideJoin(emptyGroup('g'), joinRequest('m1', ['a']), catalog),
+    );
+    const member = group.members.get('m1');
+    if (member === undefined) throw new Error('m1 has joined');
+    const session = { lastSeenMs: 100, disconnectedMs: 200 };
+    expect(sessionEndsAt(member, session)).toBe(200 + reconnectGraceMs);
+    expect(sessionEndsAt({ ...member, instance: 'one' }, session)).toBe(10_100);
+  });
 });

@@ -1,23 +1,24 @@
-/** A shard over a log that acknowledges when it is told to. */
+/** A group shard on an in-memory log that the test acknowledges by hand. */
 import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
-import type { GroupLog } from '../../../../broker/coordinator/group/group-log.ts';
 import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
-import type { MemberLine } from '../../../../broker/coordinator/group/member-sessions.ts';
+import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
+import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { nextBatch } from '../../../../proto/records/batch-scan.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
-import { imageWithTopics, topicNumber } from './group-builders.ts';
+import { imageWithTopics, topicIdFor } from './group-builders.ts';
 
 type Done = (failure: ErrorCode | undefined) => void;
 
-/** A log that acknowledges when it is told to; what it has, a later shard reads. */
-class HeldLog implements GroupLog {
-  readonly isLed = true;
+/** Pass `batches` to another log to simulate a failover. */
+class FakeLog implements CoordinatorLog {
+  readonly isLeader = true;
   isLeaseHeld = true;
-  isTaking = true;
-  /** What an append fails with before it returns. */
+  isWritable = true;
+  /** Makes appends fail synchronously. */
   failure: ErrorCode | undefined;
   readonly batches: Buffer[];
   readonly #waiting: Done[] = [];
@@ -26,8 +27,8 @@ class HeldLog implements GroupLog {
     this.batches = [...batches];
   }
 
-  get refusal(): GroupLog['refusal'] {
-    return this.isTaking ? undefined : 'NOT_ENOUGH_REPLICAS';
+  get blockedBy(): CoordinatorLog['blockedBy'] {
+    return this.isWritable ? undefined : 'NOT_ENOUGH_REPLICAS';
   }
 
   append(batch: Buffer, done: Done): void {
@@ -40,56 +41,57 @@ class HeldLog implements GroupLog {
     for (const done of this.#waiting.splice(0)) done(failure);
   }
 
-  load(onRecord: Parameters<GroupLog['load']>[0]): Promise<void> {
+  load(onRecord: Parameters<CoordinatorLog['load']>[0]): Promise<void> {
     for (const batch of this.batches) {
       const header = nextBatch(batch, 0);
       const cursor = header.kind === 'batch' ? openBatch(batch, header) : undefined;
       if (cursor === undefined || 'kind' in cursor)
-        throw new Error('a batch that was not written here');
+        throw new Error('the fake log holds an invalid batch');
       while (cursor.next()) onRecord(cursor);
     }
     return Promise.resolve();
   }
 }
 
-export class Line implements MemberLine {
-  readonly told: (readonly [number, number])[] = [];
-  ended: HighwaterError | 'orderly' | undefined;
+export class FakeConnection implements MemberConnection {
+  /** The generation and partition count of each assignment received. */
+  readonly assignments: (readonly [number, number])[] = [];
+  ended: HighwaterError | 'cleanly' | undefined;
 
   assign(generation: number, partitions: ReadonlyMap<string, number>): void {
-    this.told.push([generation, partitions.size]);
+    this.assignments.push([generation, partitions.size]);
   }
 
   end(error: HighwaterError | undefined): void {
-    this.ended = error ?? 'orderly';
+    this.ended = error ?? 'cleanly';
   }
 }
 
 const image = imageWithTopics({ a: 4 });
-export const key = partitionKey(topicNumber('a'), 0);
+export const key = partitionKey(topicIdFor('a'), 0);
 
-export async function world(
+export async function loadShard(
   batches: readonly Buffer[] = [],
   imageNow = () => image,
   busyBytes?: number,
 ) {
   const time = new VirtualTime();
   const clock = time.clockFor('node');
-  const log = new HeldLog(batches);
+  const log = new FakeLog(batches);
   const failures: ErrorCode[] = [];
   const shard = new GroupShard({
     log,
     clock,
     image: imageNow,
     busyBytes,
-    onEvent: () => undefined,
+    logger: silentLogger,
     onFailed: (code) => failures.push(code),
   });
   await shard.load();
   return { time, log, shard, failures };
 }
 
-export function commitOf(member: string, generation: number, at: number) {
+export function commitRequest(member: string, generation: number, at: number) {
   const one = { partition: key, offset: offset(at), leaderEpoch: leaderEpoch(1) };
   return { member, generation, offsets: [{ ...one, note: '', committedAtMs: 0 }] };
 }

@@ -1,7 +1,7 @@
 /**
- * Random walks of one group, one seed each: members come, go and fall silent, hear of their assignments
- * late, and their words and commits take any time. What must hold: no partition is handled by two, and
- * the committed offset of a partition never goes back.
+ * A seeded randomized test of one group. Members join and time out, and assignments, ownership
+ * reports and commits are delayed arbitrarily. It checks that no partition is consumed by two
+ * members, and that no committed offset moves backwards.
  */
 import {
   emptyGroup,
@@ -11,7 +11,7 @@ import {
   replay,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
 import {
-  assignmentOf,
+  currentAssignment,
   decideJoin,
   decideOwned,
   decideRemoval,
@@ -21,13 +21,14 @@ import {
   everyGroupRule,
   type GroupRules,
 } from '../../../../../broker/coordinator/group/core/rules.ts';
+import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
 import { Violation } from '../../../../scenario/replication/violation.ts';
 import { SeededRandom } from '../../../../support/runtime/seeded-random.ts';
-import { imageWithTopics, joining } from '../group-builders.ts';
+import { imageWithTopics, joinRequest } from '../group-builders.ts';
 
-/** What a member sends; the messages of one stream arrive in their order. */
-type Word =
+/** A message from a member. Messages on one stream arrive in order. */
+type MemberMessage =
   | { readonly kind: 'commit'; readonly commit: Commit }
   | {
       readonly kind: 'owned';
@@ -36,33 +37,36 @@ type Word =
     };
 
 interface Actor {
-  readonly told: { readonly generation: number; readonly partitions: readonly PartitionKey[] }[];
-  readonly sent: Word[];
+  readonly assignments: {
+    readonly generation: number;
+    readonly partitions: readonly PartitionKey[];
+  }[];
+  readonly sent: MemberMessage[];
   generation: number;
-  /** Where it is in each partition that it handles. */
-  readonly places: Map<PartitionKey, number>;
+  /** The member's position in each partition that it consumes. */
+  readonly positions: Map<PartitionKey, number>;
 }
 
-const image = imageWithTopics({ a: 3, b: 2 });
+const catalog = topicCatalog(imageWithTopics({ a: 3, b: 2 }));
 const names = ['m1', 'm2', 'm3'];
 
-/** Walks from one seed. Throws a `Violation` when a promise is broken. */
-export function walkCommits(
+/** Runs one seed. Throws a `Violation` if an invariant breaks. */
+export function runCommitSimulation(
   seed: number,
   options: { readonly steps: number; readonly broken?: keyof GroupRules | undefined },
 ): void {
   const { broken } = options;
   const rules = { ...everyGroupRule, ...(broken === undefined ? {} : { [broken]: false }) };
-  const walk = new CommitWalk(new SeededRandom(seed), rules);
-  for (let taken = 0; taken < options.steps; taken++) walk.act();
+  const simulation = new CommitSimulation(new SeededRandom(seed), rules);
+  for (let taken = 0; taken < options.steps; taken++) simulation.act();
 }
 
-class CommitWalk {
+class CommitSimulation {
   readonly #random: SeededRandom;
   readonly #rules: GroupRules;
   readonly #actors = new Map<string, Actor>();
-  /** Commits of members that were removed. */
-  readonly #underWay = new Map<string, Word[]>();
+  /** In-flight commits of removed members. */
+  readonly #inFlight = new Map<string, MemberMessage[]>();
   #group: GroupState = emptyGroup('g');
 
   constructor(random: SeededRandom, rules: GroupRules) {
@@ -76,9 +80,9 @@ class CommitWalk {
     const actor = this.#actors.get(name);
     if (drawn < 5) this.#join(name);
     else if (drawn < 6) this.#leave(name);
-    else if (drawn < 7) this.#outside();
+    else if (drawn < 7) this.#resetOffsets();
     else if (actor === undefined) return;
-    else if (drawn < 18) hear(actor, this.#group);
+    else if (drawn < 18) receiveAssignment(actor, this.#group);
     else if (drawn < 26) this.#sendOwned(actor);
     else if (drawn < 32) this.#sendCommit(name, actor);
     else this.#deliver(name, actor);
@@ -87,54 +91,56 @@ class CommitWalk {
 
   #join(name: string): void {
     if (this.#group.members.has(name)) return;
-    const sent = this.#underWay.get(name) ?? [];
-    this.#actors.set(name, { told: [], sent, generation: 0, places: new Map() });
+    const sent = this.#inFlight.get(name) ?? [];
+    this.#actors.set(name, { assignments: [], sent, generation: 0, positions: new Map() });
     const topics = this.#random.below(2) === 0 ? ['a'] : ['a', 'b'];
-    const decision = decideJoin(this.#group, joining(name, topics), image, { rules: this.#rules });
-    if (decision.kind === 'decided') this.#take(decision.records);
+    const decision = decideJoin(this.#group, joinRequest(name, topics), catalog, {
+      rules: this.#rules,
+    });
+    if (decision.kind === 'decided') this.#apply(decision.records);
   }
 
-  /** Its session ends; what it has committed is under way, and may arrive when it has come back. */
+  /** Expires the session. Commits already sent may still arrive after the member rejoins. */
   #leave(name: string): void {
     const sent = this.#actors.get(name)?.sent ?? [];
     const commits = sent.filter(({ kind }) => kind === 'commit');
-    this.#underWay.set(name, commits);
+    this.#inFlight.set(name, commits);
     this.#actors.delete(name);
-    this.#take(decideRemoval(this.#group, [name], image, { rules: this.#rules }).records);
+    this.#apply(decideRemoval(this.#group, [name], catalog, { rules: this.#rules }).records);
   }
 
-  /** Somebody sets the offsets to the beginning, as for a group that is empty. */
-  #outside(): void {
-    const isAtWork = this.#group.members.size > 0;
+  /** Tries to reset all offsets from outside while the group has members. */
+  #resetOffsets(): void {
+    const hasMembers = this.#group.members.size > 0;
     const keys = [...this.#group.offsets.keys()];
     const commit = { member: '', generation: 0, offsets: keys.map((key) => entry(key, 0)) };
-    if (isAtWork) this.#commit(commit);
+    if (hasMembers) this.#commit(commit);
   }
 
-  #sendOwned({ sent, generation, places }: Actor): void {
-    sent.push({ kind: 'owned', generation, partitions: new Set(places.keys()) });
+  #sendOwned({ sent, generation, positions }: Actor): void {
+    sent.push({ kind: 'owned', generation, partitions: new Set(positions.keys()) });
   }
 
-  /** Handles a record of everything that it has, and commits. */
-  #sendCommit(member: string, { sent, generation, places }: Actor): void {
+  /** Consumes one record from each owned partition, and commits. */
+  #sendCommit(member: string, { sent, generation, positions }: Actor): void {
     const offsets: Commit['offsets'][number][] = [];
-    for (const [key, at] of places) {
-      places.set(key, at + 1);
+    for (const [key, at] of positions) {
+      positions.set(key, at + 1);
       offsets.push(entry(key, at + 1));
     }
     sent.push({ kind: 'commit', commit: { member, generation, offsets } });
   }
 
   #deliver(member: string, { sent }: Actor): void {
-    const word = sent.shift();
-    if (word?.kind === 'commit') this.#commit(word.commit);
-    if (word?.kind !== 'owned') return;
-    this.#take(decideOwned(this.#group, { ...word, member }, this.#rules).records);
+    const message = sent.shift();
+    if (message?.kind === 'commit') this.#commit(message.commit);
+    if (message?.kind !== 'owned') return;
+    this.#apply(decideOwned(this.#group, { ...message, member }, this.#rules).records);
   }
 
   #commit(commit: Commit): void {
     const before = new Map(this.#group.offsets);
-    this.#take(decideCommit(this.#group, commit, this.#rules).records);
+    this.#apply(decideCommit(this.#group, commit, this.#rules).records);
     for (const [key, { offset: at }] of before) {
       const after = this.#group.offsets.get(key)?.offset ?? 0;
       if (after < at)
@@ -142,19 +148,19 @@ class CommitWalk {
     }
   }
 
-  #take(records: readonly GroupRecord[]): void {
+  #apply(records: readonly GroupRecord[]): void {
     const groups = new Map([['g', this.#group]]);
-    for (const one of records) replay(groups, one, 0);
+    for (const record of records) replay(groups, record, 0);
     this.#group = groups.get('g') ?? this.#group;
-    for (const one of records) {
-      if (one.kind !== 'member') continue;
-      const partitions = [...assignmentOf(one.member).keys()];
+    for (const record of records) {
+      if (record.kind !== 'member') continue;
+      const partitions = [...currentAssignment(record.member).keys()];
       const { generation } = this.#group;
-      this.#actors.get(one.member.member)?.told.push({ generation, partitions });
+      this.#actors.get(record.member.member)?.assignments.push({ generation, partitions });
     }
   }
 
-  /** A partition has one holder, in the books and among those who handle it. */
+  /** Each partition has at most one holder, and only that member consumes it. */
   #check(): void {
     const holders = new Map<PartitionKey, string>();
     for (const { member, held } of this.#group.members.values()) {
@@ -163,8 +169,8 @@ class CommitWalk {
         holders.set(key, member);
       }
     }
-    for (const [name, { places }] of this.#actors) {
-      for (const key of places.keys()) {
+    for (const [name, { positions }] of this.#actors) {
+      for (const key of positions.keys()) {
         if (holders.get(key) === name) continue;
         throw new Violation(`6.11 ${key} is handled by ${name}, and not held`);
       }
@@ -173,19 +179,19 @@ class CommitWalk {
 }
 
 /**
- * Takes up what it was given, from where the group has come, and lets go of the rest: not before its own
- * commits have arrived.
+ * Applies the next assignment, once the member's own commits have arrived. New partitions start at
+ * the group's committed offset.
  */
-function hear(actor: Actor, group: GroupState): void {
+function receiveAssignment(actor: Actor, group: GroupState): void {
   if (actor.sent.some(({ kind }) => kind === 'commit')) return;
-  const message = actor.told.shift();
+  const message = actor.assignments.shift();
   if (message === undefined) return;
   actor.generation = message.generation;
-  for (const key of actor.places.keys()) {
-    if (!message.partitions.includes(key)) actor.places.delete(key);
+  for (const key of actor.positions.keys()) {
+    if (!message.partitions.includes(key)) actor.positions.delete(key);
   }
   for (const key of message.partitions) {
-    if (!actor.places.has(key)) actor.places.set(key, group.offsets.get(key)?.offset ?? 0);
+    if (!actor.positions.has(key)) actor.positions.set(key, group.offsets.get(key)?.offset ?? 0);
   }
 }
 

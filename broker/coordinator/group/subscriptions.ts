@@ -1,0 +1,118 @@
+/**
+ * Resolves member subscriptions, which are topic names and a pattern, to topics.
+ *
+ * Patterns come from clients, and a short one can keep a backtracking engine such as JavaScript's
+ * busy for minutes. They are matched with RE2, whose running time is linear in the name's length.
+ */
+import { RE2JS, RE2JSException } from 're2js';
+import {
+  emptyImage,
+  type MetadataImage,
+  type TopicImage,
+  topicNamed,
+} from '../../../proto/metadata/image.ts';
+import type { TopicId } from '../../../proto/model/ids.ts';
+import type { AssignableTopic } from './core/assignors.ts';
+import type { GroupState, Subscription } from './core/group-state.ts';
+import type { TopicCatalog } from './core/reconcile.ts';
+
+const maxPatternLength = 255;
+/**
+ * Counted repetition, flags and Unicode classes. They defeat the length limit: with them, a short
+ * pattern can take 100 ms to compile or expand to 200,000 instructions.
+ */
+const costlySyntax = /\{\d|\(\?(?!:)|\\[pP]/;
+
+/** Creates a catalog that resolves each distinct subscription once, however many members share it. */
+export function topicCatalog(image: MetadataImage): TopicCatalog {
+  const resolved = new Map<string, readonly AssignableTopic[]>();
+  return {
+    resolve(subscription) {
+      const key = JSON.stringify(subscription);
+      const topics = resolved.get(key) ?? subscribedTopics(subscription, image);
+      resolved.set(key, topics);
+      return topics;
+    },
+    validatePattern(pattern) {
+      const compiled = pattern === '' ? undefined : compilePattern(pattern);
+      return compiled?.kind === 'invalid' ? `invalid topic pattern: ${compiled.reason}` : undefined;
+    },
+  };
+}
+
+/** Returns a test for groups that subscribe to a topic created, deleted or resized between images. */
+export function affectedByTopicChange(
+  before: MetadataImage,
+  after: MetadataImage,
+): (group: GroupState) => boolean {
+  const [previous, current] = [topicCatalog(before), topicCatalog(after)];
+  return ({ members }) =>
+    [...members.values()].some(
+      ({ subscription }) =>
+        !areSameTopics(previous.resolve(subscription), current.resolve(subscription)),
+    );
+}
+
+function areSameTopics(a: readonly AssignableTopic[], b: readonly AssignableTopic[]): boolean {
+  if (a.length !== b.length) return false;
+  return a.every(
+    ({ topicId, partitions }, index) =>
+      topicId === b[index]?.topicId && partitions === b[index].partitions,
+  );
+}
+
+function subscribedTopics(subscription: Subscription, image: MetadataImage): AssignableTopic[] {
+  const named = subscription.topics.map((name) => topicNamed(image, name));
+  const found = new Map<string, AssignableTopic>();
+  for (const topic of [...named, ...matchTopics(subscription, image.topics)]) {
+    if (topic === undefined || topic.isInternal) continue;
+    const { topicId, name } = topic;
+    found.set(name, { topicId, name, partitions: topic.partitions.size });
+  }
+  return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+type Topics = MetadataImage['topics'];
+
+const matchCache = new WeakMap<Subscription, { topics: Topics; matched: Set<TopicId> }>();
+
+/**
+ * Returns the topics that match the subscription's pattern. Every rebalance, topic creation and
+ * group description needs this for all members, so the pattern only runs on names that differ from
+ * the previous call's. The cache never changes the result, in whatever order images are passed.
+ */
+function matchTopics(subscription: Subscription, topics: Topics): TopicImage[] {
+  if (subscription.pattern === '') return [];
+  const cached = matchCache.get(subscription);
+  const matched = cached?.matched ?? new Set<TopicId>();
+  // The compiled pattern is not cached, because its DFA can grow to megabytes.
+  let pattern: CompiledPattern | undefined;
+  for (const { key, before, after } of topics.changesSince(cached?.topics ?? emptyImage.topics)) {
+    const name = after?.name;
+    if (name === before?.name) continue;
+    pattern ??= compilePattern(subscription.pattern);
+    if (name !== undefined && pattern.kind === 'pattern' && pattern.matches(name)) matched.add(key);
+    else matched.delete(key);
+  }
+  matchCache.set(subscription, { topics, matched });
+  return [...matched].flatMap((id) => topics.get(id) ?? []);
+}
+
+type CompiledPattern =
+  | { readonly kind: 'pattern'; matches(name: string): boolean }
+  | { readonly kind: 'invalid'; readonly reason: string };
+
+/** Compiles a pattern that must match a whole topic name. */
+export function compilePattern(text: string): CompiledPattern {
+  if (text.length > maxPatternLength)
+    return { kind: 'invalid', reason: `longer than ${maxPatternLength} characters` };
+  if (costlySyntax.test(text))
+    return { kind: 'invalid', reason: '{n}, \\p and (?…) other than (?:…) are not supported' };
+  try {
+    const regex = RE2JS.compile(text);
+    return { kind: 'pattern', matches: (name) => regex.testExact(name) };
+  } catch (error) {
+    if (error instanceof RE2JSException) return { kind: 'invalid', reason: error.message };
+    throw error;
+  }
+}

@@ -1,0 +1,125 @@
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { nextBatch } from '../../../proto/records/batch-scan.ts';
+import { openBatch } from '../../../proto/records/open-batch.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { endOffsetOf } from '../../replication/batch-offsets.ts';
+import type { Partition } from '../../replication/partition.ts';
+
+/** One partition of an internal topic during one leader epoch: replayed once, then appended to. */
+export interface CoordinatorLog {
+  /** False once the leader epoch has ended. */
+  readonly isLeader: boolean;
+  /** False if another broker may have become the leader without this one knowing (rule 6.7). */
+  readonly isLeaseHeld: boolean;
+  /** Why an append would be rejected now, or undefined if the log is writable. */
+  readonly blockedBy: AppendBlocker | undefined;
+  /**
+   * Visits every record in order. It first waits for the whole log to be committed: a leader never
+   * truncates, so the uncommitted tail is part of its state.
+   */
+  load(onRecord: (record: RecordCursor) => void): Promise<void>;
+  /**
+   * Appends a batch with `acks=all`. If the ISR then shrinks below its minimum, this keeps waiting
+   * instead of failing: a reloaded shard would wait for the same batch, having dropped its clients.
+   */
+  append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void;
+}
+
+/** Temporary conditions that can clear without a leader change. */
+export type AppendBlocker = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
+
+const appendTimeoutMs = 10_000;
+/** Bytes replayed per event-loop tick. Small, because a broker may be loading every shard at once. */
+const loadSliceBytes = 256 * 1024;
+/** The append size that `blockedBy` tests. Producers leave a full disk with a few bytes free. */
+const probeBytes = 64 * 1024;
+
+export class PartitionCoordinatorLog implements CoordinatorLog {
+  readonly #replica: Partition;
+  readonly #epoch: LeaderEpoch;
+  readonly #clock: Clock;
+
+  constructor(replica: Partition, epoch: LeaderEpoch, clock: Clock) {
+    this.#replica = replica;
+    this.#epoch = epoch;
+    this.#clock = clock;
+  }
+
+  get isLeader(): boolean {
+    return this.#replica.leadership?.epoch === this.#epoch;
+  }
+
+  get isLeaseHeld(): boolean {
+    return this.#replica.hasValidLease();
+  }
+
+  get blockedBy(): AppendBlocker | undefined {
+    if (!this.#replica.isLeader || this.#replica.isUnderMinIsr) return 'NOT_ENOUGH_REPLICAS';
+    const code = this.#replica.log.checkAppend(probeBytes);
+    return code === 'DISK_FULL' || code === 'OVERLOADED' ? code : undefined;
+  }
+
+  async load(onRecord: (record: RecordCursor) => void): Promise<void> {
+    const end = this.#replica.log.endOffset;
+    await this.#waitUntilCommitted();
+    for (let next = this.#replica.log.startOffset; this.isLeader && next < end; ) {
+      const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, below: end });
+      if (buffers.length === 0) break;
+      for (const buffer of buffers) readRecords(buffer, onRecord);
+      next = endOffsetOf(buffers);
+      // Cached reads never yield, and replaying the whole cache could outlast the broker's lease.
+      if (next < end) await yieldToEventLoop(this.#clock);
+    }
+    if (!this.isLeader)
+      throw new HighwaterError(
+        'NOT_COORDINATOR',
+        'lost leadership while loading the coordinator log',
+      );
+  }
+
+  append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void {
+    if (!this.isLeader) return done('NOT_LEADER');
+    const header = readBatchHeader(batch, 0);
+    invariant(header.kind === 'batch', 'a sealed batch has a valid header');
+    const deadlineMs = this.#clock.now() + appendTimeoutMs;
+    const options = { acks: 'all', deadlineMs, expectedOffset: undefined } as const;
+    this.#replica.produce(batch, header, options, (result) => {
+      const failure = result.kind === 'failed' ? result.code : undefined;
+      if (failure !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND') return done(failure);
+      void this.#waitUntilCommitted().then(() =>
+        done(this.isLeader ? undefined : 'LEADERSHIP_LOST'),
+      );
+    });
+  }
+
+  /** Resolves when everything now in the log is committed, or when leadership ends. */
+  #waitUntilCommitted(): Promise<unknown> {
+    const end = this.#replica.log.endOffset;
+    return waitUntil(() => !this.isLeader || this.#replica.highWatermark >= end, {
+      clock: this.#clock,
+      deadlineMs: Number.POSITIVE_INFINITY,
+      subscribe: (wake) => this.#replica.onceChanged(wake),
+    });
+  }
+}
+
+function readRecords(buffer: Buffer, onRecord: (record: RecordCursor) => void): void {
+  for (let at = 0; ; ) {
+    const batch = nextBatch(buffer, at);
+    if (batch.kind !== 'batch') return;
+    const cursor = openBatch(buffer, batch);
+    if ('kind' in cursor)
+      throw new HighwaterError(
+        'DAMAGED_LOG',
+        `corrupt batch in the coordinator log: ${cursor.reason}`,
+      );
+    while (cursor.next()) onRecord(cursor);
+    at += batch.byteLength;
+  }
+}

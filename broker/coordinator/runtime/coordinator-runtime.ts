@@ -1,0 +1,332 @@
+/**
+ * Runs one shard for each partition of an internal topic that this broker leads, and routes keys to
+ * shards. A shard is loaded when leadership begins, closed when it ends, and reloaded after a failure.
+ */
+
+import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
+import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { Logger } from '../../../proto/runtime/logger.ts';
+import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import type { Partition } from '../../replication/partition.ts';
+import { ReplicaManager } from '../../replication/replica-manager.ts';
+import { logName } from '../../storage/log-key.ts';
+import { PartitionCoordinatorLog } from './coordinator-log.ts';
+import { CoordinatorShard, coordinatorLoading, type ShardOptions } from './coordinator-shard.ts';
+
+/** What every coordinator needs from its broker. */
+export interface CoordinatorOptions {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly image: () => MetadataImage;
+  /** Calls `listener` after each metadata change. Returns a function that unsubscribes. */
+  readonly watchImage: (listener: () => void) => () => void;
+  /** Undefined until the broker has replayed the metadata up to its own registration. */
+  readonly replicas: () => Pick<ReplicaManager, 'find' | 'settled'> | undefined;
+  /** Asks the controller to create a topic with the default replication factor. */
+  readonly createTopic: (topic: InternalTopic) => Promise<unknown>;
+}
+
+/** The part that differs between coordinators. */
+export interface CoordinatorDefinition<Shard> {
+  readonly topic: InternalTopic;
+  createShard(options: ShardOptions): Shard;
+  /** Called after a topic or partition has changed, with the previous image. */
+  onTopicsChanged?(before: MetadataImage): void;
+  /** Called after all shards have ticked. */
+  onTick?(): void;
+}
+
+export interface InternalTopic {
+  readonly name: string;
+  /** Can never change, because keys are hashed to partitions. */
+  readonly partitions: number;
+  readonly config: ReadonlyMap<string, string>;
+}
+
+/** A coordinating broker and its client address. */
+export interface CoordinatorAddress {
+  readonly nodeId: NodeId;
+  readonly host: string;
+  readonly port: number;
+}
+
+const tickIntervalMs = 200;
+const reloadDelayMs = 200;
+/** How long `find` waits for a newly created internal topic to appear in the metadata. */
+const topicCreationTimeoutMs = 8_000;
+
+/** Describes a compacted topic without time or size retention. A failover replays all of it. */
+export function internalTopic(
+  name: string,
+  partitions: number,
+  segmentBytes: number,
+): InternalTopic {
+  const config = new Map([
+    ['cleanup.policy', 'compact'],
+    ['retention.ms', '-1'],
+    ['retention.bytes', '-1'],
+    ['segment.bytes', String(segmentBytes)],
+    ['max.message.bytes', String(limits.maxBatchBytes)],
+  ]);
+  return { name, partitions, config };
+}
+
+/** The partition of an internal topic that owns `key`, such as a group name. */
+export function coordinatorPartition(key: string, topic: TopicImage): PartitionNumber {
+  return partitionNumber(crc32c(Buffer.from(key)) % topic.partitions.size);
+}
+
+export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>> {
+  readonly #definition: CoordinatorDefinition<Shard>;
+  readonly #options: CoordinatorOptions;
+  readonly #shards = new Map<Partition, { readonly epoch: LeaderEpoch; readonly shard: Shard }>();
+  readonly #watched = new Set<Partition>();
+  /** Corruption persists, and the load is retried several times a second. */
+  readonly #logOnce: RateLimitedLogger;
+  readonly #unwatchImage: () => void;
+  #lastImage: MetadataImage | undefined;
+  #creatingTopic: Promise<unknown> | undefined;
+  #isTickScheduled = false;
+  #isClosed = false;
+
+  constructor(definition: CoordinatorDefinition<Shard>, options: CoordinatorOptions) {
+    this.#definition = definition;
+    this.#options = options;
+    this.#logOnce = new RateLimitedLogger(options.logger, options.clock, {
+      windowMs: Number.POSITIVE_INFINITY,
+      overflow: 'count',
+    });
+    this.#unwatchImage = options.watchImage(() => this.#onImage());
+  }
+
+  /** Finds the broker that coordinates `key`. The cluster's first call creates the internal topic. */
+  async find(key: string): Promise<CoordinatorAddress> {
+    this.#checkRegistered();
+    if (this.#topic() === undefined) await this.#createTopic();
+    const address = this.#leaderAddress(key);
+    if (address === undefined) throw this.#noLeader();
+    return address;
+  }
+
+  /** Returns the shard for `key`. Throws COORDINATOR_LOADING, or NOT_COORDINATOR with a hint. */
+  shardFor(key: string): Shard {
+    const topic = this.#topic();
+    if (topic === undefined) {
+      const message = `this broker's metadata has no ${this.#definition.topic.name} topic yet`;
+      throw new HighwaterError('NOT_COORDINATOR', message);
+    }
+    const partition = coordinatorPartition(key, topic);
+    const replica = this.#options.replicas()?.find(topic.topicId, partition);
+    if (replica !== undefined) this.#reconcile(replica);
+    const shard = replica && this.#shards.get(replica)?.shard;
+    if (shard !== undefined) return shard;
+    const state = topic.partitions.get(partition);
+    // A replica that has yet to apply the metadata is about to lead. One that stepped down is not.
+    if (state?.leader === this.#options.nodeId && (replica?.leaderEpoch ?? -1) < state.leaderEpoch)
+      throw coordinatorLoading();
+    const address = this.#leaderAddress(key);
+    throw new HighwaterError('NOT_COORDINATOR', `this broker is not the coordinator for "${key}"`, {
+      facts:
+        address === undefined ? {} : { leader: address.nodeId, address: formatHostPort(address) },
+    });
+  }
+
+  /** Returns every shard that this broker leads, for listings. Throws if one could be missing. */
+  shards(): Shard[] {
+    this.#checkRegistered();
+    const topic = this.#topic();
+    if (topic === undefined) return [];
+    const partitions = Array.from(topic.partitions.values());
+    // This broker may be the next leader, and then no other broker would list that partition.
+    if (partitions.some(({ leader }) => leader === undefined)) throw this.#noLeader();
+    const led = partitions.filter(({ leader }) => leader === this.#options.nodeId);
+    return led.map(({ partition }) => {
+      const replica = this.#options.replicas()?.find(topic.topicId, partition);
+      const shard = replica && this.#shards.get(replica)?.shard;
+      if (shard?.isReady !== true) throw coordinatorLoading();
+      return shard;
+    });
+  }
+
+  /** The partitions that `shards` does not cover. */
+  ledElsewhere(): number[] {
+    const partitions = Array.from(this.#topic()?.partitions.values() ?? []);
+    return partitions
+      .filter(({ leader }) => leader !== this.#options.nodeId)
+      .map(({ partition }) => partition);
+  }
+
+  /** The shards that are serving requests now, for background work. */
+  *readyShards(): Generator<Shard> {
+    for (const { shard } of this.#shards.values()) if (shard.isReady) yield shard;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#unwatchImage();
+    for (const { shard } of this.#shards.values()) shard.close();
+    this.#shards.clear();
+  }
+
+  #topic(): TopicImage | undefined {
+    return topicNamed(this.#options.image(), this.#definition.topic.name);
+  }
+
+  /** Until it has caught up with the metadata, a broker cannot know that a topic does not exist. */
+  #checkRegistered(): void {
+    if (this.#options.replicas() === undefined)
+      throw new HighwaterError('LEADER_NOT_AVAILABLE', 'this broker is still starting');
+  }
+
+  #noLeader(): HighwaterError {
+    const message = `no coordinator is available: a partition of ${this.#definition.topic.name} has no leader`;
+    return new HighwaterError('LEADER_NOT_AVAILABLE', message);
+  }
+
+  #leaderAddress(key: string): CoordinatorAddress | undefined {
+    const topic = this.#topic();
+    const leader = topic?.partitions.get(coordinatorPartition(key, topic))?.leader;
+    const broker = leader === undefined ? undefined : this.#options.image().brokers.get(leader);
+    return broker && { nodeId: broker.nodeId, host: broker.host, port: broker.port };
+  }
+
+  async #createTopic(): Promise<void> {
+    const { clock, createTopic, watchImage } = this.#options;
+    this.#creatingTopic ??= createTopic(this.#definition.topic)
+      .catch((caught: unknown) => {
+        const error = HighwaterError.from(caught);
+        // Another broker may have created it first.
+        if (error.code !== 'TOPIC_EXISTS') throw error;
+      })
+      .finally(() => {
+        this.#creatingTopic = undefined;
+      });
+    await this.#creatingTopic;
+    const deadlineMs = clock.now() + topicCreationTimeoutMs;
+    await waitUntil(() => this.#topic() !== undefined, {
+      clock,
+      deadlineMs,
+      subscribe: watchImage,
+    });
+  }
+
+  #onImage(): void {
+    const before = this.#lastImage;
+    const image = this.#options.image();
+    if (this.#isClosed || image.topics === before?.topics) return;
+    this.#lastImage = image;
+    // New replicas open asynchronously, so scan again once they have.
+    void this.#options
+      .replicas()
+      ?.settled()
+      .then(() => this.#scanReplicas());
+    this.#scanReplicas();
+    if (before !== undefined) this.#definition.onTopicsChanged?.(before);
+  }
+
+  #scanReplicas(): void {
+    const topic = this.#topic();
+    if (topic === undefined || this.#isClosed) return;
+    for (const partition of topic.partitions.keys()) {
+      const replica = this.#options.replicas()?.find(topic.topicId, partition);
+      if (replica === undefined) continue;
+      this.#watch(replica);
+      this.#reconcile(replica);
+    }
+  }
+
+  #watch(replica: Partition): void {
+    // A stopped replica never changes again, so its entry would leak.
+    if (this.#watched.has(replica) || replica.isStopped) return;
+    this.#watched.add(replica);
+    const onChange = (): void => {
+      if (this.#isClosed || replica.isStopped) this.#watched.delete(replica);
+      else replica.onceChanged(onChange);
+      this.#reconcile(replica);
+    };
+    replica.onceChanged(onChange);
+  }
+
+  /** Closes or loads the replica's shard to match its leadership. */
+  #reconcile(replica: Partition): void {
+    const epoch = replica.leadership?.epoch;
+    const current = this.#shards.get(replica);
+    if (current?.epoch === epoch) return;
+    this.#shards.delete(replica);
+    current?.shard.close();
+    if (epoch !== undefined && !this.#isClosed) this.#load(replica, epoch);
+  }
+
+  #load(replica: Partition, epoch: LeaderEpoch): void {
+    const { clock, logger } = this.#options;
+    const shard = this.#definition.createShard({
+      log: new PartitionCoordinatorLog(replica, epoch, clock),
+      clock,
+      onFailed: (code) => this.#reloadLater(replica, shard, code),
+    });
+    this.#shards.set(replica, { epoch, shard });
+    shard.load().then(
+      () => {
+        if (!shard.isReady) return;
+        this.#logOnce.reset(logName(replica));
+        const fields = { topic: this.#definition.topic.name, partition: replica.partition, epoch };
+        logger.info(
+          'coordinator-loaded',
+          'Loaded the partition and became its coordinator.',
+          fields,
+        );
+      },
+      (error: unknown) => this.#reloadLater(replica, shard, HighwaterError.from(error).code),
+    );
+    this.#scheduleTick();
+  }
+
+  #reloadLater(replica: Partition, shard: Shard, code: ErrorCode): void {
+    shard.close();
+    if (this.#shards.get(replica)?.shard !== shard) return;
+    this.#logFailure(replica, code);
+    this.#options.clock.after(reloadDelayMs, () => {
+      if (this.#shards.get(replica)?.shard !== shard) return;
+      this.#shards.delete(replica);
+      this.#reconcile(replica);
+    });
+  }
+
+  #logFailure(replica: Partition, code: ErrorCode): void {
+    const { topicId, partition } = replica;
+    const topic = this.#definition.topic.name;
+    if (code !== 'DAMAGED_LOG') {
+      const message = 'Reloading the coordinator partition after a failed read or write.';
+      return this.#options.logger.warn('coordinator-reloading', message, {
+        topic,
+        partition,
+        code,
+      });
+    }
+    const name = logName(replica);
+    const message =
+      `The log of ${topic}/${partition} is corrupt, so its coordinator is unavailable until another replica leads. ` +
+      `If there is no other replica, discard its contents: stop this node, move logs/${name} to quarantine/${name}-damaged ` +
+      `in the data directory, start the node, and run "highwater cluster elect ${topic}/${partition} --unclean".`;
+    this.#logOnce.error('coordinator-log-corrupt', message, { topicId, partition }, name);
+  }
+
+  #scheduleTick(): void {
+    if (this.#isTickScheduled) return;
+    this.#isTickScheduled = true;
+    this.#options.clock.after(tickIntervalMs, () => {
+      this.#isTickScheduled = false;
+      for (const shard of this.readyShards()) shard.tick();
+      this.#definition.onTick?.();
+      if (this.#shards.size > 0) this.#scheduleTick();
+    });
+  }
+}

@@ -1,0 +1,112 @@
+import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { type CommitCallback, ShardWriter, type ShardWriterOptions } from './shard-writer.ts';
+import type { StateMachine } from './state-machine.ts';
+
+export interface ShardOptions extends ShardWriterOptions {
+  /** Called when a failed append has closed the shard. This broker may still be the leader. */
+  onFailed(code: ErrorCode): void;
+}
+
+/**
+ * Runs a state machine on one partition of an internal topic, for one leader epoch. A subclass adds
+ * the operations: each makes a pure decision from `state` and passes its records to `write`.
+ *
+ * Records are applied immediately, so the next decision builds on them. Responses, including those
+ * to reads, wait until every earlier record is committed. A client therefore never sees state that
+ * a failover could roll back. A failed append closes the shard, so operations check that the log is
+ * writable before they write.
+ */
+export abstract class CoordinatorShard<State, Change> {
+  protected readonly state: State;
+  protected readonly writer: ShardWriter<Change>;
+  readonly #machine: StateMachine<State, Change>;
+  readonly #options: ShardOptions;
+  #phase: 'loading' | 'ready' | 'closed' = 'loading';
+
+  constructor(machine: StateMachine<State, Change>, options: ShardOptions) {
+    this.#machine = machine;
+    this.#options = options;
+    this.state = machine.initialState();
+    this.writer = new ShardWriter(machine, options, (code) => {
+      this.close();
+      options.onFailed(code);
+    });
+  }
+
+  get isReady(): boolean {
+    return this.#phase === 'ready' && this.#options.log.isLeader;
+  }
+
+  /** Replays the log, then starts serving requests. */
+  async load(): Promise<void> {
+    await this.#options.log.load((stored) => {
+      const record = this.#machine.decode(stored.key(), stored.value());
+      if (record !== undefined) this.#machine.replay(this.state, record, stored.timestamp);
+    });
+    await this.prepare();
+    if (this.#phase !== 'loading') return;
+    this.#phase = 'ready';
+    this.onLoaded();
+  }
+
+  /** Fails pending and future requests with NOT_COORDINATOR. */
+  close(): void {
+    if (this.#phase === 'closed') return;
+    this.#phase = 'closed';
+    const error = notCoordinator();
+    this.writer.close(error);
+    this.onClosed(error);
+  }
+
+  /** Makes time-driven decisions, such as timeouts. Called periodically while the shard is ready. */
+  abstract tick(): void;
+
+  /** Does slow work after the replay, while requests still fail with COORDINATOR_LOADING. */
+  protected abstract prepare(): Promise<void>;
+
+  /** Resumes effects that the previous coordinator may have left unfinished. */
+  protected abstract onLoaded(): void;
+
+  protected abstract onClosed(error: HighwaterError): void;
+
+  /** Throws unless the shard can accept a request. */
+  protected checkReady(): void {
+    if (this.#phase === 'loading') throw coordinatorLoading();
+    if (!this.isReady) throw notCoordinator();
+    this.writer.checkCapacity();
+  }
+
+  /**
+   * Applies and appends one decision. Its effects belong in `onCommitted`, and must be idempotent
+   * because `onLoaded` may repeat them.
+   */
+  protected write(records: readonly Change[], onCommitted: CommitCallback): void {
+    const nowMs = this.#options.clock.wall();
+    for (const record of records) this.#machine.replay(this.state, record, nowMs);
+    this.writer.append(records, onCommitted);
+  }
+
+  /** Like `write`, but resolves once the records and all earlier ones are committed. */
+  protected writeAndWait(records: readonly Change[]): Promise<void> {
+    if (records.length === 0) this.writer.checkNotStalled();
+    return new Promise((resolve, reject) => {
+      this.write(records, (error) => (error === undefined ? resolve() : reject(error)));
+    });
+  }
+
+  /** Runs `select` on the current state, and returns its result once that state is committed. */
+  protected async readCommitted<Result>(select: (state: State) => Result): Promise<Result> {
+    this.checkReady();
+    const result = select(this.state);
+    await this.writeAndWait([]);
+    return result;
+  }
+}
+
+export function coordinatorLoading(): HighwaterError {
+  return new HighwaterError('COORDINATOR_LOADING', 'the coordinator is still loading its log');
+}
+
+function notCoordinator(): HighwaterError {
+  return new HighwaterError('NOT_COORDINATOR', 'this broker is no longer the coordinator');
+}

@@ -1,0 +1,250 @@
+/**
+ * Writes a shard's decisions to its log. All decisions of one event-loop tick share a batch where
+ * they fit, and an atomic decision is never split, so a replay sees all of it or none. Callbacks run
+ * in decision order.
+ *
+ * After a failure, nothing more is appended or reported as committed. The shard must be reloaded,
+ * because some of the failed records may be in the log anyway.
+ */
+
+import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { asMaybeWritten, type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { defaultLogLimits } from '../../storage/log-config.ts';
+import type { AppendBlocker, CoordinatorLog } from './coordinator-log.ts';
+import type { StateMachine, StoredRecord } from './state-machine.ts';
+
+/** Called once. No error means that this decision and all earlier ones are committed. */
+export type CommitCallback = (error: HighwaterError | undefined) => void;
+
+export interface ShardWriterOptions {
+  readonly log: CoordinatorLog;
+  readonly clock: Clock;
+  /** The uncommitted size above which `isBusy` is true. */
+  readonly busyBytes?: number | undefined;
+}
+
+interface Entry {
+  readonly records: readonly StoredRecord[];
+  readonly bytes: number;
+  readonly done: CommitCallback;
+}
+
+/** Upper bound on a record's size beyond its key and value. */
+const recordOverhead = 64;
+/**
+ * The uncommitted size above which requests fail with OVERLOADED. It leaves space for one more
+ * batch within the log's limit on unflushed bytes, because a rejected append would close the shard.
+ */
+const maxPendingBytes = defaultLogLimits.maxUnstoredBytesPerLog - limits.maxBatchBytes;
+/** Roughly one rebalance of a group with 3,000 partitions. */
+const defaultBusyBytes = 256 * 1024;
+/** Limits the callbacks queued behind a batch that is stalled below min ISR, possibly for days. */
+const maxStalledCallbacks = 10_000;
+/** Independent records are written in chunks of this many. A chunk must fit in one batch. */
+const maxChunkRecords = 500;
+
+export class ShardWriter<Change> {
+  readonly #machine: StateMachine<unknown, Change>;
+  readonly #log: CoordinatorLog;
+  readonly #clock: Clock;
+  readonly #busyBytes: number;
+  readonly #onFailure: (code: ErrorCode) => void;
+  #queued: Entry[] = [];
+  /** The callbacks of each appended but uncommitted batch, oldest first. */
+  readonly #inFlight: CommitCallback[][] = [];
+  #pendingBytes = 0;
+  #failure: HighwaterError | undefined;
+
+  constructor(
+    machine: StateMachine<unknown, Change>,
+    options: ShardWriterOptions,
+    onFailure: (code: ErrorCode) => void,
+  ) {
+    this.#machine = machine;
+    this.#log = options.log;
+    this.#clock = options.clock;
+    this.#busyBytes = options.busyBytes ?? defaultBusyBytes;
+    this.#onFailure = onFailure;
+  }
+
+  /** Whether the backlog is large enough that optional work should be deferred and combined. */
+  get isBusy(): boolean {
+    return this.#pendingBytes > this.#busyBytes;
+  }
+
+  /** Throws OVERLOADED while the backlog is too large to accept another request. */
+  checkCapacity(): void {
+    if (this.#pendingBytes <= maxPendingBytes && this.#stalledCount < maxStalledCallbacks) return;
+    const text = 'the coordinator has too many uncommitted changes; retry later';
+    throw new HighwaterError('OVERLOADED', text);
+  }
+
+  /** Whether both this writer and the log can accept a change now. */
+  get isWritable(): boolean {
+    return this.#pendingBytes <= maxPendingBytes && this.#log.blockedBy === undefined;
+  }
+
+  /** Throws if the log would reject an append. */
+  checkWritable(): void {
+    const { blockedBy } = this.#log;
+    if (blockedBy !== undefined) throw blockedError(blockedBy);
+  }
+
+  /**
+   * Throws while earlier decisions are stalled below min ISR, which would block a read
+   * indefinitely.
+   */
+  checkNotStalled(): void {
+    if (this.#stalledCount > 0) throw blockedError('NOT_ENOUGH_REPLICAS');
+  }
+
+  /**
+   * Calls back once this broker is known to be the coordinator: immediately under the lease,
+   * otherwise after committing a no-op. A successor can be elected before the lease ends (rule
+   * 6.8), so a response that safety depends on needs a committed write instead.
+   */
+  confirmLeadership(done: CommitCallback): void {
+    if (this.#log.isLeaseHeld) done(this.#failure);
+    else this.append([], done);
+  }
+
+  /** Appends one decision. With no records, waits for earlier decisions and confirms leadership. */
+  append(decided: readonly Change[], done: CommitCallback): void {
+    if (this.#failure !== undefined) {
+      done(this.#failure);
+      return;
+    }
+    const needsProof = decided.length === 0 && !this.#log.isLeaseHeld;
+    const blockedBy = needsProof ? this.#log.blockedBy : undefined;
+    if (blockedBy !== undefined) {
+      done(blockedError(blockedBy));
+      return;
+    }
+    const records = needsProof ? [this.#machine.noOp] : decided;
+    const last = this.#inFlight.at(-1);
+    if (records.length === 0 && this.#queued.length === 0) {
+      if (last === undefined) done(undefined);
+      else last.push(done);
+      return;
+    }
+    if (this.#queued.length === 0) this.#clock.soon(() => this.#flush());
+    const chunks = this.#split(records);
+    for (const [at, chunk] of chunks.entries())
+      this.#enqueue(chunk, at === chunks.length - 1 ? done : () => undefined);
+  }
+
+  /** Fails all uncommitted decisions. The next leader may still commit those already appended. */
+  close(error: HighwaterError): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = error;
+    const [appended, queued] = [this.#inFlight.splice(0).flat(), this.#queued.splice(0)];
+    const maybeWritten = asMaybeWritten(error);
+    for (const done of appended) done(maybeWritten);
+    for (const { done } of queued) done(error);
+  }
+
+  /** The number of callbacks waiting for the last batch while the ISR is too small to commit it. */
+  get #stalledCount(): number {
+    const waiting = this.#inFlight.at(-1)?.length ?? 0;
+    return waiting > 0 && this.#log.blockedBy === 'NOT_ENOUGH_REPLICAS' ? waiting : 0;
+  }
+
+  #split(records: readonly Change[]): readonly (readonly Change[])[] {
+    if (records.length <= maxChunkRecords || !records.every(this.#machine.isIndependent))
+      return [records];
+    const chunks: (readonly Change[])[] = [];
+    for (let at = 0; at < records.length; at += maxChunkRecords)
+      chunks.push(records.slice(at, at + maxChunkRecords));
+    return chunks;
+  }
+
+  /** Queued bytes count towards the backlog, because one tick can bring any number of decisions. */
+  #enqueue(chunk: readonly Change[], done: CommitCallback): void {
+    const records = chunk.map(this.#machine.encode);
+    const bytes = records.reduce((sum, record) => sum + recordSize(record), 0);
+    this.#pendingBytes += bytes;
+    this.#queued.push({ records, bytes, done });
+  }
+
+  #flush(): void {
+    const entries = this.#queued;
+    this.#queued = [];
+    let builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes });
+    let callbacks: CommitCallback[] = [];
+    for (const [at, { records, bytes, done }] of entries.entries()) {
+      this.#pendingBytes -= bytes;
+      if (builder.recordCount > 0 && builder.byteLength + bytes > limits.maxBatchBytes) {
+        this.#send(builder, callbacks);
+        builder = new BatchBuilder({ maxBytes: limits.maxBatchBytes });
+        callbacks = [];
+      }
+      callbacks.push(done);
+      for (const { key, value } of records) {
+        if (builder.append(this.#clock.wall(), key, value)) continue;
+        // The decision does not fit in a batch. Later decisions build on it, so they fail too.
+        const failed = [...callbacks, ...entries.slice(at + 1).map((entry) => entry.done)];
+        if (this.#trackBatch(failed)) this.#fail('RECORD_TOO_LARGE');
+        return;
+      }
+    }
+    this.#send(builder, callbacks);
+  }
+
+  /**
+   * Fails the callbacks and returns false if an earlier batch of this flush failed synchronously.
+   */
+  #trackBatch(callbacks: CommitCallback[]): boolean {
+    if (this.#failure === undefined) this.#inFlight.push(callbacks);
+    else for (const done of callbacks) done(this.#failure);
+    return this.#failure === undefined;
+  }
+
+  #send(builder: BatchBuilder, callbacks: CommitCallback[]): void {
+    if (!this.#trackBatch(callbacks)) return;
+    // Copy, because the tail cache does not account for the builder's spare capacity.
+    const batch = copyUnpooled(builder.seal());
+    this.#pendingBytes += batch.length;
+    this.#log.append(batch, (failure) => {
+      this.#pendingBytes -= batch.length;
+      if (failure !== undefined) this.#fail(failure);
+      else if (this.#failure === undefined) this.#onBatchCommitted();
+    });
+  }
+
+  /** Batches are acknowledged in the order in which they were appended. */
+  #onBatchCommitted(): void {
+    for (const done of this.#inFlight.shift() ?? []) done(undefined);
+  }
+
+  #fail(code: ErrorCode): void {
+    if (this.#failure !== undefined) return;
+    this.close(
+      new HighwaterError(
+        'NOT_COORDINATOR',
+        `the coordinator failed to write to its log (${code}); the change may still be applied`,
+        {
+          outcome: 'maybe-written',
+          facts: { cause: code },
+        },
+      ),
+    );
+    this.#onFailure(code);
+  }
+}
+
+const blockedMessages: Readonly<Record<AppendBlocker, string>> = {
+  NOT_ENOUGH_REPLICAS: 'the coordinator log has too few in-sync replicas',
+  DISK_FULL: 'the disk that holds the coordinator log is full',
+  OVERLOADED: 'the coordinator log is waiting for the disk to catch up; retry later',
+};
+
+function blockedError(blockedBy: AppendBlocker): HighwaterError {
+  return new HighwaterError(blockedBy, blockedMessages[blockedBy]);
+}
+
+function recordSize({ key, value }: StoredRecord): number {
+  return key.length + (value?.length ?? 0) + recordOverhead;
+}

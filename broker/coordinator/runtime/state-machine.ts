@@ -1,0 +1,28 @@
+/**
+ * The pure definition of a coordinator: its state, its records and their encoding.
+ *
+ * A record must hold the full value of its key, never a delta, because compaction keeps only the
+ * latest record of each key.
+ */
+export interface StateMachine<State, Change> {
+  /** The state of an empty log. */
+  initialState(): State;
+  /** Applies one record. This is the only way the state changes, both live and during a load. */
+  replay(state: State, record: Change, timestampMs: number): void;
+  encode(record: Change): StoredRecord;
+  /** Returns undefined to skip the record. */
+  decode(key: Buffer | null, value: Buffer | null): Change | undefined;
+  /**
+   * Whether the record is valid without the records that follow it in its decision. A large decision
+   * made up only of such records may span batches. Any other decision is written atomically.
+   */
+  isIndependent(record: Change): boolean;
+  /** A record without effect. Committing it proves that this broker is still the leader. */
+  readonly noOp: Change;
+}
+
+/** An encoded record. A null value is a tombstone. */
+export interface StoredRecord {
+  readonly key: Buffer;
+  readonly value: Buffer | null;
+}

@@ -1,0 +1,147 @@
+import { describe, expect, it } from 'vitest';
+import type { PartitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
+import { liveHeapBytes } from '../../../support/live-heap.ts';
+import { imageWithTopics, joinRequest } from './group-builders.ts';
+import { commitRequest, FakeConnection, loadShard } from './shard-fixture.ts';
+
+describe('GroupShard with its log below min ISR', () => {
+  it('rejects changes, keeps its members and recovers by itself', async () => {
+    const { time, log, shard } = await loadShard();
+    const connection = new FakeConnection();
+    shard.join('g', joinRequest('m1', ['a'], { sessionTimeoutMs: 2_000 }), connection);
+    await time.advance(1);
+    log.acknowledge();
+    log.isWritable = false;
+    await expect(shard.commit('g', commitRequest('m1', 1, 7))).rejects.toMatchObject({
+      code: 'NOT_ENOUGH_REPLICAS',
+      outcome: 'not-written',
+    });
+    expect(() => shard.join('g', joinRequest('m2', ['a']), new FakeConnection())).toThrow(
+      'too few in-sync replicas',
+    );
+    shard.topicsChanged();
+    for (let ms = 0; ms < 3_000; ms += 200) {
+      shard.heartbeat('g', 'm1');
+      await time.advance(200);
+      shard.tick();
+    }
+    expect(log.batches.length).toBe(1);
+    expect(connection.ended).toBeUndefined();
+    log.isWritable = true;
+    shard.tick();
+    const committing = shard.commit('g', commitRequest('m1', 1, 7));
+    await time.advance(1);
+    log.acknowledge();
+    expect(await committing).toEqual([undefined]);
+  });
+
+  it('applies leaves and partition releases once the log is writable again', async () => {
+    const { time, log, shard, failures } = await loadShard();
+    const [leaving, staying] = [new FakeConnection(), new FakeConnection()];
+    const settled = async (): Promise<void> => {
+      await time.advance(1);
+      log.acknowledge();
+    };
+    shard.join('g', joinRequest('m1', ['a']), staying);
+    await settled();
+    shard.join('g', joinRequest('m2', ['a']), leaving);
+    await settled();
+    log.isWritable = false;
+    const owned = { member: 'm1', generation: 2, partitions: new Set<PartitionKey>() };
+    expect(shard.reportOwned('g', owned)).toBe(false);
+    shard.leave('g', 'm2');
+    shard.tick();
+    await time.advance(1);
+    expect([log.batches.length, leaving.ended, staying.ended]).toEqual([2, undefined, undefined]);
+    log.isWritable = true;
+    expect(shard.reportOwned('g', owned)).toBe(true);
+    await settled();
+    expect(leaving.assignments.at(-1)?.[1]).toBe(2);
+    shard.tick();
+    await settled();
+    expect(leaving.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
+    expect(staying.assignments.at(-1)?.[1]).toBe(4);
+    expect(failures).toEqual([]);
+  });
+
+  it('without the lease, keeps its members but responds to no heartbeat or read', async () => {
+    const { time, log, shard } = await loadShard();
+    const connection = new FakeConnection();
+    shard.join('g', joinRequest('m1', ['a']), connection);
+    await time.advance(1);
+    log.acknowledge();
+    log.isWritable = false;
+    log.isLeaseHeld = false;
+    let isAnswered = false;
+    shard.heartbeat('g', 'm1', () => (isAnswered = true));
+    await expect(shard.read('g', () => 0)).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
+    await time.advance(1);
+    expect([log.batches.length, isAnswered, connection.ended]).toEqual([1, false, undefined]);
+  });
+
+  it('rejects a rejoin until it can send the assignment', async () => {
+    const { time, log, shard } = await loadShard();
+    shard.join('g', joinRequest('m1', ['a']), new FakeConnection());
+    await time.advance(1);
+    log.acknowledge();
+    log.isWritable = false;
+    log.isLeaseHeld = false;
+    const connection = new FakeConnection();
+    expect(() => shard.join('g', joinRequest('m1', ['a']), connection)).toThrow(
+      'too few in-sync replicas',
+    );
+    log.isLeaseHeld = true;
+    shard.join('g', joinRequest('m1', ['a']), connection);
+    expect(connection.assignments).toEqual([[1, 4]]);
+  });
+
+  it('rejects reads and limits rejoins behind a stalled write', async () => {
+    const { time, log, shard } = await loadShard();
+    const join = (connection = new FakeConnection()): void =>
+      shard.join('g', joinRequest('m1', ['a']), connection);
+    join();
+    await time.advance(1);
+    log.isWritable = false;
+    await expect(shard.read('g', () => 0)).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
+    const connection = new FakeConnection();
+    expect(() => {
+      for (let count = 0; count < 20_000; count++) join(connection);
+    }).toThrow(expect.objectContaining({ code: 'OVERLOADED' }));
+    expect(connection.assignments).toEqual([]);
+    log.acknowledge();
+    expect(connection.assignments.at(-1)).toEqual([1, 4]);
+  });
+
+  it('does not copy the assignment for each rejoin behind a stalled write', async () => {
+    const image = imageWithTopics({ a: 2_000 });
+    const { time, log, shard } = await loadShard([], () => image);
+    const connection = new FakeConnection();
+    const join = (): void => shard.join('g', joinRequest('m1', ['a']), connection);
+    join();
+    await time.advance(1);
+    log.isWritable = false;
+    const before = liveHeapBytes();
+    for (let count = 0; count < 200; count++) join();
+    expect(liveHeapBytes() - before).toBeLessThan(2_000_000);
+    log.acknowledge();
+    expect(connection.assignments.at(-1)).toEqual([1, 2_000]);
+  });
+
+  it('removes a leaving member once the log is writable, even if it kept heartbeating', async () => {
+    const { time, log, shard } = await loadShard();
+    const [leaving, staying] = [new FakeConnection(), new FakeConnection()];
+    shard.join('g', joinRequest('m1', ['a']), leaving);
+    shard.join('g', joinRequest('m2', ['a']), staying);
+    await time.advance(1);
+    log.acknowledge();
+    log.isWritable = false;
+    shard.leave('g', 'm1');
+    shard.heartbeat('g', 'm1');
+    log.isWritable = true;
+    shard.tick();
+    await time.advance(1);
+    log.acknowledge();
+    expect(staying.assignments.at(-1)?.[1]).toBe(4);
+    expect(leaving.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
+  });
+});

@@ -1,0 +1,164 @@
+import { describe, expect, it } from 'vitest';
+import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import { topicNamed } from '../../../../proto/metadata/image.ts';
+import { record } from '../../../../proto/metadata/records.ts';
+import { totalLength } from '../../../../proto/model/buffer-retention.ts';
+import type { Clock } from '../../../../proto/runtime/clock.ts';
+import { silentLogger } from '../../../../proto/runtime/logger.ts';
+import { after, state } from '../../../proto/metadata/metadata-builders.ts';
+import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
+import { FakeConnection, loadShard } from './shard-fixture.ts';
+
+describe('GroupShard.topicsChanged', () => {
+  const before = imageWithTopics({ a: 1, z: 1 });
+  const otherA = { topicId: topicIdFor('x'), name: 'a', isInternal: false, config: new Map() };
+  const recreated = record('topicCreated', { ...otherA, partitions: [state([1])] });
+
+  it.each([
+    ['gains partitions', imageWithTopics({ a: 2, z: 1 }), ['named', 'matched']],
+    ['is deleted', imageWithTopics({ z: 1 }), ['named', 'matched']],
+    ['is recreated', after(imageWithTopics({ z: 1 }), recreated), ['named', 'matched']],
+    ['is created', imageWithTopics({ a: 1, b: 1, z: 1 }), ['matched']],
+    ['without subscribers is created', imageWithTopics({ a: 1, c: 1, z: 1 }), []],
+  ])('rebalances only the subscribed groups when a topic %s', async (_, changed, groups) => {
+    let image = before;
+    const { time, log, shard } = await loadShard([], () => image);
+    const subscription = { topics: [], pattern: '[ab]' };
+    shard.join('named', joinRequest('m1', ['z']), new FakeConnection());
+    shard.join('named', joinRequest('m2', ['a']), new FakeConnection());
+    shard.join('matched', joinRequest('m1', [], { subscription }), new FakeConnection());
+    shard.join('other', joinRequest('m1', ['z']), new FakeConnection());
+    const generations = async () => {
+      const reading = shard.readAll(({ group, generation }) => [group, generation] as const);
+      await time.advance(1);
+      log.acknowledge();
+      return new Map(await reading);
+    };
+    const first = await generations();
+    image = changed;
+    shard.topicsChanged(before);
+    const rebalanced = [...(await generations())].filter(([group, at]) => at !== first.get(group));
+    expect(rebalanced.map(([group]) => group)).toEqual(groups);
+  });
+
+  it('skips a group whose topics are the same in both images', async () => {
+    let image = before;
+    const { time, log, shard } = await loadShard([], () => image);
+    shard.join('g', joinRequest('m1', ['a']), new FakeConnection());
+    await time.advance(1);
+    // A rebalance would be visible: it would assign the second partition, which the shard has not
+    // seen.
+    image = imageWithTopics({ a: 2, b: 1 });
+    shard.topicsChanged(imageWithTopics({ a: 2 }));
+    await time.advance(1);
+    expect(log.batches).toHaveLength(1);
+  });
+});
+
+describe('GroupShard under a write backlog', () => {
+  const image = imageWithTopics({ a: 3_200 });
+  const names = Array.from({ length: 8 }, (_, at) => `m${at}`);
+  /** The approximate size of all member records, which list each partition as held and as target. */
+  const groupBytes = 3_200 * 100;
+
+  type Fixture = Awaited<ReturnType<typeof loadShard>>;
+
+  async function afterJoinBurst(): Promise<Fixture> {
+    const fixture = await loadShard([], () => image);
+    for (const name of names)
+      fixture.shard.join('g', joinRequest(name, ['a']), new FakeConnection());
+    await fixture.time.advance(1);
+    return fixture;
+  }
+
+  /** The size of each member's target assignment after the next tick. */
+  async function targets({ time, log, shard }: Fixture): Promise<number[] | undefined> {
+    shard.tick();
+    const reading = shard.read('g', (state) => state && [...state.members.values()]);
+    await time.advance(1);
+    log.acknowledge();
+    return (await reading)?.map(({ target }) => target.size);
+  }
+
+  it('combines a burst of joins, or of leaves, into one rebalance', async () => {
+    const fixture = await afterJoinBurst();
+    expect(await targets(fixture)).toEqual(names.map(() => 400));
+    expect(totalLength(fixture.log.batches.splice(0))).toBeLessThan(3 * groupBytes);
+    for (const name of names.slice(2)) fixture.shard.leave('g', name);
+    expect(await targets(fixture)).toEqual([1_600, 1_600]);
+    expect(totalLength(fixture.log.batches)).toBeLessThan(3 * groupBytes);
+  });
+
+  it('runs a deferred rebalance after a failover without reassigning held partitions', async () => {
+    const before = await afterJoinBurst();
+    const after = await loadShard(before.log.batches, () => image);
+    const connection = new FakeConnection();
+    after.shard.join('g', joinRequest('m1', ['a']), connection);
+    expect(await targets(after)).toEqual(names.map(() => 400));
+    expect(connection.assignments.map(([, held]) => held)).toEqual([0]);
+  });
+
+  it('enforces the partition limit even when the rebalance is deferred', async () => {
+    const large = imageWithTopics({ a: 3_200, b: 37_000 });
+    const { shard } = await loadShard([], () => large);
+    shard.join('g', joinRequest('m0', ['a']), new FakeConnection());
+    expect(() => shard.join('g', joinRequest('m1', ['b']), new FakeConnection())).toThrow(
+      'at most 40000',
+    );
+  });
+
+  it.each([
+    ['a restarted static member', 'second'],
+    ['a reconnecting member', 'first'],
+  ])('does not assign its old topics to %s that changed its subscription', async (_, name) => {
+    const both = imageWithTopics({ a: 4, b: 2 });
+    const { time, log, shard } = await loadShard([], () => both, 0);
+    shard.join('g', joinRequest('first', ['a'], { instance: 'one' }), new FakeConnection());
+    const connection = new FakeConnection();
+    shard.join('g', joinRequest(name, ['b'], { instance: 'one' }), connection);
+    await time.advance(1);
+    log.acknowledge();
+    expect(connection.assignments.map(([, held]) => held)).toEqual([2]);
+  });
+});
+
+describe('GroupShard.load', () => {
+  it('evaluates each slow pattern once, in separate event-loop ticks', async () => {
+    const { time, log, shard } = await loadShard();
+    for (let at = 0; at < 5; at++) {
+      const subscription = { topics: [], pattern: `other-${at}` };
+      shard.join(`g${at % 2}`, joinRequest(`m${at}`, [], { subscription }), new FakeConnection());
+    }
+    await time.advance(1);
+    const plain = imageWithTopics({ a: 1 });
+    const topic = topicNamed(plain, 'a');
+    if (topic === undefined) throw new Error('no topic');
+    let nowMs = 0;
+    const triedAt: number[] = [];
+    const costly = {
+      ...topic,
+      get name() {
+        nowMs += 100;
+        triedAt.push(time.executedCount);
+        return 'a';
+      },
+    };
+    const image = { ...plain, topics: plain.topics.set(topic.topicId, costly) };
+    const clock: Clock = {
+      now: () => nowMs,
+      wall: () => nowMs,
+      after: (ms, callback) => time.clock.after(ms, callback),
+      soon: (callback) => time.clock.soon(callback),
+    };
+    const next = new GroupShard({
+      log,
+      clock,
+      image: () => image,
+      logger: silentLogger,
+      onFailed() {},
+    });
+    await time.complete(next.load(), 1_000);
+    expect(next.isReady).toBe(true);
+    expect([triedAt.length, new Set(triedAt).size]).toEqual([5, 5]);
+  });
+});

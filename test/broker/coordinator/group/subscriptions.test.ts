@@ -1,0 +1,101 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import {
+  compilePattern,
+  topicCatalog,
+} from '../../../../broker/coordinator/group/subscriptions.ts';
+import { type MetadataImage, topicNamed } from '../../../../proto/metadata/image.ts';
+import { topicId } from '../../../../proto/model/ids.ts';
+import {
+  after,
+  clusterOf,
+  state,
+  topicWith,
+  uuid,
+} from '../../../proto/metadata/metadata-builders.ts';
+
+const orders = topicNamed(after(clusterOf(1), topicWith(state([1]))), 'orders');
+
+/** Adds a topic that records each read of its name in `read`. */
+function withTopic(image: MetadataImage, id: number, name: string, read: string[] = []) {
+  if (orders === undefined) throw new Error('no topic');
+  const topic = {
+    ...orders,
+    topicId: topicId(uuid(id)),
+    get name() {
+      read.push(name);
+      return name;
+    },
+  };
+  return { ...image, topics: image.topics.set(topic.topicId, topic) };
+}
+
+describe('topicCatalog', () => {
+  it('matches each name once, and stays correct for images in any order', () => {
+    const subscription = { topics: [], pattern: 'shop.*' };
+    const namesIn = (image: MetadataImage) =>
+      topicCatalog(image)
+        .resolve(subscription)
+        .map(({ name }) => name);
+    const read: string[] = [];
+    const first = withTopic(withTopic(clusterOf(1), 1, 'other', read), 2, 'shop-a');
+    const more = withTopic(first, 3, 'shop-b');
+    const fewer = { ...more, topics: more.topics.delete(topicId(uuid(2))) };
+    const renamed = withTopic(first, 2, 'stock');
+    expect([first, first, more, fewer, first, renamed, more].map(namesIn)).toEqual([
+      ['shop-a'],
+      ['shop-a'],
+      ['shop-a', 'shop-b'],
+      ['shop-b'],
+      ['shop-a'],
+      [],
+      ['shop-a', 'shop-b'],
+    ]);
+    expect(read).toEqual(['other']);
+  });
+});
+
+describe('compilePattern', () => {
+  const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '(a|b)', '(ab|a)', '\\d');
+  const part = fc.tuple(atom, fc.constantFrom('', '*', '+', '?')).map((two) => two.join(''));
+  const text = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join(''));
+
+  it('agrees with JavaScript regular expressions', () => {
+    const names = fc.array(fc.constantFrom('a', 'b', 'c', '1'), { maxLength: 6 });
+    fc.assert(
+      fc.property(text, names, (pattern, letters) => {
+        const name = letters.join('');
+        const compiled = compilePattern(pattern);
+        expect(compiled.kind).toBe('pattern');
+        if (compiled.kind === 'pattern')
+          expect(compiled.matches(name)).toBe(new RegExp(`^(?:${pattern})$`).test(name));
+      }),
+      { numRuns: 1_000 },
+    );
+  });
+
+  it('runs in linear time on a pattern that causes catastrophic backtracking', () => {
+    const compiled = compilePattern('(a+)+(a+)+(a*)*b');
+    expect(compiled.kind === 'pattern' && compiled.matches('a'.repeat(249))).toBe(false);
+  });
+
+  it('matches a maximum-length pattern against 10,000 names within a second', {
+    timeout: 1_000,
+  }, () => {
+    const compiled = compilePattern('.?'.repeat(127));
+    const names = Array.from({ length: 10_000 }, (_, at) => `payments.orders.europe.${at}`);
+    expect(names.every((name) => compiled.kind === 'pattern' && compiled.matches(name))).toBe(true);
+  });
+
+  it.each(['(', ')', '[a', '*a', 'a{2}', '(?=a)', '(?i)a', '\\pL', 'a'.repeat(256)])(
+    'rejects %s',
+    (pattern) => {
+      expect(compilePattern(pattern).kind).toBe('invalid');
+    },
+  );
+
+  it.each(['.*(?:a).*', '(^a)', 'a\\b'])('accepts the RE2 syntax %s', (pattern) => {
+    const compiled = compilePattern(pattern);
+    expect(compiled.kind === 'pattern' && compiled.matches('a')).toBe(true);
+  });
+});
