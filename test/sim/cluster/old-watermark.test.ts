@@ -7,11 +7,15 @@ async function restarted() {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
   const { world, cluster, client } = await runningCluster(roles, 2_000);
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
-  const config = { 'min.insync.replicas': 3 };
+  // With the default recovery policy, the election would wait for node 4.
+  const config = { 'min.insync.replicas': 3, 'unclean.recovery': 'longest' };
   await run(client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3, config }));
   await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
   const producer = client.producer({ acks: 'all' });
   for (const value of ['a', 'b']) await run(producer.send({ topic: 't', value }));
+  // Node 4 leaves the ISR of the group log first, so that log can elect a leader without it.
+  cluster.node(4)?.kill();
+  await world.time.advance(200);
   for (const node of cluster.nodes) node.kill();
   for (const id of [1, 2, 3]) cluster.node(id)?.start();
   await world.time.advance(5_000);
