@@ -6,16 +6,15 @@ export type { CompressionName } from '../proto/records/compression-id.ts';
 export type { RecordHeader } from '../proto/records/record-cursor.ts';
 export type { Admin } from './admin/admin.ts';
 export type { CallLimits } from './admin/admin-calls.ts';
+export type { HeldLeadership, KeptReplica } from './admin/blockers.ts';
 export type {
+  AddVoterOptions,
   BrokerInfo,
   ClusterInfo,
-  DrainProgress,
   ElectionInfo,
   ElectOptions,
   LossPreviewInfo,
-  PartitionRef,
   ReassignOptions,
-  RemovalProgress,
   VoterInfo,
 } from './admin/cluster-admin.ts';
 export type { ClusterEvent, EventsOptions } from './admin/cluster-events.ts';
@@ -25,12 +24,17 @@ export type {
   GroupInfo,
   GroupMemberInfo,
   GroupPartitionInfo,
+  GroupReset,
+  GroupResetStep,
   GroupSummaryInfo,
 } from './admin/group-admin.ts';
-export type { GroupReset, GroupResetStep } from './admin/group-reset.ts';
-export type { HeldLeadership, KeptReplica } from './admin/held-up.ts';
-export type { LeavingProgress } from './admin/leaving.ts';
-export type { ReassignmentInfo } from './admin/reassignments.ts';
+export type {
+  DrainProgress,
+  LeavingProgress,
+  PartitionRef,
+  ReassignmentInfo,
+  RemovalProgress,
+} from './admin/reassignments.ts';
 export type {
   ListOptions,
   PartitionInfo,

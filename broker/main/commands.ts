@@ -81,8 +81,7 @@ export const verbs: readonly LazyCommand[] = [
   {
     name: 'cluster events',
     summary: 'Tell what happened in the cluster and why.',
-    load: async () =>
-      (await import('../../client/cli/commands/cluster-events.ts')).clusterEventsCommand,
+    load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterEventsCommand,
   },
   {
     name: 'cluster drain',

@@ -3,7 +3,7 @@
  * still reaches the controllers, is given partitions to lead, and holds them up.
  */
 import { X509Certificate } from 'node:crypto';
-import { isCertifiedFor } from '../../proto/link/node/certified-name.ts';
+import { isCertifiedFor } from '../../proto/link/node/certificate-checks.ts';
 import { isLoopback, isWildcardAddress } from '../../proto/model/host-port.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import { hostAndPort, parseQuorum } from '../main/addresses.ts';

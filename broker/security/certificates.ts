@@ -7,7 +7,7 @@
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { checkChain } from '../../proto/link/node/chain-check.ts';
+import { checkChain } from '../../proto/link/node/certificate-checks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeSettings } from '../../proto/model/node-settings.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';

@@ -1,7 +1,7 @@
 /**
- * Calls that any broker answers: to the broker that the metadata comes from, then to the next one,
- * until one answers or the time is over. A change carries a request id that stays the same over its
- * attempts, so it is applied once and a retry is answered as the first time (rule 6.13).
+ * Sends admin requests with retries, starting at the broker that supplies the client's metadata and
+ * rotating through the others. A change keeps its request ID across attempts, so the controller
+ * applies it once and replays the original response to a retry (rule 6.13).
  */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
@@ -14,18 +14,23 @@ import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import { validateOptions } from '../validation.ts';
 import { sleep, throwIfAborted } from '../waiting.ts';
 
-/** Options of every administrative call. */
+/** Timeout and cancellation options for admin calls. */
 export interface CallLimits {
-  /** For all attempts together. */
+  /**
+   * Timeout in milliseconds, including retries.
+   *
+   * @defaultValue 30000 (10000 for {@link GroupAdmin.list})
+   */
   readonly timeoutMs?: number;
+  /** Cancels the call with `CANCELLED`. A change that was already sent may still be applied. */
   readonly signal?: AbortSignal;
 }
 
-const timeoutMsDefault = 30_000;
-const attemptMsMax = 10_000;
-const doubtMs = 1_000;
-/** How long to wait until this client's own view shows a change that was just made. */
-const viewMsMax = 5_000;
+const defaultTimeoutMs = 30_000;
+const attemptTimeoutMs = 10_000;
+const probeAfterMs = 1_000;
+/** How long to wait for a change to appear in this client's metadata. */
+const metadataWaitMs = 5_000;
 const backoff = { minMs: 50, maxMs: 1_000 };
 
 export class AdminCalls {
@@ -39,68 +44,77 @@ export class AdminCalls {
     this.#metadata = metadata;
   }
 
-  /** An id that names one change over all of its attempts. */
+  /** Creates the ID that deduplicates the attempts of one change. */
   requestId(): string {
     return this.#machine.random.uuid();
   }
 
-  /** Calls with retries; `at` names the broker that must answer, or throws while there is none, else any does. */
+  /**
+   * Calls any broker, or the one returned by `resolveTarget`. That function runs before each
+   * attempt and throws if there is currently no target.
+   */
   async call<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     limits: CallLimits = {},
-    at?: () => string,
+    resolveTarget?: () => string,
   ): Promise<Response> {
     const { clock, random } = this.#machine;
-    const { timeoutMs = timeoutMsDefault } = validateOptions(limits, 'limits');
+    const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
     const deadlineMs = clock.now() + timeoutMs;
-    let any = this.#metadata.address;
-    let last: HighwaterError | undefined;
+    let candidate = this.#metadata.address;
+    let lastError: HighwaterError | undefined;
     try {
       for (let failures = 1; ; failures++) {
         throwIfAborted(limits.signal);
         this.#channels.checkOpen();
-        const leftMs = deadlineMs - clock.now();
-        if (leftMs <= 0) throw last ?? nobodyToAsk(this.#metadata.lastError);
-        // A broker may take long; one that is silent on its metadata as well is not worth the wait.
-        const doubt = clock.after(doubtMs, () => this.#metadata.requestUpdate());
+        const remainingMs = deadlineMs - clock.now();
+        if (remainingMs <= 0) throw lastError ?? noBrokerError(this.#metadata.lastError);
+        // A slow call may be legitimate. Probe the metadata stream to see if the broker is alive.
+        const probeTimer = clock.after(probeAfterMs, () => this.#metadata.requestUpdate());
         let address: string | undefined;
         try {
-          address = at === undefined ? any : at();
+          address = resolveTarget === undefined ? candidate : resolveTarget();
           if (address !== undefined)
             return await this.#channels.call(address, method, request, {
-              deadlineMs: Math.min(leftMs, attemptMsMax),
+              deadlineMs: Math.min(remainingMs, attemptTimeoutMs),
               ...(limits.signal === undefined ? {} : { signal: limits.signal }),
             });
         } catch (caught) {
           const error = HighwaterError.from(caught);
-          // The metadata names this broker, which may not have heard of the topic yet: `at` says when it is gone.
-          const isUnheard =
-            at !== undefined && address !== undefined && isUnknownTopicOrPartition(error);
-          if (!error.retriable && !isUnheard) throw error;
-          last = told(last, error);
+          // The target may not know the topic yet. `resolveTarget` throws if it was really deleted.
+          const isBrokerBehind =
+            resolveTarget !== undefined &&
+            address !== undefined &&
+            isUnknownTopicOrPartition(error);
+          if (!error.retriable && !isBrokerBehind) throw error;
+          lastError = combineErrors(lastError, error);
           this.#metadata.requestUpdate();
         } finally {
-          doubt.cancel();
+          probeTimer.cancel();
         }
         const waitMs = Math.min(
           backoffDelayMs(random, failures, backoff),
           deadlineMs - clock.now(),
         );
         await sleep(clock, Math.max(0, waitMs), limits.signal);
-        any = any === undefined ? this.#metadata.address : this.#metadata.nextAddress(any);
+        candidate =
+          candidate === undefined ? this.#metadata.address : this.#metadata.nextAddress(candidate);
       }
     } catch (caught) {
-      // A refusal is the answer to all attempts, since they have one id. Who gives up has no answer, nor has
-      // who is denied: the id was not looked at, and each node has its own tokens. A call for a certain broker has no id.
+      // A rejection normally covers all attempts, because they share a request ID. An earlier
+      // attempt may still have been applied after a cancellation, after an auth failure (tokens are
+      // per node and checked before the ID), or for a targeted call (which has no ID).
       const error = HighwaterError.from(caught);
-      const isUnanswered =
-        ['CANCELLED', 'CLOSED'].includes(error.code) || isDenial(error) || at !== undefined;
-      throw isUnanswered ? finalError(last?.mayHaveBeenApplied === true, caught) : caught;
+      const isInconclusive =
+        ['CANCELLED', 'CLOSED'].includes(error.code) ||
+        isDenial(error) ||
+        resolveTarget !== undefined;
+      throw isInconclusive ? finalError(lastError?.mayHaveBeenApplied === true, caught) : caught;
     }
   }
 
-  /** A change, and then the wait until this client sees it: what follows can rely on it. */
+  /** Applies a change, then waits briefly for it to appear in this client's metadata. */
   async change<Request, Response extends { readonly revision: Revision }>(
     method: UnaryMethod<Request, Response>,
     request: Request,
@@ -108,38 +122,45 @@ export class AdminCalls {
   ): Promise<Response> {
     const response = await this.call(method, request, limits);
     try {
-      await this.seen(response.revision, viewMsMax, limits.signal);
+      await this.awaitRevision(response.revision, metadataWaitMs, limits.signal);
     } catch (caught) {
       throw finalError(true, caught);
     }
     return response;
   }
 
-  /** Brings this client's own view up to what is committed by now. */
+  /** Brings this client's metadata up to the latest committed revision. */
   async catchUp(limits: CallLimits = {}): Promise<void> {
     const { revision } = await this.call(
       metadataService.getMetadata,
       { topics: ['-'], minRevision: this.#metadata.view.revision, linearizable: true },
       limits,
     );
-    await this.seen(revision, limits.timeoutMs, limits.signal);
+    await this.awaitRevision(revision, limits.timeoutMs, limits.signal);
   }
 
-  /** Waits until this client's own view has reached a revision; goes on without it when time is up. */
-  async seen(revision: Revision, timeoutMs = viewMsMax, signal?: AbortSignal): Promise<void> {
+  /** Waits for this client's metadata to reach `revision`. Returns normally on timeout. */
+  async awaitRevision(
+    revision: Revision,
+    timeoutMs = metadataWaitMs,
+    signal?: AbortSignal,
+  ): Promise<void> {
     const deadlineMs = this.#machine.clock.now() + timeoutMs;
     await this.#metadata.waitFor((view) => view.revision >= revision, deadlineMs, signal);
   }
 }
 
-/** No attempt was made, since no broker was followed: why not is all that there is to tell. */
-function nobodyToAsk(cause: HighwaterError | undefined): HighwaterError {
-  const why = cause === undefined ? '' : `: ${cause.message}`;
-  return new HighwaterError('DEADLINE_EXCEEDED', `no broker answered${why}`, { cause });
+/** The error for a call that timed out before any attempt, because no broker was connected. */
+function noBrokerError(cause: HighwaterError | undefined): HighwaterError {
+  const detail = cause === undefined ? '' : `: ${cause.message}`;
+  return new HighwaterError('DEADLINE_EXCEEDED', `no broker responded${detail}`, { cause });
 }
 
-/** What several attempts say together: an answer rather than silence, and unsure if one of them is. */
-function told(before: HighwaterError | undefined, error: HighwaterError): HighwaterError {
-  const isUnsure = before?.mayHaveBeenApplied === true || error.mayHaveBeenApplied;
-  return finalError(isUnsure, moreInformativeError(before, error));
+/** Keeps the more informative error, marked `maybe-written` if either attempt may have applied. */
+function combineErrors(
+  previous: HighwaterError | undefined,
+  error: HighwaterError,
+): HighwaterError {
+  const mayHaveBeenApplied = previous?.mayHaveBeenApplied === true || error.mayHaveBeenApplied;
+  return finalError(mayHaveBeenApplied, moreInformativeError(previous, error));
 }

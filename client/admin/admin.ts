@@ -1,22 +1,25 @@
-/** Everything that an operator asks of a cluster, as one flat object: `hw.admin`. */
-
 import type { ClientContext } from '../client-context.ts';
 import type { CallLimits } from './admin-calls.ts';
 import {
   type AddVoterOptions,
   ClusterAdmin,
   type ClusterInfo,
-  type DrainProgress,
   type ElectionInfo,
   type ElectOptions,
-  type PartitionRef,
   type ReassignOptions,
-  type RemovalProgress,
 } from './cluster-admin.ts';
 import { type ClusterEvent, clusterEvents, type EventsOptions } from './cluster-events.ts';
 import type { SpreadPlan } from './core/spread-plan.ts';
-import { type LeavingProgress, leavingProgress } from './leaving.ts';
-import { plannedSpread, type ReassignmentInfo, runningReassignments } from './reassignments.ts';
+import {
+  type DrainProgress,
+  fetchSpreadPlan,
+  getLeavingProgress,
+  type LeavingProgress,
+  listReassignments,
+  type PartitionRef,
+  type ReassignmentInfo,
+  type RemovalProgress,
+} from './reassignments.ts';
 import {
   type ListOptions,
   type SettingValue,
@@ -26,62 +29,126 @@ import {
   type TopicSummary,
 } from './topic-admin.ts';
 
+/**
+ * Topic and cluster administration, available as `client.admin`. Consumer groups are managed
+ * through {@link GroupAdmin}.
+ *
+ * Calls retry transient errors until their timeout, and a retried change is applied only once.
+ * Failures reject with a `HighwaterError`.
+ *
+ * @example
+ * ```ts
+ * await client.admin.createTopic({ name: 'orders', partitions: 6 });
+ * const { partitions } = await client.admin.describeTopic('orders');
+ * ```
+ */
 export interface Admin {
+  /**
+   * Creates a topic and returns its ID.
+   *
+   * @throws `TOPIC_EXISTS` if the name is taken.
+   */
   createTopic(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }>;
+  /** Deletes a topic and all of its records. */
   deleteTopic(name: string, limits?: CallLimits): Promise<void>;
-  /** `undefined` puts a setting back to its default. */
+  /** Changes the given topic settings. A value of `undefined` resets a setting to its default. */
   alterTopic(
     name: string,
     config: Readonly<Record<string, SettingValue | undefined>>,
     limits?: CallLimits,
   ): Promise<void>;
-  /** `partitions` is the new total. */
+  /**
+   * Increases a topic's partition count. Existing records are not redistributed.
+   *
+   * @param partitions - The new total, not the number to add.
+   */
   addPartitions(name: string, partitions: number, limits?: CallLimits): Promise<void>;
+  /**
+   * Returns a topic's partitions and settings.
+   *
+   * @throws `UNKNOWN_TOPIC` if the topic does not exist.
+   */
   describeTopic(name: string, limits?: CallLimits): Promise<TopicInfo>;
+  /** Lists all topics, including internal ones, sorted by name. */
   listTopics(options?: ListOptions): Promise<readonly TopicSummary[]>;
-  /** Deletes the records below `before`; resolves once no replica that may lead next has them. */
+  /**
+   * Deletes the records below offset `before`, which must not exceed the high watermark. Resolves
+   * once they are gone from every replica that could become leader.
+   *
+   * @returns A lower bound on the log start offset that holds for any such replica.
+   */
   deleteRecords(
     target: PartitionRef & { readonly before: bigint },
     limits?: CallLimits,
   ): Promise<{ readonly logStartOffset: bigint }>;
+  /** Returns the brokers, voters and partition health, as known to the responding broker. */
   describeCluster(limits?: CallLimits): Promise<ClusterInfo>;
-  /** Moves leaderships away from a broker; `undo` lets it take them again. */
+  /**
+   * Starts transferring all leaderships away from a broker, which keeps its replicas. Follow the
+   * progress with {@link Admin.leaving}. Set `undo` to cancel a drain or a removal.
+   */
   drain(node: number, options?: CallLimits & { readonly undo?: boolean }): Promise<DrainProgress>;
-  /** Moves replicas away from a broker and unregisters it; call again until none is left. */
+  /**
+   * Starts reassigning all replicas of a broker. The broker is unregistered once it has none left.
+   * Follow the progress with {@link Admin.leaving}.
+   *
+   * @throws `UNKNOWN_BROKER` if the broker is not registered, as after a completed removal.
+   */
   remove(node: number, limits?: CallLimits): Promise<RemovalProgress>;
-  /** What a drain or a removal has still to move. Changes nothing: somebody may have ended it. */
+  /** Returns the progress of a drain or removal without starting or restarting one. */
   leaving(node: number, limits?: CallLimits): Promise<LeavingProgress>;
+  /**
+   * Requests a leadership transfer, or elects a leader for a leaderless partition. A transfer may
+   * complete after this resolves. Use `dryRun` to preview the data loss of an unclean election.
+   */
   elect(target: PartitionRef, options?: ElectOptions): Promise<ElectionInfo>;
-  /** Replicas in preference order; an empty list cancels a running move. */
+  /**
+   * Starts reassigning a partition. Follow the progress with {@link Admin.reassignments}.
+   *
+   * @param replicas - Target node IDs, preferred leader first. An empty list cancels the
+   * reassignment in progress.
+   */
   reassign(
     target: PartitionRef,
     replicas: readonly number[],
     options?: ReassignOptions,
   ): Promise<void>;
-  /** The moves that run. */
+  /** Lists the reassignments in progress, and what blocks them. */
   reassignments(limits?: CallLimits): Promise<readonly ReassignmentInfo[]>;
   /**
-   * The moves after which each serving broker holds its share, to be begun with `reassign` and their `from`
-   * as `expectedReplicas`. What runs already counts as done.
+   * Plans the reassignments that would balance replicas and preferred leaders across the active
+   * brokers, assuming that running reassignments complete. Changes nothing. To apply a move, call
+   * {@link Admin.reassign} with its `to`, and pass its `from` as `expectedReplicas`.
    */
   planSpread(limits?: CallLimits): Promise<SpreadPlan>;
-  /** Resolves once the node has caught up and votes. */
+  /** Adds a node to the controller quorum. Resolves once it has caught up and is a voter. */
   addVoter(node: number, options?: AddVoterOptions): Promise<void>;
+  /** Removes a node from the controller quorum. */
   removeVoter(node: number, limits?: CallLimits): Promise<void>;
-  /** The active controller hands its part to another voter. */
+  /**
+   * Asks the active controller to transfer its role to another voter. Resolves once the transfer
+   * has been requested, so confirm the result with {@link Admin.describeCluster}.
+   */
   transferController(node: number, limits?: CallLimits): Promise<void>;
-  /** Takes features up to a level into use; 0 for the highest that every node speaks. `hindrance`: who keeps that down. */
+  /**
+   * Raises the cluster's feature level after an upgrade.
+   *
+   * @param level - The target level. The default, 0, selects the highest that all nodes support.
+   * @returns The resulting level, and in `hindrance` which node prevents a higher one, if any.
+   */
   finaliseFeatures(
     level?: number,
     limits?: CallLimits,
   ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }>;
-  /** What happened and why, from the flight recorder; with `follow` also what happens. */
+  /**
+   * Reads the cluster's event journal in order: elections, ISR changes, fencing and so on. Fails
+   * over to another broker automatically. Leaving the loop closes the stream.
+   */
   events(options?: EventsOptions): AsyncIterable<ClusterEvent>;
 }
 
-/** The admin side of one client. */
-export function createAdmin(parts: ClientContext): Admin {
-  const { calls, metadata } = parts;
+export function createAdmin(context: ClientContext): Admin {
+  const { calls, metadata } = context;
   const topics = new TopicAdmin(calls, metadata);
   const cluster = new ClusterAdmin(calls, metadata);
   return {
@@ -95,15 +162,15 @@ export function createAdmin(parts: ClientContext): Admin {
     describeCluster: (limits) => cluster.describe(limits),
     drain: (node, options) => cluster.drain(node, options),
     remove: (node, limits) => cluster.remove(node, limits),
-    leaving: (node, limits) => leavingProgress(parts, node, limits),
+    leaving: (node, limits) => getLeavingProgress(context, node, limits),
     elect: (target, options) => cluster.elect(target, options),
     reassign: (target, replicas, options) => cluster.reassign(target, replicas, options),
-    reassignments: (limits) => runningReassignments(parts, limits),
-    planSpread: (limits) => plannedSpread(parts, limits),
+    reassignments: (limits) => listReassignments(context, limits),
+    planSpread: (limits) => fetchSpreadPlan(context, limits),
     addVoter: (node, options) => cluster.addVoter(node, options),
     removeVoter: (node, limits) => cluster.removeVoter(node, limits),
     transferController: (node, limits) => cluster.transferController(node, limits),
     finaliseFeatures: (level, limits) => cluster.finaliseFeatures(level, limits),
-    events: (options) => clusterEvents(parts, options),
+    events: (options) => clusterEvents(context, options),
   };
 }

@@ -1,5 +1,6 @@
-/** Brokers, leaders, replicas, voters and features. */
-import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+/** Admin operations on brokers, leaders, replicas, voters and the feature level. */
+import { adminService, type ElectLeaderRequest } from '../../proto/generated/highwater/v1/admin.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import {
@@ -9,100 +10,126 @@ import {
   validatePartition,
 } from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
-import { checkExpectedCandidates } from './expected-candidates.ts';
-import { fullDisks } from './full-disks.ts';
+import { findBlockedLeaderships, findBlockedReplicas } from './blockers.ts';
 import {
-  type HeldLeadership,
-  type KeptReplica,
-  keptReplicas,
-  withoutSuccessor,
-} from './held-up.ts';
-import { viewAtLeast } from './reassignments.ts';
+  type DrainProgress,
+  fetchBestView,
+  findFullDisks,
+  type PartitionRef,
+  type RemovalProgress,
+} from './reassignments.ts';
 
+/** A registered broker. */
 export interface BrokerInfo {
+  /** Node ID. */
   readonly node: number;
+  /** Client address as `host:port`. */
   readonly address: string;
+  /** Rack name, or empty if none is configured. */
   readonly rack: string;
+  /** Such as `active` or `fenced`, with a suffix during a drain or removal. */
   readonly state: string;
+  /** Identifies the broker's current registration. */
   readonly brokerEpoch: number;
+  /** Number of partitions that the broker leads. */
   readonly leaders: number;
+  /** Number of replicas assigned to the broker. */
   readonly replicas: number;
 }
 
+/** A member of the controller quorum. */
 export interface VoterInfo {
+  /** Node ID. */
   readonly node: number;
+  /** Peer address as `host:port`. */
   readonly address: string;
+  /** ID of the data directory with which the node joined the quorum. */
   readonly storageId: string;
+  /** Whether this is the active controller. */
   readonly isActive: boolean;
+  /** Whether the node is still catching up and does not vote yet. */
   readonly isLearner: boolean;
-  /** Its node has another storage by now: it votes no more until it is removed and added again. */
+  /** The node's data directory was replaced. It cannot vote until it is removed and re-added. */
   readonly hasLostStorage: boolean;
 }
 
+/** The cluster as known to the responding broker. */
 export interface ClusterInfo {
+  /** The UUID assigned when the cluster was bootstrapped. */
   readonly clusterId: string;
+  /** The metadata revision that this description reflects. */
   readonly revision: number;
+  /** Node ID of the active controller. If undefined, the description may be stale. */
   readonly controller: number | undefined;
-  /** The quorum's, as the broker that answers knows it. */
+  /** The Raft term of the controller quorum. */
   readonly term: number;
+  /** All registered brokers, including fenced ones. */
   readonly brokers: readonly BrokerInfo[];
+  /** The voters and learners of the controller quorum. */
   readonly voters: readonly VoterInfo[];
+  /** The finalised feature level. */
   readonly featureLevel: number;
+  /** Total number of partitions. */
   readonly partitions: number;
+  /** Number of partitions without a leader. */
   readonly offlinePartitions: number;
+  /** Number of partitions with replicas missing from the ISR. */
   readonly underReplicatedPartitions: number;
+  /** Number of partitions whose ISR is smaller than `min.insync.replicas`. */
   readonly underMinIsrPartitions: number;
 }
 
-/** A partition by the name of its topic. */
-export interface PartitionRef {
-  readonly topic: string;
-  readonly partition: number;
-}
-
-/** How far a drain has come. */
-export interface DrainProgress {
-  /** With those that are between two leaders, where the node may be elected again. */
-  readonly leadersLeft: number;
-  /** Of these, what nobody else can take at present: no other in-sync replica is to go on serving. */
-  readonly withoutSuccessor: readonly HeldLeadership[];
-}
-
-/** How far a removal has come. */
-export interface RemovalProgress {
-  readonly replicasLeft: number;
-  /** Of these, what no other node can take at present. */
-  readonly kept: readonly KeptReplica[];
-}
-
+/** Options for {@link Admin.addVoter}. */
 export interface AddVoterOptions extends CallLimits {
-  /** Where the node listens for its peers, host:port; needed for one that is no broker. */
+  /**
+   * The node's peer address as `host:port`. Required if the node is not a broker.
+   *
+   * @defaultValue The peer address in the broker's registration.
+   */
   readonly address?: string;
 }
 
+/** Options for {@link Admin.elect}. */
 export interface ElectOptions extends CallLimits {
-  /** The wanted leader; the preferred one if absent. */
+  /**
+   * The node to elect.
+   *
+   * @defaultValue The preferred replica, or the best candidate in an unclean election.
+   */
   readonly leader?: number;
-  /** Accept the loss that a dry run names. */
+  /**
+   * Allows electing a replica that may lack acknowledged records.
+   *
+   * @defaultValue false
+   */
   readonly unclean?: boolean;
-  /** Change nothing, tell what each replica would lack. */
+  /**
+   * Reports the data loss for each candidate without changing anything.
+   *
+   * @defaultValue false
+   */
   readonly dryRun?: boolean;
   /**
-   * An unclean election is refused with `INVALID_REQUEST` unless each of these nodes is among its candidates.
-   * If any are named, others that run are waited for only until the election has been open for ten seconds.
+   * Rejects an unclean election with `INVALID_REQUEST` unless all of these nodes are candidates. If
+   * the list is not empty, other live replicas are awaited only until the election is 10 s old.
+   *
+   * @defaultValue []
    */
   readonly expectedCandidates?: readonly number[];
 }
 
+/** Options for {@link Admin.reassign}. */
 export interface ReassignOptions extends CallLimits {
   /**
-   * Refused with `INVALID_REASSIGNMENT` unless these are the replicas, in this order; while a move runs, its target.
-   * Absent or empty: whatever they are.
+   * Rejects the request with `INVALID_REASSIGNMENT` unless the partition has exactly these replicas
+   * in this order. During a reassignment, its target is compared. An empty list skips the check.
+   *
+   * @defaultValue []
    */
   readonly expectedReplicas?: readonly number[];
 }
 
-const electNames: Readonly<Record<keyof ElectOptions, true>> = {
+const electOptionNames: Readonly<Record<keyof ElectOptions, true>> = {
   leader: true,
   unclean: true,
   dryRun: true,
@@ -111,24 +138,31 @@ const electNames: Readonly<Record<keyof ElectOptions, true>> = {
   signal: true,
 };
 
-/** What would be missing if this replica led. */
+/** The data loss that electing one replica would cause. */
 export interface LossPreviewInfo {
+  /** Node ID of the candidate. */
   readonly node: number;
+  /** The latest leader epoch in which the replica's log was verified against the leader's. */
   readonly verifiedEpoch: number;
+  /** The offset up to which the replica's log is durable under the topic's flush policy. */
   readonly storedEnd: bigint;
+  /** A lower bound on the records lost. Replicas that have not responded may hold more. */
   readonly recordsLostAtLeast: number;
+  /** Whether the replica may have lost records that it had acknowledged. */
   readonly suspect: boolean;
+  /** The controller's human-readable assessment of the candidate. */
   readonly why: string;
 }
 
-/** What an election costs, or would. */
+/** The result of {@link Admin.elect}. */
 export interface ElectionInfo {
-  /** None while there is a leader: then nothing is lost. */
+  /** The replicas that responded. Empty if the partition already had a leader. */
   readonly candidates: readonly LossPreviewInfo[];
-  /** Of a dry run while there is a leader: why the wanted node would not get the lead, such as "is drained". */
+  /** In a dry run, why leadership would not be transferred to the node, such as "is drained". */
   readonly hindrance?: string | undefined;
 }
 
+/** Implements the cluster methods of `Admin`, which documents them. */
 export class ClusterAdmin {
   readonly #calls: AdminCalls;
   readonly #metadata: MetadataWatcher;
@@ -139,21 +173,20 @@ export class ClusterAdmin {
   }
 
   async describe(limits?: CallLimits): Promise<ClusterInfo> {
-    // The disk is that of whichever broker answered.
-    const { isDiskFull: _, ...answer } = await this.#calls.call(
+    // `isDiskFull` describes only the responding broker.
+    const { isDiskFull: _, ...response } = await this.#calls.call(
       adminService.describeCluster,
       {},
       limits,
     );
     return {
-      ...answer,
-      controller: answer.controller,
-      brokers: answer.brokers.map(({ nodeId, ...broker }) => ({ node: nodeId, ...broker })),
-      voters: answer.voters.map(({ nodeId, ...voter }) => ({ node: nodeId, ...voter })),
+      ...response,
+      controller: response.controller,
+      brokers: response.brokers.map(({ nodeId, ...broker }) => ({ node: nodeId, ...broker })),
+      voters: response.voters.map(({ nodeId, ...voter }) => ({ node: nodeId, ...voter })),
     };
   }
 
-  /** Moves leaderships away from a broker, or lets it take them again. */
   async drain(
     node: number,
     options: CallLimits & { readonly undo?: boolean } = {},
@@ -169,13 +202,9 @@ export class ClusterAdmin {
       },
       options,
     );
-    return { leadersLeft, withoutSuccessor: withoutSuccessor(this.#metadata.view, nodeId) };
+    return { leadersLeft, withoutSuccessor: findBlockedLeaderships(this.#metadata.view, nodeId) };
   }
 
-  /**
-   * Moves replicas away from a broker and unregisters it; call again until none is left, or until the
-   * broker is gone with the last one: `UNKNOWN_BROKER`.
-   */
   async remove(node: number, limits?: CallLimits): Promise<RemovalProgress> {
     const nodeId = validateNodeId(node);
     const { replicasLeft } = await this.#calls.change(
@@ -183,18 +212,17 @@ export class ClusterAdmin {
       { requestId: this.#calls.requestId(), nodeId },
       limits,
     );
-    const parts = { calls: this.#calls, metadata: this.#metadata };
-    // The removal is under way, whatever becomes of the question.
-    const view = await viewAtLeast(parts, limits).catch(() => this.#metadata.view);
+    const context = { calls: this.#calls, metadata: this.#metadata };
+    // The removal has started, so a failed metadata refresh must not fail the call.
+    const view = await fetchBestView(context, limits).catch(() => this.#metadata.view);
     return {
       replicasLeft,
-      kept: keptReplicas(view, nodeId, await fullDisks(this.#calls, view, limits)),
+      kept: findBlockedReplicas(view, nodeId, await findFullDisks(this.#calls, view, limits)),
     };
   }
 
-  /** Elects another leader; a dry run only tells what each candidate would lack. */
   async elect(target: PartitionRef, options: ElectOptions = {}): Promise<ElectionInfo> {
-    rejectUnknownOptions(options, electNames, 'elect');
+    rejectUnknownOptions(options, electOptionNames, 'elect');
     const request = {
       requestId: this.#calls.requestId(),
       topic: target.topic,
@@ -204,7 +232,7 @@ export class ClusterAdmin {
       dryRun: options.dryRun ?? false,
       expectedCandidates: (options.expectedCandidates ?? []).map(validateNodeId),
     };
-    await checkExpectedCandidates(this.#calls, this.#metadata, request, options);
+    await this.#checkExpectedCandidates(request, options);
     const { candidates, hindrance } = await this.#calls.change(
       adminService.electLeader,
       request,
@@ -222,7 +250,6 @@ export class ClusterAdmin {
     };
   }
 
-  /** Places a partition on these nodes, in preference order; an empty list cancels a running move. */
   async reassign(
     target: PartitionRef,
     replicas: readonly number[],
@@ -254,7 +281,6 @@ export class ClusterAdmin {
     await this.#changeVoter({ node, remove: true, address: '' }, limits);
   }
 
-  /** The active controller hands its part to another voter; resolves once that was asked for. */
   async transferController(node: number, limits?: CallLimits): Promise<void> {
     await this.#calls.change(
       adminService.transferController,
@@ -263,17 +289,44 @@ export class ClusterAdmin {
     );
   }
 
-  /** Takes features up to a level into use; 0 for the highest that every node speaks. */
   async finaliseFeatures(
     level = 0,
     limits?: CallLimits,
   ): Promise<{ readonly level: number; readonly hindrance?: string | undefined }> {
-    const answer = await this.#calls.change(
+    const response = await this.#calls.change(
       adminService.finaliseFeatures,
       { requestId: this.#calls.requestId(), level: validateCount(level, 0, 'feature level') },
       limits,
     );
-    return { level: answer.level, hindrance: answer.hindrance };
+    return { level: response.level, hindrance: response.hindrance };
+  }
+
+  /**
+   * Repeats the controller's `expectedCandidates` check. Older brokers and controllers ignore that
+   * field and would run the election, losing the unresponsive replica's records. Only the controller
+   * can catch a replica that fails after this check.
+   */
+  async #checkExpectedCandidates(request: ElectLeaderRequest, limits: CallLimits): Promise<void> {
+    const { topic, partition, unclean, dryRun, expectedCandidates } = request;
+    if (!unclean || dryRun || expectedCandidates.length === 0) return;
+    const preview = {
+      ...request,
+      requestId: this.#calls.requestId(),
+      unclean: false,
+      dryRun: true,
+    };
+    const { candidates } = await this.#calls.call(adminService.electLeader, preview, limits);
+    if (candidates.length === 0) {
+      // Either the partition has a leader, or no replica has responded yet.
+      await this.#calls.catchUp(limits);
+      if (this.#metadata.view.topicsByName.get(topic)?.partitions[partition]?.leader !== undefined)
+        return;
+    }
+    const responded = candidates.map(({ nodeId }) => nodeId);
+    const silent = expectedCandidates.filter((node) => !responded.includes(node)).join(',');
+    if (silent === '') return;
+    const text = `${topic}/${partition}: expected candidate broker ${silent} has not responded; use a dry run to see the available candidates`;
+    throw new HighwaterError('INVALID_REQUEST', text, { facts: { silent } });
   }
 
   async #changeVoter(

@@ -1,4 +1,4 @@
-/** The flight recorder of the cluster as an async iterable: bounded reads, or following. */
+/** Reads the cluster's event journal as an async iterable, with failover between brokers. */
 import {
   adminService,
   type JournalEvent,
@@ -13,19 +13,29 @@ import type { ClientContext } from '../client-context.ts';
 import { rejectUnknownOptions, validateOptions } from '../validation.ts';
 import { abortError, interruptible, sleep, throwIfAborted } from '../waiting.ts';
 
+/** Options for {@link Admin.events}. */
 export interface EventsOptions {
-  /** Go on with what happens; otherwise end with what was kept. */
+  /**
+   * Keeps waiting for new events instead of ending after the retained ones.
+   *
+   * @defaultValue false
+   */
   readonly follow?: boolean;
-  /** First sequence number wanted; the oldest kept by default. */
+  /**
+   * The first sequence number to return. 0 starts at the oldest retained event.
+   *
+   * @defaultValue 0
+   */
   readonly fromSequence?: number;
-  /** Only these, such as `leader-elected`. */
+  /** Returns only events of this kind, such as `leader-elected`. */
   readonly kind?: string;
-  /** Only about this, such as `orders/3`. */
+  /** Returns only events about this subject, such as `orders/3`. */
   readonly subject?: string;
+  /** Ends the iteration with a `CANCELLED` error. */
   readonly signal?: AbortSignal;
 }
 
-const names: Readonly<Record<keyof EventsOptions, true>> = {
+const optionNames: Readonly<Record<keyof EventsOptions, true>> = {
   follow: true,
   fromSequence: true,
   kind: true,
@@ -33,56 +43,45 @@ const names: Readonly<Record<keyof EventsOptions, true>> = {
   signal: true,
 };
 
-/** One thing that happened, and why. */
+/** An entry in the cluster's event journal. */
 export interface ClusterEvent {
+  /** Position in the journal. Each controller numbers its events independently. */
   readonly sequence: number;
+  /** Time of the event in epoch milliseconds, by the clock of the node that recorded it. */
   readonly wallMs: number;
+  /** The event type, such as `leader-elected` or `isr-changed`. */
   readonly kind: string;
+  /** The affected resource, such as `orders/3` or `broker 2`. */
   readonly subject: string;
+  /** A human-readable explanation. */
   readonly reason: string;
+  /** Supporting details. The keys depend on `kind`. */
   readonly evidence: Readonly<Record<string, string>>;
+  /** The metadata revision of the event, which orders events across controllers. */
   readonly revision: number;
 }
 
-/** Events not yet taken beyond which the stream is not read. */
-const eventsQueuedMax = 1_000;
+/** The stream is paused while more events than this are buffered. */
+const maxQueuedEvents = 1_000;
 const backoff = { minMs: 20, maxMs: 500 };
-/** Failures one after the other for so long are told. */
-const patienceMs = 30_000;
+/** How long consecutive failures are retried. */
+const retryTimeoutMs = 30_000;
 
-/** What one stream has brought and the loop has not taken. */
-class EventQueue {
-  readonly events: JournalEvent[] = [];
-  isCaughtUp = false;
-  end: { readonly error: HighwaterError | undefined } | undefined;
-  #wake: (() => void) | undefined;
-
-  wake(): void {
-    this.#wake?.();
-  }
-
-  moved(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve;
-    });
-  }
-}
-
-/** The loop over them may be left at any time, also while nothing happens. */
+/** Implements `Admin.events`. Calling `return()` also interrupts a pending wait for events. */
 export function clusterEvents(
-  parts: ClientContext,
+  context: ClientContext,
   options: EventsOptions = {},
 ): AsyncGenerator<ClusterEvent> {
-  rejectUnknownOptions(validateOptions(options, 'events'), names, 'events');
+  rejectUnknownOptions(validateOptions(options, 'events'), optionNames, 'events');
   const end = new AbortController();
-  const events = eventsOfAll(parts, { ...options, signal: end.signal });
-  return interruptible(untilLeft(events, end, options.signal), () => end.abort(hasLeft));
+  const events = readWithFailover(context, { ...options, signal: end.signal });
+  return interruptible(untilClosed(events, end, options.signal), () => end.abort(iteratorClosed));
 }
 
-const hasLeft = new Error('the loop was left');
+const iteratorClosed = new Error('the event iterator was closed');
 
-/** Whoever has left is not told that somebody gave up. */
-async function* untilLeft(
+/** Forwards the caller's signal, and hides the cancellation caused by closing the iterator. */
+async function* untilClosed(
   events: AsyncGenerator<ClusterEvent>,
   end: AbortController,
   signal: AbortSignal | undefined,
@@ -91,30 +90,30 @@ async function* untilLeft(
   try {
     yield* events;
   } catch (caught) {
-    if (HighwaterError.from(caught).cause !== hasLeft) throw caught;
+    if (HighwaterError.from(caught).cause !== iteratorClosed) throw caught;
   } finally {
     stopListening();
   }
 }
 
 /**
- * Events in their order. Where the broker that tells them dies, another one goes on. Each controller numbers
- * its own events, so the revision says which of them are behind the last that was given.
+ * Yields events in order, reconnecting when a stream fails. Sequence numbers differ between
+ * controllers, so a new stream starts from the beginning and skips duplicates by revision.
  */
-async function* eventsOfAll(
-  parts: ClientContext,
+async function* readWithFailover(
+  context: ClientContext,
   options: EventsOptions,
 ): AsyncGenerator<ClusterEvent> {
-  const { clock, random } = parts.runtime;
+  const { clock, random } = context.runtime;
   const { signal } = options;
   let last: ClusterEvent | undefined;
   let failingSinceMs: number | undefined;
   for (let failures = 1; ; failures++) {
-    const beganMs = clock.now();
-    const queue = new EventQueue();
+    const startedMs = clock.now();
+    const progress = { isCaughtUp: false };
     try {
       const from = last === undefined ? options : { ...options, fromSequence: 0 };
-      for await (const event of eventsOfOne(parts, from, queue)) {
+      for await (const event of readStream(context, from, progress)) {
         if (last !== undefined && !isEventBefore(last, event)) continue;
         yield event;
         last = event;
@@ -125,63 +124,68 @@ async function* eventsOfAll(
     } catch (caught) {
       const error = HighwaterError.from(caught);
       const nowMs = clock.now();
-      // A stream that told all there was, or was open for long, had no news: it did not fail all that time.
-      if (queue.isCaughtUp || nowMs - beganMs > patienceMs) failingSinceMs = undefined;
+      // A stream that caught up or stayed open for long was healthy, even if it had no new events.
+      if (progress.isCaughtUp || nowMs - startedMs > retryTimeoutMs) failingSinceMs = undefined;
       failingSinceMs ??= nowMs;
-      const isOver = signal?.aborted === true || nowMs - failingSinceMs > patienceMs;
-      // The broker has looked for an active controller long enough for who only wants what was kept.
-      const isInVain = !options.follow && error.code === 'CONTROLLER_NOT_AVAILABLE';
-      if (isOver || isInVain || !error.retriable) throw error;
+      const isExpired = signal?.aborted === true || nowMs - failingSinceMs > retryTimeoutMs;
+      // The broker has already waited for a controller. Only `follow` justifies waiting longer.
+      const lacksController = !options.follow && error.code === 'CONTROLLER_NOT_AVAILABLE';
+      if (isExpired || lacksController || !error.retriable) throw error;
     }
-    parts.metadata.requestUpdate();
+    context.metadata.requestUpdate();
     await sleep(clock, backoffDelayMs(random, failures, backoff), signal);
   }
 }
 
-/** Reads events from the broker that the metadata comes from, as long as that lives. */
-async function* eventsOfOne(
+/** Reads one stream from the broker that supplies the client's metadata. */
+async function* readStream(
   { channels, metadata }: ClientContext,
   options: EventsOptions,
-  queue: EventQueue,
+  progress: { isCaughtUp: boolean },
 ): AsyncGenerator<ClusterEvent> {
   const { signal, follow = false } = options;
   throwIfAborted(signal);
   channels.checkOpen();
   const { address } = metadata;
-  if (address === undefined) throw new HighwaterError('CONNECTION_LOST', 'no broker answers');
+  if (address === undefined) throw new HighwaterError('CONNECTION_LOST', 'no broker is reachable');
+  const queue: JournalEvent[] = [];
+  let end: { readonly error: HighwaterError | undefined } | undefined;
+  let wake: (() => void) | undefined;
   const stream: RpcStream<WatchEventsRequest> = channels.channel(address, 'control').stream(
     adminService.watchEvents,
     {
       onMessage: (message) => {
-        queue.events.push(...message.events);
-        if (message.caughtUp) queue.isCaughtUp = true;
-        if (queue.events.length > eventsQueuedMax) stream.pause();
-        queue.wake();
+        queue.push(...message.events);
+        if (message.caughtUp) progress.isCaughtUp = true;
+        if (queue.length > maxQueuedEvents) stream.pause();
+        wake?.();
       },
       onClose: (error) => {
-        queue.end = { error: error && channels.toCallerError(address, error) };
-        queue.wake();
+        end = { error: error && channels.toCallerError(address, error) };
+        wake?.();
       },
     },
     { headers: channels.headers },
   );
   const onAbort = (): void => {
-    queue.end = { error: signal === undefined ? undefined : abortError(signal) };
-    queue.wake();
+    end = { error: signal === undefined ? undefined : abortError(signal) };
+    wake?.();
   };
   if (signal !== undefined) listenForAbort(signal, onAbort);
   const { fromSequence = 0, kind = '', subject = '' } = options;
   stream.send({ fromSequence, follow, kind, subject });
   try {
     for (;;) {
-      for (const event of queue.events.splice(0)) yield eventOf(event);
+      for (const event of queue.splice(0)) yield toClusterEvent(event);
       stream.resume();
-      if (queue.events.length > 0) continue;
-      if (queue.end?.error !== undefined) throw queue.end.error;
-      if (queue.isCaughtUp && !follow) return;
-      if (queue.end !== undefined)
-        throw new HighwaterError('CONNECTION_LOST', 'the broker ended the stream of events');
-      await queue.moved();
+      if (queue.length > 0) continue;
+      if (end?.error !== undefined) throw end.error;
+      if (progress.isCaughtUp && !follow) return;
+      if (end !== undefined)
+        throw new HighwaterError('CONNECTION_LOST', 'the broker closed the event stream');
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
     }
   } finally {
     signal?.removeEventListener('abort', onAbort);
@@ -189,6 +193,6 @@ async function* eventsOfOne(
   }
 }
 
-function eventOf(event: JournalEvent): ClusterEvent {
+function toClusterEvent(event: JournalEvent): ClusterEvent {
   return { ...event, evidence: Object.fromEntries(event.evidence) };
 }

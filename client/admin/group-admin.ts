@@ -1,4 +1,6 @@
-/** Consumer groups as an operator sees them: who is in them, what they hold, how far behind they are. */
+/** Consumer group administration: listing, lag, offset resets and deletion. */
+
+import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import {
   type DescribeGroupResponse,
   type GroupLag,
@@ -9,165 +11,239 @@ import {
 import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
+import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
+import { commitNote, partitionsThen } from '../consumer/commit-note.ts';
 import { CoordinatorClient } from '../consumer/group-line.ts';
+import { failureToError } from '../errors.ts';
 import { withJson } from '../json.ts';
-import { addressOf, type ClusterView } from '../metadata/cluster-view.ts';
-import { rejectUnknownOptions, validateOptions } from '../validation.ts';
-import { sleep } from '../waiting.ts';
+import { addressOf, type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
+import { awaitTopic } from '../metadata/topic-lookup.ts';
+import { type ReadStart, resolveStartInRange, selectPartitions } from '../reader/start-offsets.ts';
+import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import { sleep, type WaitOptions, waitForCallback } from '../waiting.ts';
 import type { CallLimits } from './admin-calls.ts';
-import { completeLags } from './group-lags.ts';
-import { type GroupReset, type GroupResetStep, resetGroup } from './group-reset.ts';
 
+/** An entry returned by {@link GroupAdmin.list}. */
 export interface GroupSummaryInfo {
+  /** Group name. */
   readonly group: string;
   /** `empty`, `reconciling` or `stable`. */
   readonly state: string;
+  /** Number of members. */
   readonly members: number;
 }
 
+/** The result of {@link GroupAdmin.describe}. */
 export interface GroupInfo extends Omit<GroupSummaryInfo, 'members'> {
+  /** The group's current generation. */
   readonly generation: bigint;
+  /** Name of the partition assignment strategy. */
   readonly assignor: string;
+  /** The current members and their assignments. */
   readonly members: readonly GroupMemberInfo[];
+  /** Committed offset and lag per partition. */
   readonly partitions: readonly GroupPartitionInfo[];
 }
 
+/** A member of a consumer group. */
 export interface GroupMemberInfo {
+  /** Member ID. */
   readonly member: string;
+  /** Static instance ID, or empty for a dynamic member. */
   readonly instance: string;
+  /** The address that the member connects from. */
   readonly clientHost: string;
-  /** What it holds, as `topic/partition`. */
+  /** Partitions that the member currently owns, as `topic/partition`. */
   readonly held: readonly string[];
-  /** What it is to hold in the end. */
+  /** Partitions that the member will own once the rebalance completes. */
   readonly target: readonly string[];
 }
 
-/** One partition of a group. Undefined: nothing was committed, or nobody could tell. */
+/** A group's progress in one partition. */
 export interface GroupPartitionInfo {
+  /** Topic name, or the topic ID if the name is unknown. */
   readonly topic: string;
+  /** Partition number. */
   readonly partition: number;
+  /** ID of the owning member, or empty. */
   readonly member: string;
+  /** The committed offset, or undefined if there is none. */
   readonly committed: bigint | undefined;
+  /** Undefined if neither the coordinator nor the leader could report it in time. */
   readonly highWatermark: bigint | undefined;
+  /** Number of offsets left to consume, or undefined if the high watermark is unknown. */
   readonly lagRecords: bigint | undefined;
-  /** Of the batches that hold the records that are left; only where the coordinator has a replica in sync, and the time to read it. */
+  /**
+   * Size of the batches left to consume. Available only if the coordinator has an in-sync replica
+   * of the partition and could read it in time.
+   */
   readonly lagBytes: number | undefined;
-  /** How long the first record that is left has been waiting; on the same terms as the bytes, but either may be missing alone. */
+  /**
+   * Age of the oldest unconsumed record. Has the same conditions as `lagBytes`, but either can be
+   * missing independently.
+   */
   readonly lagMs: number | undefined;
 }
 
-interface PageAsked {
+/** The offsets to set with {@link GroupAdmin.reset}. */
+export interface GroupReset {
+  /** Topic name. */
+  readonly topic: string;
+  /**
+   * The partition to reset.
+   *
+   * @defaultValue All partitions of the topic.
+   */
+  readonly partition?: number;
+  /** The position from which the group will resume. */
+  readonly to: ReadStart;
+  /**
+   * Returns the changes without committing them. Works even while the group has members.
+   *
+   * @defaultValue false
+   */
+  readonly dryRun?: boolean;
+}
+
+/** The effect of a reset on one partition. */
+export interface GroupResetStep {
+  /** Topic name. */
+  readonly topic: string;
+  /** Partition number. */
+  readonly partition: number;
+  /** The previously committed offset, if any. */
+  readonly from: bigint | undefined;
+  /** The new offset. */
+  readonly to: bigint;
+}
+
+interface PageRequest {
   readonly after: string;
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-const timeoutMsDefault = 30_000;
-/** A broker that lives tells its groups at once, and one that does not is fenced by then. */
-const listMsDefault = 10_000;
-/** Before all are asked again where no broker has told some groups. */
-const moveMs = 100;
-/** Of the longest names less than 3 MB. */
-const listedAtOnce = 10_000;
+const defaultTimeoutMs = 30_000;
+/** A live broker responds immediately, and a dead one is fenced within this time. */
+const defaultListTimeoutMs = 10_000;
+/** Delay before listing again while a coordinator is moving between brokers. */
+const listRetryMs = 100;
+/** Keeps a page under 3 MB even with the longest group names. */
+const pageSize = 10_000;
 
+/** Consumer group administration, available as `client.groups`. */
 export class GroupAdmin {
-  readonly #parts: ClientContext;
+  readonly #context: ClientContext;
 
-  constructor(parts: ClientContext) {
-    this.#parts = parts;
+  /** @internal */
+  constructor(context: ClientContext) {
+    this.#context = context;
   }
 
   /**
-   * All groups: every broker tells of those that it coordinates. All are asked for each page, so that a group
-   * is not missed because it went to a broker that had told its last.
+   * Lists all groups, sorted by name.
+   *
+   * @throws `LEADER_NOT_AVAILABLE` if some groups still have no coordinator at the timeout.
    */
   async list(limits: CallLimits = {}): Promise<GroupSummaryInfo[]> {
-    const { runtime: machine, metadata } = this.#parts;
-    const { timeoutMs = listMsDefault } = validateOptions(limits, 'limits');
+    const { runtime: machine, metadata } = this.#context;
+    const { timeoutMs = defaultListTimeoutMs } = validateOptions(limits, 'limits');
     const deadlineMs = machine.clock.now() + timeoutMs;
     const groups = new Map<string, GroupSummaryInfo>();
     let after: string | undefined = '';
     while (after !== undefined) {
-      const asking: PageAsked = { after, deadlineMs, signal: limits.signal };
-      const isLed = await metadata.waitFor(isCoordinated, deadlineMs, limits.signal);
-      if (!isLed) throw uncoordinated();
+      const request: PageRequest = { after, deadlineMs, signal: limits.signal };
+      const isAvailable = await metadata.waitFor(hasAllCoordinators, deadlineMs, limits.signal);
+      if (!isAvailable) throw noCoordinatorError();
+      // Query every broker for every page: a group may move to a broker that had no more to list.
       const brokers = [...metadata.view.brokers.values()].filter((broker) => !broker.fenced);
-      const pages = await Promise.all(brokers.map((broker) => this.#coordinatedBy(broker, asking)));
-      // The groups of one that has gone meanwhile are coordinated by others now, which have to be asked anew.
+      const pages = await Promise.all(brokers.map((broker) => this.#fetchPage(broker, request)));
+      // A broker was fenced, so its groups have new coordinators. Request the page again.
       if (!pages.every((page) => page !== undefined)) continue;
       if (haveGap(pages)) {
-        await this.#awaitMove(asking);
+        await this.#awaitCoordinator(request);
         continue;
       }
-      for (const page of pages) for (const one of page.groups) groups.set(one.group, one);
-      after = wholeUpTo(pages);
+      for (const page of pages)
+        for (const summary of page.groups) groups.set(summary.group, summary);
+      after = nextCursor(pages);
     }
     return [...groups.values()].sort((a, b) => (a.group < b.group ? -1 : 1));
   }
 
+  /**
+   * Returns a group's members, committed offsets and lag.
+   *
+   * @throws `UNKNOWN_GROUP` if the group does not exist.
+   */
   describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
-    const { clock } = this.#parts.runtime;
-    return this.#call(group, limits, async (line, ms, signal) => {
+    const { clock } = this.#context.runtime;
+    return this.#withCoordinator(group, limits, async (coordinator, ms, signal) => {
       const bounds = { clock, deadlineMs: clock.now() + ms, signal };
-      const response = await line.call(groupService.describeGroup, { group }, ms);
-      return groupInfo(response, await completeLags(this.#parts, response.lags, bounds));
+      const response = await coordinator.call(groupService.describeGroup, { group }, ms);
+      return toGroupInfo(response, await completeLags(this.#context, response.lags, bounds));
     });
   }
 
-  /** Deletes a group without members, with its offsets. */
+  /** Deletes a group and its committed offsets. The group must have no members. */
   async delete(group: string, limits: CallLimits = {}): Promise<void> {
-    const request = { group, requestId: this.#parts.calls.requestId() };
+    const request = { group, requestId: this.#context.calls.requestId() };
     try {
-      await this.#call(group, limits, (line, ms) =>
-        line.call(groupService.deleteGroup, request, ms),
+      await this.#withCoordinator(group, limits, (coordinator, ms) =>
+        coordinator.call(groupService.deleteGroup, request, ms),
       );
     } catch (caught) {
       const { code, mayHaveBeenApplied } = HighwaterError.from(caught);
-      // An earlier attempt, whose answer was lost, has done it.
+      // An earlier attempt may have deleted the group and lost its response.
       if (code !== 'UNKNOWN_GROUP' || !mayHaveBeenApplied) throw caught;
     }
   }
 
-  /** Moves the committed offsets of a group without members; returns what was, or would be, moved. */
+  /**
+   * Sets a group's committed offsets for one topic. The group must have no members.
+   *
+   * @returns The old and new offset of each partition.
+   */
   reset(group: string, reset: GroupReset, limits: CallLimits = {}): Promise<GroupResetStep[]> {
-    return this.#call(group, limits, (line, timeoutMs, signal) =>
-      resetGroup(this.#parts, line, { group, reset, timeoutMs, signal }),
+    return this.#withCoordinator(group, limits, (coordinator, timeoutMs, signal) =>
+      resetGroup(this.#context, coordinator, { group, reset, timeoutMs, signal }),
     );
   }
 
-  /** Some groups were on their way between two brokers, or are with one that this client takes for fenced. */
-  async #awaitMove({ deadlineMs, signal }: PageAsked): Promise<void> {
-    const { runtime: machine, metadata } = this.#parts;
-    if (machine.clock.now() + moveMs >= deadlineMs) throw uncoordinated();
+  /** Waits for a coordinator that is moving, or is on a broker this client believes is fenced. */
+  async #awaitCoordinator({ deadlineMs, signal }: PageRequest): Promise<void> {
+    const { runtime: machine, metadata } = this.#context;
+    if (machine.clock.now() + listRetryMs >= deadlineMs) throw noCoordinatorError();
     metadata.requestUpdate();
-    await sleep(machine.clock, moveMs, signal);
+    await sleep(machine.clock, listRetryMs, signal);
   }
 
-  /** Undefined once the broker is fenced: nobody waits for its answer then. */
-  async #coordinatedBy(
+  /** Fetches one page from a broker. Returns undefined as soon as that broker is fenced. */
+  async #fetchPage(
     broker: Broker,
-    { after, deadlineMs, signal }: PageAsked,
+    { after, deadlineMs, signal }: PageRequest,
   ): Promise<ListGroupsResponse | undefined> {
-    const { calls, runtime: machine, metadata } = this.#parts;
-    const isGone = (): boolean => metadata.view.brokers.get(broker.nodeId)?.fenced !== false;
-    const gone = new AbortController();
+    const { calls, runtime: machine, metadata } = this.#context;
+    const isFenced = (): boolean => metadata.view.brokers.get(broker.nodeId)?.fenced !== false;
+    const cancel = new AbortController();
     const stopWatching = metadata.onChange(() => {
-      if (isGone()) gone.abort();
+      if (isFenced()) cancel.abort();
     });
-    const stopListening = forwardAbort(gone, signal);
+    const stopListening = forwardAbort(cancel, signal);
     try {
       return await calls.call(
         groupService.listGroups,
-        { after, maxGroups: listedAtOnce },
-        { timeoutMs: deadlineMs - machine.clock.now(), signal: gone.signal },
+        { after, maxGroups: pageSize },
+        { timeoutMs: deadlineMs - machine.clock.now(), signal: cancel.signal },
         () => addressOf(broker),
       );
     } catch (caught) {
-      if (isGone() && signal?.aborted !== true) return undefined;
+      if (isFenced() && signal?.aborted !== true) return undefined;
       const { code, message } = HighwaterError.from(caught);
-      const text = `node ${broker.nodeId} does not tell which groups it coordinates: ${message}`;
+      const text = `cannot list the groups coordinated by node ${broker.nodeId}: ${message}`;
       throw new HighwaterError(code, text, { cause: caught });
     } finally {
       stopWatching();
@@ -175,24 +251,28 @@ export class GroupAdmin {
     }
   }
 
-  async #call<Answer>(
+  async #withCoordinator<Result>(
     group: string,
     limits: CallLimits,
-    ask: (line: CoordinatorClient, timeoutMs: number, signal: AbortSignal) => Promise<Answer>,
-  ): Promise<Answer> {
-    const { signal = new AbortController().signal, timeoutMs = timeoutMsDefault } =
-      checkedLimits(limits);
-    const line = new CoordinatorClient(this.#parts, group, signal);
+    run: (
+      coordinator: CoordinatorClient,
+      timeoutMs: number,
+      signal: AbortSignal,
+    ) => Promise<Result>,
+  ): Promise<Result> {
+    const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } =
+      validateLimits(limits);
+    const coordinator = new CoordinatorClient(this.#context, group, signal);
     try {
-      return await ask(line, timeoutMs, signal);
+      return await run(coordinator, timeoutMs, signal);
     } finally {
-      line.close();
+      coordinator.close();
     }
   }
 }
 
-/** A dry run that was asked for here would not be one. */
-function checkedLimits(limits: CallLimits): CallLimits {
+/** Rejects unknown keys, so that a misplaced `dryRun` cannot cause a real reset. */
+function validateLimits(limits: CallLimits): CallLimits {
   rejectUnknownOptions(
     validateOptions(limits, 'limits'),
     { timeoutMs: true, signal: true },
@@ -201,29 +281,30 @@ function checkedLimits(limits: CallLimits): CallLimits {
   return limits;
 }
 
-/** True if somebody leads each partition of the log of groups. */
-function isCoordinated({ topicsByName }: ClusterView): boolean {
+/** Whether every partition of the groups topic has a leader. */
+function hasAllCoordinators({ topicsByName }: ClusterView): boolean {
   const partitions = topicsByName.get(groupsTopic)?.partitions ?? [];
   return partitions.every(({ leader }) => leader !== undefined);
 }
 
-function uncoordinated(): HighwaterError {
+function noCoordinatorError(): HighwaterError {
   return new HighwaterError('LEADER_NOT_AVAILABLE', 'some groups have no coordinator');
 }
 
-/** True if every broker has left out the same partition of the log of groups. */
+/** Whether some partition of the groups topic was covered by no broker's response. */
 function haveGap([first, ...others]: readonly ListGroupsResponse[]): boolean {
-  const isLeftOut = (one: number): boolean => others.every(({ leftOut }) => leftOut.includes(one));
+  const isLeftOut = (partition: number): boolean =>
+    others.every(({ leftOut }) => leftOut.includes(partition));
   return first?.leftOut.some(isLeftOut) === true;
 }
 
-/** The name up to which every broker has told its groups; undefined: to their end. */
-function wholeUpTo(pages: readonly ListGroupsResponse[]): string | undefined {
+/** Returns the name up to which all pages are complete, or undefined if no broker has more. */
+function nextCursor(pages: readonly ListGroupsResponse[]): string | undefined {
   const ends = pages.flatMap(({ groups, hasMore }) => (hasMore ? groups.slice(-1) : []));
   return ends.map(({ group }) => group).sort()[0];
 }
 
-function groupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[]): GroupInfo {
+function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[]): GroupInfo {
   const { group, state, generation, assignor, members } = response;
   return withJson({
     group,
@@ -234,31 +315,145 @@ function groupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[]): 
       member,
       instance,
       clientHost,
-      held: names(owned),
-      target: names(assigned),
+      held: partitionNames(owned),
+      target: partitionNames(assigned),
     })),
-    partitions: lags.map(partitionInfo),
+    partitions: lags.map(toPartitionInfo),
   });
 }
 
-function partitionInfo(lag: GroupLag): GroupPartitionInfo {
+function toPartitionInfo(lag: GroupLag): GroupPartitionInfo {
   const { topic, topicId, partition, member, lagMs } = lag;
   return withJson({
     topic: topic === '' ? topicId : topic,
     partition,
     member,
-    committed: wide(lag.committedOffset),
-    highWatermark: wide(lag.highWatermark),
-    lagRecords: wide(lag.lagRecords),
+    committed: toBigInt(lag.committedOffset),
+    highWatermark: toBigInt(lag.highWatermark),
+    lagRecords: toBigInt(lag.lagRecords),
     lagBytes: lag.lagBytes,
     lagMs,
   });
 }
 
-function names(parts: readonly TopicPartitions[]): string[] {
-  return parts.flatMap(({ topic, partitions }) => partitions.map((one) => `${topic}/${one}`));
+function partitionNames(topics: readonly TopicPartitions[]): string[] {
+  return topics.flatMap(({ topic, partitions }) =>
+    partitions.map((partition) => `${topic}/${partition}`),
+  );
 }
 
-function wide(value: number | undefined): bigint | undefined {
+function toBigInt(value: number | undefined): bigint | undefined {
   return value === undefined ? undefined : BigInt(value);
+}
+
+/**
+ * Fills in the lag of partitions for which the coordinator has no in-sync replica, by querying each
+ * leader once. The lag stays unknown if the leader does not respond in time.
+ */
+async function completeLags(
+  context: ClientContext,
+  lags: readonly GroupLag[],
+  bounds: WaitOptions,
+): Promise<readonly GroupLag[]> {
+  const results = [...lags];
+  const queries = lags.map(async (lag, index) => {
+    if (lag.highWatermark === undefined) results[index] = await fetchLag(context, lag);
+  });
+  const settled = Promise.allSettled(queries);
+  await waitForCallback(bounds, (end) => {
+    void settled.then(end);
+    return () => undefined;
+  });
+  return results;
+}
+
+async function fetchLag({ metadata, offsets }: ClientContext, lag: GroupLag): Promise<GroupLag> {
+  const { topicId, partition, committedOffset = 0 } = lag;
+  const leader = leaderOf(metadata.view, topicId, partition);
+  if (leader === undefined) return lag;
+  const offsetAt = async (at: OffsetQuery['at']): Promise<Offset> => {
+    const query = { topicId, topic: '', partition, at };
+    const { position, failure } = await offsets.query(addressOf(leader.broker), query, {
+      level: 'leader',
+    });
+    if (failure !== undefined) throw failureToError(failure);
+    return position?.offset ?? offset(0);
+  };
+  const [start, highWatermark] = await Promise.all([
+    offsetAt({ kind: 'earliest', value: true }),
+    offsetAt({ kind: 'latest', value: true }),
+  ]);
+  const lagRecords = Math.max(0, highWatermark - Math.max(start, committedOffset));
+  return { ...lag, highWatermark, lagRecords };
+}
+
+const resetOptionNames: Readonly<Record<keyof GroupReset, true>> = {
+  topic: true,
+  partition: true,
+  to: true,
+  dryRun: true,
+};
+
+interface GroupResetRequest {
+  readonly group: string;
+  readonly reset: GroupReset;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+async function resetGroup(
+  context: ClientContext,
+  coordinator: CoordinatorClient,
+  { group, reset, timeoutMs, signal }: GroupResetRequest,
+): Promise<GroupResetStep[]> {
+  rejectUnknownOptions(validateOptions(reset, 'reset'), resetOptionNames, 'reset');
+  const { clock } = context.runtime;
+  const deadlineMs = clock.now() + timeoutMs;
+  await awaitTopic(context, reset.topic, { partition: reset.partition, signal, timeoutMs });
+  const topic = context.metadata.view.topicsByName.get(reset.topic);
+  if (topic === undefined) throw invalidRequest(`topic "${reset.topic}" does not exist`);
+  const positions = await Promise.all(
+    selectPartitions(topic, reset.partition).map(async (number) => {
+      const partition = partitionNumber(number);
+      const target = { context: context, topic, partition, signal, deadlineMs };
+      return { partition, start: await resolveStartInRange(target, reset.to) };
+    }),
+  );
+  const request = { group, generation: 0, partitions: [] };
+  const { offsets } = await coordinator.call(
+    groupService.fetchOffsets,
+    request,
+    deadlineMs - clock.now(),
+  );
+  const before = new Map(
+    offsets
+      .filter((entry) => entry.topicId === topic.topicId)
+      .map((entry) => [entry.partition, entry.position?.offset]),
+  );
+  const initialPartitionCount =
+    partitionsThen(offsets).get(topic.topicId) ?? topic.partitions.length;
+  if (reset.dryRun !== true) {
+    const commits = positions.map(({ partition, start }) => ({
+      topicId: topic.topicId,
+      topic: '',
+      partition,
+      position: { offset: start.offset, leaderEpoch: start.epoch ?? leaderEpoch(0) },
+      note: commitNote(initialPartitionCount),
+    }));
+    const errors = await coordinator.commit(
+      { group, member: '', generation: 0, offsets: commits, requestId: context.calls.requestId() },
+      deadlineMs - clock.now(),
+    );
+    const error = errors.find((entry) => entry !== undefined);
+    if (error !== undefined) throw error;
+  }
+  return positions.map(({ partition, start }) => {
+    const from = before.get(partition);
+    return withJson({
+      topic: topic.name,
+      partition,
+      from: from === undefined ? undefined : BigInt(from),
+      to: BigInt(start.offset),
+    });
+  });
 }

@@ -1,75 +1,130 @@
-/** Moves of replicas that run, and those that are wanted: both read from the metadata as of the call. */
+/**
+ * Derives reassignment plans and the progress of reassignments, drains and removals from up-to-date
+ * metadata.
+ */
+
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
-import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import { mayKeepLead, stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import {
+  addressOf,
   applyUpdate,
   type ClusterView,
   emptyView,
   type TopicView,
 } from '../metadata/cluster-view.ts';
-import type { CallLimits } from './admin-calls.ts';
-import type { PartitionRef } from './cluster-admin.ts';
+import { validateNodeId } from '../validation.ts';
+import type { AdminCalls, CallLimits } from './admin-calls.ts';
+import {
+  awaitedReplicas,
+  describeBlocker,
+  fencedBlockers,
+  findBlockedLeaderships,
+  findBlockedReplicas,
+  fullDiskBlockers,
+  type HeldLeadership,
+  isReassigning,
+  type KeptReplica,
+} from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
-import { fullDisks } from './full-disks.ts';
-import { hindranceOf, isMoving, waitsFor, waitsForRoom } from './held-up.ts';
 
-/** A move that runs. */
+/** Identifies a partition. */
+export interface PartitionRef {
+  /** Topic name. */
+  readonly topic: string;
+  /** Partition number, starting at 0. */
+  readonly partition: number;
+}
+
+/** The progress of {@link Admin.drain}. */
+export interface DrainProgress {
+  /** Partitions that the broker leads, plus leaderless ones for which it may be re-elected. */
+  readonly leadersLeft: number;
+  /** The remaining partitions that no other in-sync replica can currently take over. */
+  readonly withoutSuccessor: readonly HeldLeadership[];
+}
+
+/** The progress of {@link Admin.remove}. */
+export interface RemovalProgress {
+  /** Number of replicas still assigned to the broker. */
+  readonly replicasLeft: number;
+  /** The remaining replicas that cannot currently be reassigned. */
+  readonly kept: readonly KeptReplica[];
+}
+
+/** The result of {@link Admin.leaving}. */
+export interface LeavingProgress extends DrainProgress, RemovalProgress {
+  /** False if no drain or removal was requested, or if it was cancelled. */
+  readonly isLeaving: boolean;
+}
+
+/** A reassignment in progress. */
 export interface ReassignmentInfo extends PartitionRef {
-  /** Who will hold the partition, in preference order. */
+  /** The target replicas, preferred leader first. */
   readonly replicas: readonly number[];
-  /** Fenced nodes without which it does not go on. */
+  /** Fenced nodes that block the reassignment. */
   readonly waitsFor: readonly number[];
-  /** Nodes without which it does not go on, and whose disks take nothing. */
+  /** Nodes that block the reassignment because their disk is full. */
   readonly waitsForRoom: readonly number[];
-  /** What else holds it up, in words: no leader, a full disk, a drained node that would have to lead. */
+  /**
+   * Describes any blocker other than a fenced node: no leader, a full disk or a drained successor.
+   */
   readonly hindrance?: string | undefined;
-  /** New replicas have still to catch up. After that some are only dropped, and nothing can be cancelled. */
+  /** Whether new replicas are still catching up. Only then can the reassignment be cancelled. */
   readonly isGrowing: boolean;
 }
 
-type Parts = Pick<ClientContext, 'calls' | 'metadata'>;
+const diskQueryTimeoutMs = 1_000;
 
-export async function runningReassignments(
-  parts: Parts,
+type AdminContext = Pick<ClientContext, 'calls' | 'metadata'>;
+
+export async function listReassignments(
+  context: AdminContext,
   limits?: CallLimits,
 ): Promise<readonly ReassignmentInfo[]> {
-  const view = await viewWithMoves(parts, limits);
-  const full = await fullDisks(parts.calls, view, limits);
-  return topicsOf(view).flatMap((topic) =>
-    topic.partitions.filter(isMoving).map((partition) => ({
+  const view = await fetchViewWithReassignments(context, limits);
+  const fullNodes = await findFullDisks(context.calls, view, limits);
+  return sortedTopics(view).flatMap((topic) =>
+    topic.partitions.filter(isReassigning).map((partition) => ({
       topic: topic.name,
       partition: partition.partition,
       replicas: stayingReplicas(partition),
-      waitsFor: waitsFor(view, topic, partition),
-      waitsForRoom: waitsForRoom(topic, partition, full),
-      hindrance: hindranceOf(view, topic, partition, full),
+      waitsFor: fencedBlockers(view, topic, partition),
+      waitsForRoom: fullDiskBlockers(topic, partition, fullNodes),
+      hindrance: describeBlocker(view, topic, partition, fullNodes),
       isGrowing: partition.adding.length > 0,
     })),
   );
 }
 
-/** It copies nothing, and does not end by itself as things are. */
-export function isHeldUp(move: ReassignmentInfo): boolean {
-  return move.waitsFor.length > 0 || move.hindrance !== undefined;
+/** Whether the reassignment cannot progress until something in the cluster changes. */
+export function isBlocked(reassignment: ReassignmentInfo): boolean {
+  return reassignment.waitsFor.length > 0 || reassignment.hindrance !== undefined;
 }
 
-export async function plannedSpread(parts: Parts, limits?: CallLimits): Promise<SpreadPlan> {
-  const view = await viewWithMoves(parts, limits);
-  const plan = planSpread(describedBy(view, isLed));
-  const areAllLed = topicsOf(view).every(({ partitions }) => partitions.every(isLed));
-  if (plan.moves.length > 0 || areAllLed) return { ...plan, leaderless: [] };
-  const wanted = planSpread(describedBy(view, () => true)).moves;
-  const leaderless = wanted.filter(({ topic, partition }) => {
+export async function fetchSpreadPlan(
+  context: AdminContext,
+  limits?: CallLimits,
+): Promise<SpreadPlan> {
+  const view = await fetchViewWithReassignments(context, limits);
+  const plan = planSpread(toPlannerInput(view, hasOrExpectsLeader));
+  const allHaveLeaders = sortedTopics(view).every(({ partitions }) =>
+    partitions.every(hasOrExpectsLeader),
+  );
+  if (plan.moves.length > 0 || allHaveLeaders) return { ...plan, leaderless: [] };
+  const idealMoves = planSpread(toPlannerInput(view, () => true)).moves;
+  const leaderless = idealMoves.filter(({ topic, partition }) => {
     const found = view.topicsByName.get(topic)?.partitions[partition];
-    return found !== undefined && !isLed(found);
+    return found !== undefined && !hasOrExpectsLeader(found);
   });
   return { ...plan, leaderless };
 }
 
-function describedBy(view: ClusterView, hasSource: typeof isLed): DescribedCluster {
+function toPlannerInput(view: ClusterView, hasSource: typeof hasOrExpectsLeader): DescribedCluster {
   return {
     brokers: [...view.brokers.values()]
       .toSorted((a, b) => a.nodeId - b.nodeId)
@@ -78,51 +133,107 @@ function describedBy(view: ClusterView, hasSource: typeof isLed): DescribedClust
         rack,
         isServing: !fenced && !draining,
       })),
-    topics: topicsOf(view).map(({ name, partitions }) =>
+    topics: sortedTopics(view).map(({ name, partitions }) =>
       partitions.map((partition) => ({
         topic: name,
         partition: partition.partition,
         replicas: stayingReplicas(partition),
-        canMove: hasSource(partition) && !isMoving(partition),
+        canMove: hasSource(partition) && !isReassigning(partition),
       })),
     ),
   };
 }
 
-/** Every change of leader passes through a moment without one; with all replicas in sync it waits for no dead one. */
-function isLed({ leader, isr, replicas }: TopicView['partitions'][number]): boolean {
+/**
+ * A leaderless partition with a full ISR is only between leaders, not waiting for a dead broker.
+ */
+function hasOrExpectsLeader({ leader, isr, replicas }: TopicView['partitions'][number]): boolean {
   return leader !== undefined || isr.length === replicas.length;
 }
 
 /**
- * What moves would look as if it stood still where a broker does not tell: each move would seem to be done, and
- * its old and new replicas to be wanted all. A view that began with such a broker is read anew from the present one.
+ * Returns current metadata that includes reassignment state. Older brokers omit that state, so a
+ * running reassignment would look complete, with both old and new replicas as its target. A cached
+ * view that came from such a broker is fetched again in full.
  */
-async function viewWithMoves(
-  { calls, metadata }: Parts,
+async function fetchViewWithReassignments(
+  { calls, metadata }: AdminContext,
   limits?: CallLimits,
 ): Promise<ClusterView> {
   await calls.catchUp(limits);
   if (metadata.view.reportsReassignments) return metadata.view;
-  const question = { topics: [], minRevision: metadata.view.revision, linearizable: true };
-  const update = await calls.call(metadataService.getMetadata, question, limits);
+  const request = { topics: [], minRevision: metadata.view.revision, linearizable: true };
+  const update = await calls.call(metadataService.getMetadata, request, limits);
   if (update.tellsMoves) return applyUpdate(emptyView, update);
   throw new HighwaterError(
     'UNSUPPORTED_VERSION',
-    'the broker that was asked is of an earlier version, which does not tell what moves: upgrade it first, or ask another',
+    'the connected broker runs an older version that does not report reassignments; upgrade it or connect to another broker',
   );
 }
 
-/** The same for whoever can do without the moves. */
-export async function viewAtLeast(parts: Parts, limits?: CallLimits): Promise<ClusterView> {
+/** Like `fetchViewWithReassignments`, but falls back to the cached view with an older broker. */
+export async function fetchBestView(
+  context: AdminContext,
+  limits?: CallLimits,
+): Promise<ClusterView> {
   try {
-    return await viewWithMoves(parts, limits);
+    return await fetchViewWithReassignments(context, limits);
   } catch (caught) {
-    if (HighwaterError.from(caught).code === 'UNSUPPORTED_VERSION') return parts.metadata.view;
+    if (HighwaterError.from(caught).code === 'UNSUPPORTED_VERSION') return context.metadata.view;
     throw caught;
   }
 }
 
-function topicsOf({ topicsById }: ClusterView): TopicView[] {
+function sortedTopics({ topicsById }: ClusterView): TopicView[] {
   return [...topicsById.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export async function getLeavingProgress(
+  context: Pick<ClientContext, 'calls' | 'metadata'>,
+  node: number,
+  limits?: CallLimits,
+): Promise<LeavingProgress> {
+  const nodeId = validateNodeId(node);
+  const view = await fetchBestView(context, limits);
+  const partitions = [...view.topicsById.values()].flatMap((topic) => topic.partitions);
+  const isFenced = view.brokers.get(nodeId)?.fenced !== false;
+  return {
+    // An unregistered broker has completed its removal.
+    isLeaving: view.brokers.get(nodeId)?.draining !== false,
+    leadersLeft: partitions.filter((partition) => mayKeepLead(partition, nodeId, isFenced)).length,
+    withoutSuccessor: findBlockedLeaderships(view, nodeId),
+    replicasLeft: partitions.filter(({ replicas }) => replicas.includes(nodeId)).length,
+    kept: findBlockedReplicas(view, nodeId, await findFullDisks(context.calls, view, limits)),
+  };
+}
+
+/**
+ * Returns the awaited replicas whose disk is full. This is not in the metadata, so each broker is
+ * queried. The result is only diagnostic, so a broker that responds slowly counts as not full.
+ */
+export async function findFullDisks(
+  calls: AdminCalls,
+  { topicsById, brokers }: ClusterView,
+  limits: CallLimits = {},
+): Promise<readonly NodeId[]> {
+  const nodes = [...topicsById.values()].flatMap((topic) =>
+    topic.partitions
+      .filter(isReassigning)
+      .flatMap((partition) => awaitedReplicas(topic, partition)),
+  );
+  const targets = [...brokers.values()].filter(
+    ({ nodeId, fenced }) => !fenced && nodes.includes(nodeId),
+  );
+  const shortLimits = {
+    ...limits,
+    timeoutMs: Math.min(limits.timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
+  };
+  const responses = await Promise.all(
+    targets.map((broker) =>
+      calls
+        .call(adminService.describeCluster, {}, shortLimits, () => addressOf(broker))
+        .catch(() => undefined),
+    ),
+  );
+  return targets.filter((_, i) => responses[i]?.isDiskFull === true).map(({ nodeId }) => nodeId);
 }

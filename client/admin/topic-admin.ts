@@ -1,4 +1,4 @@
-/** Topics: create, describe, change, delete. */
+/** Admin operations on topics. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { stayingReplicas } from '../../proto/metadata/eligibility.ts';
 import { isUnderReplicated } from '../../proto/metadata/partition-fault.ts';
@@ -19,21 +19,39 @@ import {
 } from '../validation.ts';
 import type { AdminCalls, CallLimits } from './admin-calls.ts';
 
-/** A setting as it is given; it travels and is kept as a text. */
+/** The value of a topic setting. It is converted to a string. */
 export type SettingValue = string | number | boolean;
 
 /** A topic to create. */
 export interface TopicSpec {
+  /** Topic name, unique within the cluster. */
   readonly name: string;
-  /** 1 by default. */
+  /**
+   * Number of partitions.
+   *
+   * @defaultValue 1
+   */
   readonly partitions?: number;
-  /** 3 by default, or as many brokers as there are. */
+  /**
+   * Replicas per partition.
+   *
+   * @defaultValue 3, or the number of brokers if that is lower.
+   */
   readonly replicationFactor?: number;
-  /** Settings by name, see docs/configuration.md. */
+  /** Topic settings by name, such as `retention.ms`. Omitted settings use their defaults. */
   readonly config?: Readonly<Record<string, SettingValue>>;
-  /** Explicit placement, one list of nodes for each partition, instead of the counts. */
+  /**
+   * The node IDs for each partition, preferred leader first. Overrides `partitions` and
+   * `replicationFactor`.
+   *
+   * @defaultValue Automatic placement.
+   */
   readonly assignment?: readonly (readonly number[])[];
-  /** Check everything and change nothing. */
+  /**
+   * Validates the request without creating the topic.
+   *
+   * @defaultValue false
+   */
   readonly validateOnly?: boolean;
 }
 
@@ -46,64 +64,101 @@ const specNames: Readonly<Record<keyof TopicSpec, true>> = {
   validateOnly: true,
 };
 
-/** What the leader knows of one replica. */
+/** The replication progress of one replica. */
 export interface ReplicaProgressInfo {
+  /** Node ID. */
   readonly node: number;
+  /** The replica's log end offset. */
   readonly logEnd: bigint;
+  /** The offset up to which the replica's log is durable under the topic's flush policy. */
   readonly storedEnd: bigint;
+  /** The high watermark reported for the replica. */
   readonly highWatermark: bigint;
-  /** Undefined where the leader's log could not tell, or not in time. */
+  /** Bytes behind the leader, or undefined if that could not be measured in time. */
   readonly lagBytes: number | undefined;
+  /** Milliseconds behind the leader. */
   readonly lagMs: number;
 }
 
+/** The state of one partition. Replicas are given as node IDs. */
 export interface PartitionInfo {
+  /** Partition number. */
   readonly partition: number;
+  /** The leader, or undefined if there is none. */
   readonly leader: number | undefined;
+  /** Increases with each change of leader. */
   readonly leaderEpoch: number;
+  /** The assigned replicas, preferred leader first. */
   readonly replicas: readonly number[];
+  /** The in-sync replicas. */
   readonly isr: readonly number[];
+  /** Eligible leader replicas: outside the ISR, but known to hold all committed records. */
   readonly elr: readonly number[];
+  /** The replicas whose acknowledgements count for `semi-sync` writes. */
   readonly semiSyncMembers: readonly number[];
-  /** Of the broker that answered, if it has a replica; of the followers too, if it leads the partition. */
+  /**
+   * The responding broker's own replica, if any, and the followers if that broker is the leader.
+   */
   readonly progress: readonly ReplicaProgressInfo[];
-  /** Why it waits, while it has no leader or a move needs a replica to catch up or to lead. */
+  /** Describes what an election or reassignment is waiting for. Empty otherwise. */
   readonly waitingFor: string;
 }
 
+/** A topic setting. */
 export interface SettingInfo {
+  /** Setting name, such as `retention.ms`. */
   readonly name: string;
+  /** The effective value. */
   readonly value: string;
+  /** False if the value was set explicitly for this topic. */
   readonly isDefault: boolean;
+  /** A description of the setting. */
   readonly meaning: string;
 }
 
+/** The result of {@link Admin.describeTopic}. */
 export interface TopicInfo {
+  /** Unique ID. A topic that is deleted and recreated gets a new one. */
   readonly topicId: string;
+  /** Topic name. */
   readonly name: string;
+  /** The partitions, indexed by partition number. */
   readonly partitions: readonly PartitionInfo[];
+  /** All settings, including those left at their default. */
   readonly settings: readonly SettingInfo[];
 }
 
+/** Options for {@link Admin.listTopics}. */
 export interface ListOptions extends CallLimits {
-  /** As this client was told last, which may be old; nobody is asked. */
+  /**
+   * Returns the client's cached metadata, which may be stale, without contacting a broker.
+   *
+   * @defaultValue false
+   */
   readonly asTold?: boolean;
 }
 
-/** One line of a list of topics. */
+/** An entry returned by {@link Admin.listTopics}. */
 export interface TopicSummary {
+  /** Unique ID. A topic that is deleted and recreated gets a new one. */
   readonly topicId: string;
+  /** Topic name. */
   readonly name: string;
+  /** Number of partitions. */
   readonly partitions: number;
+  /** Replica count of partition 0, or its target count during a reassignment. */
   readonly replicationFactor: number;
+  /** Whether the cluster itself uses the topic, as with `__groups`. */
   readonly isInternal: boolean;
-  /** Partitions without a leader. */
+  /** Number of partitions without a leader. */
   readonly offline: number;
-  /** Partitions whose in-sync set is not complete. */
+  /** Number of partitions with replicas missing from the ISR. */
   readonly underReplicated: number;
+  /** The settings stored for the topic. */
   readonly config: Readonly<Record<string, string>>;
 }
 
+/** Implements the topic methods of `Admin`, which documents them. */
 export class TopicAdmin {
   readonly #calls: AdminCalls;
   readonly #metadata: MetadataWatcher;
@@ -113,11 +168,10 @@ export class TopicAdmin {
     this.#metadata = metadata;
   }
 
-  /** Returns the topic's id once this client sees the topic. */
   async create(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }> {
     const { assignment, name } = validateOptions(spec, 'topic');
     rejectUnknownOptions(spec, specNames, 'topic');
-    if (typeof name !== 'string') throw invalidRequest('a topic has a name');
+    if (typeof name !== 'string') throw invalidRequest('topic name must be a string');
     const { replicationFactor: factor } = spec;
     const { topicId } = await this.#calls.change(
       adminService.createTopic,
@@ -126,7 +180,7 @@ export class TopicAdmin {
         name,
         partitions:
           assignment === undefined ? validateCount(spec.partitions ?? 1, 1, 'partitions') : 0,
-        // 0 leaves it to the controller, which knows how many brokers there are and stay.
+        // 0 lets the controller choose, based on the number of available brokers.
         replicationFactor:
           assignment === undefined && factor !== undefined
             ? validateCount(factor, 1, 'replicationFactor')
@@ -150,7 +204,6 @@ export class TopicAdmin {
     );
   }
 
-  /** Sets settings; `undefined` puts one back to its default. */
   async alter(
     name: string,
     config: Readonly<Record<string, SettingValue | undefined>>,
@@ -169,7 +222,6 @@ export class TopicAdmin {
     );
   }
 
-  /** `partitions` is the new total. */
   async addPartitions(name: string, partitions: number, limits?: CallLimits): Promise<void> {
     await this.#calls.change(
       adminService.addPartitions,
@@ -183,13 +235,13 @@ export class TopicAdmin {
   }
 
   async describe(name: string, limits?: CallLimits): Promise<TopicInfo> {
-    const answer = await this.#calls.call(adminService.describeTopic, { name }, limits);
+    const response = await this.#calls.call(adminService.describeTopic, { name }, limits);
     return {
-      ...answer,
-      partitions: answer.partitions.map((one) => ({
-        ...one,
-        leader: one.leader,
-        progress: one.progress.map(({ nodeId, logEnd, storedEnd, highWatermark, ...lag }) =>
+      ...response,
+      partitions: response.partitions.map((partition) => ({
+        ...partition,
+        leader: partition.leader,
+        progress: partition.progress.map(({ nodeId, logEnd, storedEnd, highWatermark, ...lag }) =>
           withJson({
             node: nodeId,
             logEnd: BigInt(logEnd),
@@ -203,22 +255,20 @@ export class TopicAdmin {
     };
   }
 
-  /** Every topic that the cluster knows, as of this call. */
   async list(options: ListOptions = {}): Promise<readonly TopicSummary[]> {
     if (options.asTold !== true) await this.#calls.catchUp(options);
-    return Array.from(this.#metadata.view.topicsById.values(), summaryOf).toSorted((a, b) =>
+    return Array.from(this.#metadata.view.topicsById.values(), toSummary).toSorted((a, b) =>
       a.name < b.name ? -1 : 1,
     );
   }
 
-  /** Deletes all records below an offset; returns where the log starts then at least, whoever leads. */
   async deleteRecords(
     target: { readonly topic: string; readonly partition: number; readonly before: bigint },
     limits?: CallLimits,
   ): Promise<{ readonly logStartOffset: bigint }> {
     const partition = validatePartition(target.partition);
-    const topicId = await this.#idOf(target, limits);
-    const answer = await this.#calls.call(
+    const topicId = await this.#resolveTopicId(target, limits);
+    const response = await this.#calls.call(
       adminService.deleteRecords,
       { topic: target.topic, topicId, partition, beforeOffset: validateOffset(target.before) },
       limits,
@@ -226,18 +276,18 @@ export class TopicAdmin {
         const { view } = this.#metadata;
         const leader = leaderOf(view, topicId, partition);
         if (leader !== undefined) return addressOf(leader.broker);
-        // One of the same name that was made since is another.
+        // Compare by ID, because the topic may have been recreated under the same name.
         if (!view.topicsById.has(topicId))
-          throw new HighwaterError('UNKNOWN_TOPIC', `${target.topic} was deleted`);
+          throw new HighwaterError('UNKNOWN_TOPIC', `topic "${target.topic}" was deleted`);
         const text = `${target.topic}/${partition} has no leader`;
         throw new HighwaterError('LEADER_NOT_AVAILABLE', text);
       },
     );
-    return withJson({ logStartOffset: BigInt(answer.logStartOffset) });
+    return withJson({ logStartOffset: BigInt(response.logStartOffset) });
   }
 
-  /** The topic of a partition that there is. What this client does not know yet may just have been made. */
-  async #idOf(
+  /** Checks that the partition exists, refreshing the metadata in case it was just created. */
+  async #resolveTopicId(
     { topic: name, partition }: { readonly topic: string; readonly partition: number },
     limits?: CallLimits,
   ): Promise<TopicId> {
@@ -245,13 +295,13 @@ export class TopicAdmin {
     if (find()?.partitions[partition] === undefined) await this.#calls.catchUp(limits);
     const topic = find();
     if (topic === undefined)
-      throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${JSON.stringify(name)}`);
+      throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(name)} does not exist`);
     selectPartitions(topic, partition);
     return topic.topicId;
   }
 }
 
-function summaryOf(topic: TopicView): TopicSummary {
+function toSummary(topic: TopicView): TopicSummary {
   const { topicId, name, isInternal, partitions } = topic;
   const [first] = partitions;
   return {
@@ -260,7 +310,7 @@ function summaryOf(topic: TopicView): TopicSummary {
     isInternal,
     partitions: partitions.length,
     replicationFactor: first === undefined ? 0 : stayingReplicas(first).length,
-    offline: partitions.filter((one) => one.leader === undefined).length,
+    offline: partitions.filter((partition) => partition.leader === undefined).length,
     underReplicated: partitions.filter(isUnderReplicated).length,
     config: Object.fromEntries(topic.config),
   };

@@ -1,11 +1,13 @@
-/** From typed words to a verb's input: exact, helpful about mistakes, and never guessing. */
+/** Parses command-line arguments and their values. Anything ambiguous is a `UsageError`. */
 import { parseArgs } from 'node:util';
+import { limits } from '../../proto/model/limits.ts';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
-import { type Command, type CommandOption, UsageError } from './command.ts';
+import type { PartitionRef } from '../admin/reassignments.ts';
+import { type Command, type CommandContext, type CommandOption, UsageError } from './command.ts';
 
-/** Options that every verb has. */
+/** Options accepted by every command. */
 export const commonOptions: readonly CommandOption[] = [
-  { name: 'json', description: 'Print one JSON value a line instead of tables.' },
+  { name: 'json', description: 'Print one JSON value per line instead of tables.' },
   { name: 'help', short: 'h', description: 'Print this help.' },
 ];
 
@@ -14,11 +16,11 @@ export interface ParsedArguments {
   readonly values: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Parses the words after the verb. */
-export function parseArguments(verb: Command, words: readonly string[]): ParsedArguments {
-  const options = [...verb.options, ...commonOptions];
+/** Parses the arguments that follow the command name. */
+export function parseArguments(command: Command, args: readonly string[]): ParsedArguments {
+  const options = [...command.options, ...commonOptions];
   const { tokens } = parseArgs({
-    args: [...words],
+    args: [...args],
     allowPositionals: true,
     strict: false,
     tokens: true,
@@ -40,43 +42,45 @@ export function parseArguments(verb: Command, words: readonly string[]): ParsedA
     if (token.kind !== 'option') continue;
     const option = options.find((candidate) => candidate.name === token.name);
     if (option === undefined)
-      throw new UsageError(
-        `${token.rawName} is no option of this verb${nearest(token.name, options)}`,
-      );
-    if (token.inlineValue === false) checkNoOption(option, token.value, options);
-    values.set(option.name, [...(values.get(option.name) ?? []), valueOf(option, token.value)]);
+      throw new UsageError(`unknown option ${token.rawName}${suggestOption(token.name, options)}`);
+    if (token.inlineValue === false) rejectOptionAsValue(option, token.value, options);
+    values.set(option.name, [...(values.get(option.name) ?? []), optionValue(option, token.value)]);
   }
-  checkCounts(verb, options, positionals, values);
+  checkCounts(command, options, positionals, values);
   return { positionals, values };
 }
 
-/** `--token $EMPTY --dry-run` would take the dry run for the token, and do what was only to be shown. */
-function checkNoOption(
+/**
+ * Rejects a value that is itself an option. Otherwise `--token $EMPTY --dry-run` would consume
+ * `--dry-run` as the token and apply the change for real.
+ */
+function rejectOptionAsValue(
   option: CommandOption,
   value: string,
   options: readonly CommandOption[],
 ): void {
-  const [word] = value.split('=');
+  const [arg] = value.split('=');
   const isOption = options.some(
-    ({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`),
+    ({ name, short }) => arg === `--${name}` || (short !== undefined && arg === `-${short}`),
   );
   if (isOption)
     throw new UsageError(
-      `--${option.name} needs ${option.value}, and ${word} is an option; as a value it is --${option.name}=${value}`,
+      `--${option.name} requires a value (${option.value}) but is followed by the option ${arg}. To pass it as the value, write --${option.name}=${value}`,
     );
 }
 
-function valueOf(option: CommandOption, value: string | undefined): string {
+function optionValue(option: CommandOption, value: string | undefined): string {
   if (option.value === undefined) {
     if (value !== undefined) throw new UsageError(`--${option.name} takes no value`);
     return 'true';
   }
-  if (value === undefined) throw new UsageError(`--${option.name} needs ${option.value}`);
+  if (value === undefined)
+    throw new UsageError(`--${option.name} requires a value (${option.value})`);
   return value;
 }
 
 function checkCounts(
-  verb: Command,
+  command: Command,
   options: readonly CommandOption[],
   positionals: readonly string[],
   values: ReadonlyMap<string, readonly string[]>,
@@ -84,23 +88,115 @@ function checkCounts(
   for (const option of options) {
     const count = values.get(option.name)?.length ?? 0;
     if (count > 1 && option.repeated !== true)
-      throw new UsageError(`--${option.name} was given ${count} times`);
+      throw new UsageError(`--${option.name} was given ${count} times, but is allowed only once`);
   }
   if (values.has('help')) return;
-  const names = verb.positionals ?? [];
+  const names = command.positionals ?? [];
   const required = names.filter((name) => name.startsWith('<'));
   const missing = required[positionals.length];
-  if (missing !== undefined) throw new UsageError(`${missing} is missing`);
-  const isOpenEnded = names.at(-1)?.includes('...') ?? false;
-  if (positionals.length > names.length && !isOpenEnded) {
-    throw new UsageError(`${JSON.stringify(positionals[names.length])} is one word too many`);
+  if (missing !== undefined) throw new UsageError(`missing argument ${missing}`);
+  const isVariadic = names.at(-1)?.includes('...') ?? false;
+  if (positionals.length > names.length && !isVariadic) {
+    throw new UsageError(`unexpected argument ${JSON.stringify(positionals[names.length])}`);
   }
 }
 
-function nearest(name: string, options: readonly CommandOption[]): string {
-  const near = nearestWord(
+function suggestOption(name: string, options: readonly CommandOption[]): string {
+  const suggestion = nearestWord(
     name,
     options.map((option) => option.name),
   );
-  return near === undefined ? '' : `; did you mean --${near}?`;
+  return suggestion === undefined ? '' : `. Did you mean --${suggestion}?`;
+}
+
+/** Returns an integer option that must be at least `min`, or undefined if it is not set. */
+export function integerOption(
+  context: CommandContext,
+  name: string,
+  min: number,
+): number | undefined {
+  const text = context.option(name);
+  return text === undefined ? undefined : parseInteger(text, `--${name}`, min);
+}
+
+/** Returns an option that must be one of `choices`, or undefined if it is not set. */
+export function choiceOption<Choice extends string>(
+  context: CommandContext,
+  name: string,
+  choices: readonly Choice[],
+): Choice | undefined {
+  const text = context.option(name);
+  if (text === undefined) return undefined;
+  const found = choices.find((choice) => choice === text);
+  if (found === undefined)
+    throw new UsageError(
+      `--${name} ${JSON.stringify(text)}: expected one of ${choices.join(', ')}`,
+    );
+  return found;
+}
+
+/** Parses the first positional argument as a node ID. */
+export function nodeArgument(context: CommandContext): number {
+  return parseNodeId(context.positionals[0] ?? '', 'node');
+}
+
+/** Parses the first positional argument as `topic/partition`. */
+export function partitionArgument(context: CommandContext): PartitionRef {
+  const [arg = ''] = context.positionals;
+  const separator = arg.lastIndexOf('/');
+  if (separator < 1) throw new UsageError(`${JSON.stringify(arg)}: expected topic/partition`);
+  return {
+    topic: arg.slice(0, separator),
+    partition: parseInteger(arg.slice(separator + 1), 'partition', 0),
+  };
+}
+
+/** Parses an integer of at least `min`. `label` names the argument in the error message. */
+export function parseInteger(text: string, label: string, min: number): number {
+  const value = Number(text);
+  if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(value) || value < min)
+    throw new UsageError(
+      `${label} ${JSON.stringify(text)}: expected an integer of at least ${min}`,
+    );
+  return value;
+}
+
+/** Parses an integer from 1 to `max`. */
+export function parseBoundedInteger(text: string, label: string, max: number): number {
+  const value = parseInteger(text, label, 1);
+  if (value <= max) return value;
+  throw new UsageError(`${label} "${text}": expected an integer from 1 to ${max}`);
+}
+
+/** Parses a node ID. A larger number would wrap to 32 bits in a request and hit another node. */
+export function parseNodeId(text: string, label: string): number {
+  return parseBoundedInteger(text, label, limits.maxNodeId);
+}
+
+/** Parses comma-separated node IDs. */
+export function parseNodeList(arg: string, label: string): number[] {
+  return arg.split(',').map((node) => parseNodeId(node, label));
+}
+
+/** Parses NAME=VALUE arguments, keeping duplicate names. */
+export function parsePairs(args: readonly string[], label: string): [string, string][] {
+  return args.map((arg) => {
+    const separator = arg.indexOf('=');
+    if (separator < 1) throw new UsageError(`${label} ${JSON.stringify(arg)}: expected NAME=VALUE`);
+    return [arg.slice(0, separator), arg.slice(separator + 1)];
+  });
+}
+
+const iso8601 = /^(\d{4}-\d{2}-\d{2})([T ]\d{2}:\d{2}(:\d{2}(\.\d+)?)?(Z|[+-]\d{2}:?\d{2})?)?$/;
+
+/**
+ * Parses ISO 8601 into epoch milliseconds, or returns undefined. `Date.parse` alone is too lenient:
+ * it finds a date in `last:10`, reads `01.02.` as January 2, and rolls February 31 into March.
+ */
+export function parseTimestamp(text: string): number | undefined {
+  const day = iso8601.exec(text)?.[1] ?? '';
+  const midnight = Date.parse(day);
+  if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(day)) return undefined;
+  const time = Date.parse(text.replace(' ', 'T'));
+  return time >= 0 ? time : undefined;
 }

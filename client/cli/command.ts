@@ -1,6 +1,6 @@
 /**
- * One verb of the command line: what it takes, what it does, how it is explained. The parser, `--help`
- * and shell completion are all made from these values.
+ * The definition of a CLI command. Argument parsing, `--help` and shell completion are all derived
+ * from it.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
@@ -10,19 +10,19 @@ import type { Output } from './output.ts';
 export interface CommandOption {
   /** Long name without dashes. */
   readonly name: string;
-  /** One letter that means the same. */
+  /** Single-letter alias. */
   readonly short?: string;
-  /** Word for the value in the help; absent for a switch. */
+  /** Placeholder for the value in `--help`. Omit it for a boolean flag. */
   readonly value?: string;
   readonly description: string;
   readonly default?: string;
-  /** May be given several times. */
+  /** Whether the option may be given more than once. */
   readonly repeated?: boolean;
 }
 
-/** What is known of a verb before it is loaded. */
+/** The part of a command that is available without loading its module. */
 export interface CommandSummary {
-  /** Words of the verb, as typed: `topic create`. */
+  /** The command as typed, such as `topic create`. */
   readonly name: string;
   readonly summary: string;
 }
@@ -32,53 +32,54 @@ export interface Command {
   readonly positionals?: readonly string[];
   readonly options: readonly CommandOption[];
   readonly examples: readonly string[];
-  /** It goes on when nobody reads what it prints any more. */
+  /** Marks a long-running command that keeps running after its stdout is closed. */
   readonly isService?: boolean;
   /** Returns the exit code. Failures are thrown as HighwaterError or UsageError. */
-  run(input: CommandContext): Promise<number>;
+  run(context: CommandContext): Promise<number>;
 }
 
-/** A verb with what the table says of it. */
 export interface NamedCommand extends CommandSummary, Command {}
 
+/** The parsed arguments and the environment of one invocation. */
 export interface CommandContext {
   readonly positionals: readonly string[];
-  /** Options as given, or their default. */
+  /** Returns the option's value, or its default. */
   option(name: string): string | undefined;
   /** All values of a repeated option. */
   options(name: string): readonly string[];
+  /** Whether the option was given on the command line. */
   has(name: string): boolean;
   readonly output: Output;
-  /** Instead of the process's standard input. */
+  /** Replaces `process.stdin`. */
   readonly stdin?: AsyncIterable<Uint8Array>;
-  /** Instead of the process's clock and network. */
+  /** Replaces the real clock and network, for example in a simulation. */
   readonly machine?: ClientRuntime;
   /** Aborted by SIGINT and SIGTERM. */
   readonly signal: AbortSignal;
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
 
-/** The caller typed something that cannot be meant: exit code 2. */
+/** Invalid arguments or input. The command exits with code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-/** Stable exit codes of every verb. */
+/** Exit codes shared by all commands. Scripts depend on these values. */
 export const exitCodes = {
   ok: 0,
   /** The operation failed; the message says why. */
   failed: 1,
-  /** Wrong use of the command line. */
+  /** Invalid arguments or input. */
   usage: 2,
-  /** No broker could be reached, or none that reaches an active controller. */
+  /** No broker is reachable, or the broker cannot reach an active controller. */
   unreachable: 3,
-  /** A check found something wrong: `log verify`, a bad line of `log dump`, a lesson whose claim did not hold. */
+  /** `log verify` or `log dump` found corruption, or a demo lesson failed its check. */
   checkFailed: 4,
   /** Ended by SIGINT. */
   interrupted: 130,
 } as const;
 
-/** What a verb waits by: the clock of the machine that it was given, or the real one. */
-export function clockOf({ machine }: Pick<CommandContext, 'machine'>): Clock {
+/** Returns the injected clock, or the real one. */
+export function commandClock({ machine }: Pick<CommandContext, 'machine'>): Clock {
   return machine?.clock ?? nodeClock;
 }

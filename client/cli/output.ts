@@ -1,107 +1,106 @@
 /**
- * What verbs print: tables for people, one JSON value a line for programs. Offsets and other bigints
- * are printed whole. Results go to standard output, everything else to standard error.
+ * Command output: tables by default, or one JSON value per line with `--json`. Results go to stdout
+ * and everything else to stderr. Bigints never lose precision.
  */
 export interface Output {
   readonly isJson: boolean;
-  /** Characters in a line of the terminal; undefined where the output is no terminal. */
+  /** Terminal width, or undefined if stdout is not a terminal. */
   readonly columns: number | undefined;
-  /** A result: a table of rows for people, one object a row as JSON. */
+  /** Prints a table, or one JSON object per row. */
   rows(columns: readonly string[], rows: readonly Row[]): void;
-  /** A single result. */
+  /** Prints key-value lines, or one JSON object. */
   value(value: Row): void;
-  /** A line for people only; not printed as JSON. */
+  /** Prints a line of text. Does nothing with `--json`. */
   print(line: string): void;
-  /** Raw bytes of a result, such as records in a pipe. Resolves when more may be written. */
+  /** Writes raw bytes. Resolves when stdout can accept more. */
   write(bytes: Uint8Array | string): Promise<void>;
-  /** A line on standard error: progress, warnings, errors. */
+  /** Prints progress, a warning or an error to stderr. */
   note(line: string): void;
-  /** How things stand: the last line of a terminal, below all notes, until an empty one takes it away. */
+  /** Sets the status line below the notes, if stderr is a terminal. An empty string clears it. */
   status(line: string): void;
 }
 
 export type Cell = string | number | bigint | boolean | undefined | readonly Cell[];
 export type Row = Readonly<Record<string, Cell>>;
 
-/** Where output goes; process.stdout and process.stderr are two of them. */
+/** The subset of `process.stdout` and `process.stderr` that is needed for output. */
 export interface Sink {
   write(chunk: Uint8Array | string): boolean;
   once(event: 'drain' | 'error', listener: (error: Error) => void): unknown;
-  /** Set where the sink is a terminal. */
+  /** Terminal width, if the sink is a terminal. */
   readonly columns?: number;
 }
 
-/** Whoever read the output has gone: there is nothing left to do for anybody. */
+/** The reading end of stdout was closed. */
 export class OutputClosed extends Error {
   override readonly name = 'OutputClosed';
 }
 
-/** Back to the start of the terminal's line, and nothing on it. */
-const lineAnew = '\r\u001b[K';
+const clearLine = '\r\u001b[K';
 
-/** What a write meets where the other end of the pipe is closed; with unread bytes in it a socket is reset. */
-const codesOfClosed: readonly unknown[] = ['EPIPE', 'ECONNRESET'];
+/** A socket that is closed with unread data gives ECONNRESET instead of EPIPE. */
+const closedPipeCodes: readonly unknown[] = ['EPIPE', 'ECONNRESET'];
 
 /**
- * Output over two sinks. `onEnd` is called when no more results can be written: with OutputClosed where
- * nobody reads them any more, otherwise with what the operating system said, as of a full disk.
+ * Creates an `Output`. `onEnd` is called when stdout fails: with `OutputClosed` for a closed pipe,
+ * otherwise with the system error, such as ENOSPC.
  */
 export function createOutput(
   sinks: { readonly out: Sink; readonly err: Sink },
   isJson: boolean,
-  onEnd: (why: Error) => void = () => undefined,
+  onEnd: (reason: Error) => void = () => undefined,
 ): Output {
   const { out, err } = sinks;
   let status = '';
-  let end: Error | undefined;
-  let onceEnded: (() => void) | undefined;
-  // A closed pipe is an error event, which would end the process if nobody listened.
+  let failure: Error | undefined;
+  let wakeWriter: (() => void) | undefined;
+  // Without a listener, the error event of a closed pipe would crash the process.
   out.once('error', (error) => {
     const { code } = error as { readonly code?: unknown };
-    end = codesOfClosed.includes(code) ? new OutputClosed() : error;
-    onceEnded?.();
-    onEnd(end);
+    failure = closedPipeCodes.includes(code) ? new OutputClosed() : error;
+    wakeWriter?.();
+    onEnd(failure);
   });
-  const throwIfEnded = (): void => {
-    if (end !== undefined) throw end;
+  const throwIfFailed = (): void => {
+    if (failure !== undefined) throw failure;
   };
   return {
     isJson,
     columns: out.columns,
     rows(columns, rows) {
-      // A copy has no wording of its own for JSON.
+      // Copying the row drops any custom `toJSON` method.
       if (isJson) for (const row of rows) out.write(`${toJson({ ...row })}\n`);
-      else out.write(`${table(columns, rows)}\n`);
+      else out.write(`${formatTable(columns, rows)}\n`);
     },
     value(value) {
       if (isJson) out.write(`${toJson(value)}\n`);
-      else out.write(`${pairs(value)}\n`);
+      else out.write(`${formatPairs(value)}\n`);
     },
     print(line) {
       if (!isJson) out.write(`${line}\n`);
     },
     async write(bytes) {
-      throwIfEnded();
+      throwIfFailed();
       if (out.write(bytes)) return;
       await new Promise<void>((resolve) => {
-        onceEnded = resolve;
+        wakeWriter = resolve;
         out.once('drain', () => resolve());
       });
-      throwIfEnded();
+      throwIfFailed();
     },
     note(line) {
-      err.write(status === '' ? `${line}\n` : `${lineAnew}${line}\n${status}`);
+      err.write(status === '' ? `${line}\n` : `${clearLine}${line}\n${status}`);
     },
     status(line) {
       if (err.columns === undefined || line === status) return;
-      // A line that is wrapped could not be written over.
+      // Truncate, because a wrapped line cannot be overwritten.
       status = line.slice(0, err.columns - 1);
-      err.write(`${lineAnew}${status}`);
+      err.write(`${clearLine}${status}`);
     },
   };
 }
 
-/** JSON in which a bigint is a number where that is exact, and a text where not. */
+/** Serializes bigints as numbers if they are safe integers, and otherwise as strings. */
 export function toJson(value: unknown): string {
   return JSON.stringify(value, (_key, inner: unknown) => {
     if (typeof inner !== 'bigint') return inner;
@@ -110,17 +109,17 @@ export function toJson(value: unknown): string {
   });
 }
 
-function text(cell: Cell): string {
+function formatCell(cell: Cell): string {
   if (cell === undefined || cell === '') return '-';
   if (Array.isArray(cell))
-    return cell.length === 0 ? '-' : cell.map((item: Cell) => text(item)).join(',');
+    return cell.length === 0 ? '-' : cell.map((item: Cell) => formatCell(item)).join(',');
   return String(cell);
 }
 
-function table(columns: readonly string[], rows: readonly Row[]): string {
+function formatTable(columns: readonly string[], rows: readonly Row[]): string {
   const lines = [
     columns.map((column) => heading(column)),
-    ...rows.map((row) => columns.map((column) => text(row[column]))),
+    ...rows.map((row) => columns.map((column) => formatCell(row[column]))),
   ];
   const widths = columns.map((_, index) =>
     Math.max(...lines.map((line) => line[index]?.length ?? 0)),
@@ -135,14 +134,14 @@ function table(columns: readonly string[], rows: readonly Row[]): string {
     .join('\n');
 }
 
-/** A column is named as the field of the JSON; `isActive` is read as IS-ACTIVE. */
+/** Derives a column heading from a JSON field name: `isActive` becomes IS-ACTIVE. */
 function heading(column: string): string {
   return column.replaceAll(/[A-Z]/g, '-$&').toUpperCase();
 }
 
-function pairs(value: Row): string {
+function formatPairs(value: Row): string {
   const width = Math.max(...Object.keys(value).map((key) => key.length));
   return Object.entries(value)
-    .map(([key, cell]) => `${key.padEnd(width)}  ${text(cell)}`)
+    .map(([key, cell]) => `${key.padEnd(width)}  ${formatCell(cell)}`)
     .join('\n');
 }

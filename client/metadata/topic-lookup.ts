@@ -31,7 +31,7 @@ export async function awaitTopic(
     { topics: [topic], minRevision: metadata.view.revision, linearizable: true },
     { timeoutMs, ...(signal === undefined ? {} : { signal }) },
   );
-  await calls.seen(revision, timeoutMs, signal);
+  await calls.awaitRevision(revision, timeoutMs, signal);
   await metadata.waitFor(isKnown, runtime.clock.now() + graceMs, signal);
   if (!isKnown())
     throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(topic)} does not exist`, {

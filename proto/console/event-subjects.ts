@@ -1,12 +1,12 @@
-/** What an event of the flight recorder is about, where that is many partitions at once. */
+/** The subject of a cluster event that summarizes the same change to many partitions. */
 
-const many = /^\d+ partitions, such as /;
+const summaryPattern = /^\d+ partitions, such as /;
 
-/** No topic has a space in its name, so this is never the name of a partition. */
+/** Topic names cannot contain spaces, so the result never collides with a partition name. */
 export function summarySubject(count: number, first: string): string {
   return `${count} partitions, such as ${first}`;
 }
 
 export function isSummarySubject(subject: string): boolean {
-  return many.test(subject);
+  return summaryPattern.test(subject);
 }

@@ -1,6 +1,6 @@
 /**
- * The classes in which latencies are counted: upper bounds in milliseconds, from a write to the page
- * cache to a stalled disk. Fine enough that a percentile read from the counts is off by a third at most.
+ * Upper bounds of the latency histogram buckets, from a page cache write to a stalled disk. From
+ * 0.5 ms to 1 s, each bucket is at most a third of its upper bound wide.
  */
 export const latencyBucketsMs: readonly number[] = [
   0.25, 0.5, 0.75, 1, 1.5, 2, 3, 4, 6, 8, 12, 16, 24, 32, 48, 64, 96, 128, 192, 256, 384, 512, 768,
@@ -8,18 +8,18 @@ export const latencyBucketsMs: readonly number[] = [
 ];
 
 /**
- * A percentile (0 to 1) of counted latencies, interpolated in its class; undefined without any count.
- * `counts` has one element more than there are bounds.
+ * Estimates a quantile (0 to 1) by interpolating within its bucket. `counts` ends with an extra
+ * overflow bucket. Returns undefined for an empty histogram.
  */
-export function latencyPercentile(counts: readonly number[], part: number): number | undefined {
+export function latencyPercentile(counts: readonly number[], quantile: number): number | undefined {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
   let below = 0;
   for (const [index, count] of counts.entries()) {
-    if (count > 0 && below + count >= total * part) {
+    if (count > 0 && below + count >= total * quantile) {
       const from = latencyBucketsMs[index - 1] ?? 0;
       const to = latencyBucketsMs[index] ?? from;
-      return from + (to - from) * ((total * part - below) / count);
+      return from + (to - from) * ((total * quantile - below) / count);
     }
     below += count;
   }

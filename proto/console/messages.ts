@@ -1,16 +1,16 @@
 /**
- * What a node tells the browser that looks at its dashboard: one JSON message for each server-sent
- * event, a snapshot first and then what changed. Types only, so that the browser loads nothing for it.
+ * The JSON messages that a node sends to the web console. The feed is a stream of server-sent
+ * events: a snapshot followed by deltas. This module has only types, so the browser never loads it.
  *
- * Invariants: (1) after a message with `isFull` the browser forgets everything older; (2) within a
- * stream, a topic keeps its `handle` and no other topic gets it; (3) a row replaces the row of the
- * same place.
+ * - A message with `isFull` replaces all earlier state.
+ * - Within a stream, a topic's `handle` is stable and never reused.
+ * - A row replaces the previous row for the same topic, partition or replica.
  */
 
-/** First on each stream. */
+/** The first message of each stream. */
 export interface HelloMessage {
   readonly kind: 'hello';
-  /** Whose view this is. */
+  /** The node that serves the feed. */
   readonly node: number;
   readonly clusterId: string;
 }
@@ -18,16 +18,17 @@ export interface HelloMessage {
 export interface StateMessage {
   readonly kind: 'state';
   readonly isFull: boolean;
-  /** Milliseconds since 1970, of the node. */
+  /** The node's wall-clock time in epoch milliseconds. */
   readonly wallMs: number;
   readonly revision: number;
-  /** The node has lost touch with the controllers: what it tells of them may be old. */
+  /** The node has lost contact with the controllers, so its metadata may be out of date. */
   readonly isStale: boolean;
   readonly controller: number | null;
   readonly term: number;
-  /** All of them, each time: there are few. */
+  /** Always the complete list. */
   readonly nodes: readonly NodeRow[];
   readonly topics: readonly TopicRow[];
+  /** Handles of deleted topics. */
   readonly goneTopics: readonly number[];
   readonly partitions: readonly PartitionRow[];
   readonly replicas: readonly ReplicaRow[];
@@ -37,20 +38,20 @@ export interface NodeRow {
   readonly id: number;
   readonly address: string;
   readonly rack: string;
-  /** As the controllers have it; `controller` for a node that is no broker. */
+  /** The broker's state in the metadata, or `controller` for a controller-only node. */
   readonly state: 'active' | 'fenced' | 'stopping' | 'controller';
   readonly intent: string;
   readonly voter: 'active' | 'voter' | 'learner' | null;
   readonly leaders: number;
   readonly replicas: number;
-  /** Milliseconds since the serving node heard its figures; null if it never did. */
+  /** Age of `figures` in milliseconds, or null if the node has never reported. */
   readonly heardMs: number | null;
-  /** Where its own dashboard is; empty if it has none. */
+  /** Address of the node's own web console, or empty. */
   readonly http: string;
   readonly figures: NodeStats | null;
 }
 
-/** Totals are since the process began. */
+/** Counters are cumulative since the process started. */
 export interface NodeStats {
   readonly isReady: boolean;
   readonly residentBytes: number;
@@ -58,7 +59,7 @@ export interface NodeStats {
   readonly producedBytes: number;
   readonly producedRecords: number;
   readonly fetchedBytes: number;
-  /** Produce requests by latency; see latencyBoundsMs. */
+  /** Histogram of produce latencies; see `latencyBucketsMs`. */
   readonly produceMs: readonly number[];
 }
 
@@ -68,7 +69,7 @@ export interface TopicRow {
   readonly isInternal: boolean;
 }
 
-/** What the controllers have committed about a partition. */
+/** The committed metadata of a partition. `topic` is a topic handle. */
 export interface PartitionRow {
   readonly topic: number;
   readonly partition: number;
@@ -77,7 +78,7 @@ export interface PartitionRow {
   readonly partitionEpoch: number;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
-  /** Its own: the partitions of a topic may differ in their replicas. */
+  /** The effective min ISR, which depends on this partition's replica count. */
   readonly minInsyncReplicas: number;
   readonly isUnderReplicated: boolean;
   readonly elr: readonly number[];
@@ -85,10 +86,7 @@ export interface PartitionRow {
   readonly suspects: readonly number[];
 }
 
-/**
- * What a replica tells of itself: topic, partition, node, log start, log end, stored end, watermark as
- * it knows it, and the epoch in which it leads or -1.
- */
+/** The offsets that a replica reports for itself. `leadingEpoch` is -1 unless it leads. */
 export type ReplicaRow = readonly [
   topic: number,
   partition: number,
@@ -100,18 +98,18 @@ export type ReplicaRow = readonly [
   leadingEpoch: number,
 ];
 
-/** From the flight recorder of the active controller. */
+/** Events from the active controller's event journal. */
 export interface EventsMessage {
   readonly kind: 'events';
   readonly events: readonly EventRow[];
 }
 
 export interface EventRow {
-  /** Unique within one journal: each active controller begins its own. */
+  /** Unique only within one journal. Each active controller starts its own. */
   readonly sequence: number;
   /** The term in which the journal was read. */
   readonly term: number;
-  /** The change that it belongs to; never goes back from one event to the next, as clocks may. */
+  /** The metadata revision of the event. Unlike `wallMs`, it never decreases. */
   readonly revision: number;
   readonly wallMs: number;
   readonly kind: string;
@@ -122,10 +120,10 @@ export interface EventRow {
 
 export type FeedMessage = HelloMessage | StateMessage | EventsMessage;
 
-/** Answer of /api/records. */
+/** Response of /api/records. */
 export interface RecordsResponse {
   readonly records: readonly RecordView[];
-  /** The answer ended at its bound of records or bytes, not at the watermark. */
+  /** The response stopped at its record or byte limit before reaching the high watermark. */
   readonly isCut: boolean;
 }
 
@@ -135,12 +133,12 @@ export interface RecordView {
   readonly leaderEpoch: number;
   readonly key: FieldView | null;
   readonly value: FieldView | null;
-  /** The first of `headerCount`. */
+  /** May hold fewer than `headerCount` headers. */
   readonly headers: readonly (readonly [name: string, value: FieldView | null])[];
   readonly headerCount: number;
 }
 
-/** Text where the bytes are text, hexadecimal digits elsewhere; cut at a bound. */
+/** A key, value or header for display. `isCut` marks truncation, and `bytes` is the full size. */
 export interface FieldView {
   readonly form: 'text' | 'hex';
   readonly shown: string;
@@ -148,11 +146,11 @@ export interface FieldView {
   readonly isCut: boolean;
 }
 
-/** Answer of /api/groups. */
+/** Response of /api/groups. */
 export interface GroupsResponse {
-  /** How many there are. */
+  /** Total number of groups. */
   readonly count: number;
-  /** The first of them, by name. */
+  /** The first groups in name order. */
   readonly groups: readonly GroupView[];
 }
 
@@ -171,17 +169,17 @@ export interface GroupView {
   }[];
 }
 
-/** What can be done to a node, where somebody runs the cluster who can do it. */
+/** A fault injection action. Available only if the cluster's launcher provides controls. */
 export type NodeAction = 'kill' | 'pause' | 'resume' | 'isolate' | 'slow' | 'heal' | 'restart';
 
-/** Answer of /api/controls: who offers what, at present. */
+/** Response of /api/controls: the actions currently available for each node. */
 export interface ControlsResponse {
   readonly nodes: readonly ControlledNode[];
 }
 
 export interface ControlledNode {
   readonly id: number;
-  /** What was done to it, in a word for people; `running` if nothing. */
+  /** The injected fault, or `running` if there is none. */
   readonly condition: 'running' | 'killed' | 'paused' | 'isolated' | 'slowed' | 'starting';
   readonly offers: readonly NodeAction[];
 }

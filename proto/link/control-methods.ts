@@ -1,6 +1,6 @@
 /**
- * The conversations between brokers and controllers on a link stream of kind `control`: a number, a
- * request and an answer for each. A number is never given to another method.
+ * The RPC methods that brokers and controllers call on link streams of kind `control`. Method
+ * numbers are part of the wire format and must never be reused.
  */
 import {
   AllocateProducerIdsRequest,
@@ -54,36 +54,36 @@ export const controlMethods = {
   allocateProducerIds: method(6, AllocateProducerIdsRequest, AllocateProducerIdsResponse),
 };
 
-/** What is told without an answer, by a number of its own. */
+/** One-way notices. Their numbers are distinct from the method numbers. */
 export const controlNotices = {
-  /** From a controller to those who speak to it: it has become the active one. */
+  /** Sent by a controller to its connected peers when it becomes the active controller. */
   active: 10,
 } as const;
 
-/** Asks the other end; rejects with what it threw, or with how the link failed. */
+/** Calls a method on the peer. Rejects with the remote handler's error or with a link error. */
 export async function callControl<Request, Response>(
   requests: LinkRequests,
   { number, request, response }: ControlMethod<Request, Response>,
   message: Request,
   deadlineMs: number,
 ): Promise<Response> {
-  const answer = await requests.call(
+  const reply = await requests.call(
     number,
     { header: Buffer.concat(request.encode(message)) },
     deadlineMs,
   );
-  return response.decode(answer.header);
+  return response.decode(reply.header);
 }
 
-/** A table entry that answers a method. */
+/** Creates the `LinkService.calls` entry that serves a method. */
 export function controlHandler<Request, Response>(
   { number, request, response }: ControlMethod<Request, Response>,
-  answer: (message: Request, call: LinkCall) => Promise<Response>,
+  handle: (message: Request, call: LinkCall) => Promise<Response>,
 ): readonly [number, LinkCallHandler] {
   return [
     number,
     async (call) => ({
-      header: Buffer.concat(response.encode(await answer(request.decode(call.header), call))),
+      header: Buffer.concat(response.encode(await handle(request.decode(call.header), call))),
     }),
   ];
 }

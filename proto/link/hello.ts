@@ -1,6 +1,6 @@
 /**
- * The first bytes of each side on a link: a preface whose layout never changes, then the hello.
- * All numbers are big-endian.
+ * The handshake of a peer link. Each side sends an 8-byte preface, whose layout never changes, and
+ * then its hello. Numbers are big-endian.
  *
  * | offset | bytes | field                                                        |
  * |-------:|------:|--------------------------------------------------------------|
@@ -10,15 +10,14 @@
  * |      8 |    16 | cluster id (UUID); all zero: the node has no cluster yet     |
  * |     24 |    16 | storage id (UUID)                                            |
  * |     40 |    16 | incarnation id (UUID)                                        |
- * |     56 |     8 | node id of the speaker                                       |
- * |     64 |     8 | node id that the hello is meant for                          |
- * |     72 |     4 | lowest feature level spoken                                  |
- * |     76 |     4 | highest feature level spoken                                 |
- * |     80 |     4 | credit that each stream to the speaker begins with, in bytes |
+ * |     56 |     8 | node id of the sender                                        |
+ * |     64 |     8 | node id of the intended recipient                            |
+ * |     72 |     4 | lowest supported feature level                               |
+ * |     76 |     4 | highest supported feature level                              |
+ * |     80 |     4 | initial credit of each stream towards the sender, in bytes   |
  *
- * A later version may append fields: a reader takes what it knows and skips the rest.
- * The dialling side speaks first. The other side answers with its own hello even if it does not want
- * the peer, so that both find the mismatch and say the same in their logs.
+ * Later versions may append fields, which older readers skip. The dialling side sends first. The
+ * other side replies even if it rejects the peer, so that both can log the mismatch.
  */
 import { clusterId, incarnationId, type NodeId, nodeId, storageId } from '../model/ids.ts';
 import type { PeerIdentity } from '../runtime/link.ts';
@@ -27,27 +26,27 @@ const wireVersion = 1;
 const magic = Buffer.from('HWPL', 'latin1');
 const prefaceBytes = 8;
 const helloBytes = 76;
-const helloBytesMax = 1024;
+const maxHelloBytes = 1024;
 
 /** The cluster id of a node that has not joined or formed a cluster. */
 export const noCluster = clusterId('00000000-0000-0000-0000-000000000000');
 
 export interface Hello {
   readonly identity: PeerIdentity;
-  readonly meantFor: NodeId;
+  readonly recipient: NodeId;
   readonly streamCreditBytes: number;
 }
 
-/** What the bytes so far amount to. `used` bytes belong to the hello, the rest are frames. */
-export type HelloReading =
+/** The first `used` bytes belong to the hello. Any bytes after them are frames. */
+export type HelloResult =
   | { readonly kind: 'incomplete' }
   | { readonly kind: 'not-a-link' }
   | { readonly kind: 'other-version'; readonly version: number }
   | { readonly kind: 'malformed' }
   | { readonly kind: 'hello'; readonly hello: Hello; readonly used: number };
 
-/** Why a well-formed hello is not taken, as a sentence part for the log. */
-export type HelloMismatch = 'another cluster' | 'another node' | 'no common feature level';
+/** Why a well-formed hello was rejected. The values appear in the log. */
+export type HelloMismatch = 'cluster ID mismatch' | 'node ID mismatch' | 'no common feature level';
 
 /** Preface and hello as one buffer. */
 export function encodeHello(hello: Hello): Buffer {
@@ -60,63 +59,63 @@ export function encodeHello(hello: Hello): Buffer {
   writeUuid(bytes, identity.storageId, 24);
   writeUuid(bytes, identity.incarnationId, 40);
   bytes.writeBigUInt64BE(BigInt(identity.nodeId), 56);
-  bytes.writeBigUInt64BE(BigInt(hello.meantFor), 64);
+  bytes.writeBigUInt64BE(BigInt(hello.recipient), 64);
   bytes.writeUInt32BE(identity.featureMin, 72);
   bytes.writeUInt32BE(identity.featureMax, 76);
   bytes.writeUInt32BE(hello.streamCreditBytes, 80);
   return bytes;
 }
 
-/** Reads a hello from the start of all bytes received so far. A wrong first byte is told at once. */
-export function readHello(bytes: Buffer): HelloReading {
+/** Parses the bytes received so far. Detects a wrong magic from its first differing byte. */
+export function readHello(bytes: Buffer): HelloResult {
   const seen = Math.min(bytes.length, magic.length);
   if (!bytes.subarray(0, seen).equals(magic.subarray(0, seen))) return { kind: 'not-a-link' };
   if (bytes.length < prefaceBytes) return { kind: 'incomplete' };
   const version = bytes.readUInt16BE(4);
   if (version !== wireVersion) return { kind: 'other-version', version };
   const length = bytes.readUInt16BE(6);
-  if (length < helloBytes || length > helloBytesMax) return { kind: 'malformed' };
+  if (length < helloBytes || length > maxHelloBytes) return { kind: 'malformed' };
   if (bytes.length < prefaceBytes + length) return { kind: 'incomplete' };
   return decodeBody(bytes, prefaceBytes + length);
 }
 
-function decodeBody(bytes: Buffer, used: number): HelloReading {
-  const speaker = bytes.readBigUInt64BE(56);
-  const meantFor = bytes.readBigUInt64BE(64);
+function decodeBody(bytes: Buffer, used: number): HelloResult {
+  const sender = bytes.readBigUInt64BE(56);
+  const recipient = bytes.readBigUInt64BE(64);
   const featureMin = bytes.readUInt32BE(72);
   const featureMax = bytes.readUInt32BE(76);
   const streamCreditBytes = bytes.readUInt32BE(80);
-  if (!isNodeId(speaker) || !isNodeId(meantFor)) return { kind: 'malformed' };
+  if (!isNodeId(sender) || !isNodeId(recipient)) return { kind: 'malformed' };
   if (featureMin > featureMax || streamCreditBytes === 0) return { kind: 'malformed' };
   const identity: PeerIdentity = {
     clusterId: clusterId(readUuid(bytes, 8)),
-    nodeId: nodeId(Number(speaker)),
+    nodeId: nodeId(Number(sender)),
     storageId: storageId(readUuid(bytes, 24)),
     incarnationId: incarnationId(readUuid(bytes, 40)),
     featureMin,
     featureMax,
   };
-  const hello = { identity, meantFor: nodeId(Number(meantFor)), streamCreditBytes };
+  const hello = { identity, recipient: nodeId(Number(recipient)), streamCreditBytes };
   return { kind: 'hello', hello, used };
 }
 
 /**
- * Whether the speaker of a hello may be a peer. `expected` is the node that was dialled. A node
- * without a cluster passes: it must be able to join one, and only control streams are open to it.
+ * Returns the reason to reject a hello, if any. `expected` is the node that was dialled. A node
+ * without a cluster is accepted so that it can join, but may open only control streams.
  */
 export function findMismatch(
-  own: PeerIdentity,
+  local: PeerIdentity,
   hello: Hello,
   expected: NodeId | undefined,
 ): HelloMismatch | undefined {
   const { identity } = hello;
-  const clusters = [own.clusterId, identity.clusterId];
-  if (own.clusterId !== identity.clusterId && !clusters.includes(noCluster)) {
-    return 'another cluster';
+  const clusters = [local.clusterId, identity.clusterId];
+  if (local.clusterId !== identity.clusterId && !clusters.includes(noCluster)) {
+    return 'cluster ID mismatch';
   }
-  if (hello.meantFor !== own.nodeId) return 'another node';
-  if (expected !== undefined && identity.nodeId !== expected) return 'another node';
-  if (identity.featureMin > own.featureMax || identity.featureMax < own.featureMin) {
+  if (hello.recipient !== local.nodeId) return 'node ID mismatch';
+  if (expected !== undefined && identity.nodeId !== expected) return 'node ID mismatch';
+  if (identity.featureMin > local.featureMax || identity.featureMax < local.featureMin) {
     return 'no common feature level';
   }
   return undefined;
@@ -126,12 +125,12 @@ function isNodeId(value: bigint): boolean {
   return value >= 1n && value <= BigInt(Number.MAX_SAFE_INTEGER);
 }
 
-function writeUuid(target: Buffer, uuid: string, at: number): void {
-  target.write(uuid.replaceAll('-', ''), at, 16, 'hex');
+function writeUuid(target: Buffer, uuid: string, position: number): void {
+  target.write(uuid.replaceAll('-', ''), position, 16, 'hex');
 }
 
-function readUuid(bytes: Buffer, at: number): string {
-  const hex = bytes.toString('hex', at, at + 16);
+function readUuid(bytes: Buffer, position: number): string {
+  const hex = bytes.toString('hex', position, position + 16);
   const parts = [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20)];
   return [...parts, hex.slice(20)].join('-');
 }

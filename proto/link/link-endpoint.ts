@@ -1,16 +1,17 @@
 /**
- * One node's end of all its links, over any network of wires.
+ * Manages all peer links of one node. A peer link is a connection between two nodes that
+ * multiplexes flow-controlled streams.
  *
- * There is one link for each direction of dialling: streams that a node opens travel on the link that
- * it dialled, so two nodes that dial each other at the same moment need no tie-break, and neither
- * ever waits for the other's attempt. Streams to the own node take the loop inside the process.
+ * A node opens streams only on links that it dialled, so two nodes may have one link in each
+ * direction and simultaneous dials need no tie-break. Streams to the node itself use an in-process
+ * loopback.
  *
- * A link is dialled when a stream is opened and there is none. The first attempt after a link that
- * held is immediate, so that a dead process is found refused at once; attempts after failures are
- * spaced by a growing wait, during which opened streams simply wait, and which ends when a new
- * incarnation of the peer dials here. Whoever re-opens its stream whenever it closes therefore needs
- * no pacing of its own for peers that cannot be reached.
+ * Links are dialled on demand. The first redial after a stable link is immediate, so that a crashed
+ * peer is detected quickly. Later attempts back off while opened streams wait. Callers can
+ * therefore reopen a stream to an unreachable peer without a backoff of their own.
  */
+
+import { formatHostPort } from '../model/host-port.ts';
 import { invariant } from '../model/invariant.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type {
@@ -26,25 +27,25 @@ import type {
 } from '../runtime/link.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Random } from '../runtime/random.ts';
+import { RateLimitedLogger } from '../runtime/rate-limited-logger.ts';
 import { yieldToEventLoop } from '../runtime/time-slicing.ts';
-import { createDialPacing, type DialPacing } from './dial-pacing.ts';
-import { LinkLog } from './link-log.ts';
-import { LinkPresence } from './link-presence.ts';
+import { DialScheduler, peerKey } from './dial-scheduler.ts';
 import { LinkSession } from './link-session.ts';
-import { createLoopNetwork } from './loop-network.ts';
+import { createLoopbackNetwork } from './loopback-network.ts';
 import { defaultLinkTimings, type LinkTimings } from './timings.ts';
-import { keyOf, Whereabouts } from './whereabouts.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from './wire.ts';
 
+const failureLogIntervalMs = 10_000;
+
 export interface LinkEndpointOptions {
-  /** Constant for the life of the endpoint: a node that joins a cluster makes another one. */
+  /** Fixed for the endpoint's lifetime. A node creates a new endpoint after joining a cluster. */
   readonly identity: PeerIdentity;
   readonly network: WireNetwork;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly timings?: Partial<LinkTimings>;
-  /** Of the settings: where a node is looked for that is not where the cluster knows it. */
+  /** Fallback addresses for peers that cannot be reached at their address in the metadata. */
   readonly configuredPeers?: readonly PeerAddress[];
 }
 
@@ -55,14 +56,16 @@ export function createLinkEndpoint(options: LinkEndpointOptions): LinkEndpoint {
 class Endpoint implements LinkEndpoint {
   readonly #options: LinkEndpointOptions;
   readonly #timings: LinkTimings;
-  readonly #pacing: DialPacing;
-  readonly #whereabouts: Whereabouts;
-  readonly #presence: LinkPresence;
-  readonly #log: LinkLog;
-  readonly #loop: WireNetwork;
+  readonly #dials: DialScheduler;
+  /** For failures that repeat: port scanners, other clusters and unreachable peers. */
+  readonly #failureLog: RateLimitedLogger;
+  readonly #watchers: LinkWatcher[] = [];
+  /** Established links per peer incarnation. Watchers see the first come up and the last go down. */
+  readonly #linkCounts = new Map<string, number>();
+  readonly #loopback: WireNetwork;
   readonly #acceptors = new Map<LinkStreamKind, LinkAcceptor>();
-  /** Links that this side dialled or is about to, by node and address. */
-  readonly #dialled = new Map<string, LinkSession>();
+  /** Outbound links by `peerKey`, including those still waiting to be dialled. */
+  readonly #outbound = new Map<string, LinkSession>();
   readonly #sessions = new Set<LinkSession>();
   readonly #listeners: WireListener[] = [];
   #isClosed = false;
@@ -70,38 +73,41 @@ class Endpoint implements LinkEndpoint {
   constructor(options: LinkEndpointOptions) {
     this.#options = options;
     this.#timings = { ...defaultLinkTimings, ...options.timings };
-    this.#pacing = createDialPacing(this.#timings, options.clock, options.random);
-    this.#whereabouts = new Whereabouts(options.configuredPeers ?? []);
-    this.#presence = new LinkPresence(options.clock, options.identity.nodeId);
-    this.#log = new LinkLog(options.clock, options.logger);
-    this.#loop = createLoopNetwork(options.clock, (wire) => this.#accept(wire));
+    const { clock, random, logger, configuredPeers = [] } = options;
+    this.#dials = new DialScheduler(this.#timings, configuredPeers, clock, random);
+    this.#failureLog = new RateLimitedLogger(logger, clock, { windowMs: failureLogIntervalMs });
+    this.#loopback = createLoopbackNetwork(clock, (wire) => this.#accept(wire));
   }
 
   async listen(host: string, port: number): Promise<number> {
-    invariant(!this.#isClosed, 'a closed endpoint does not listen');
+    invariant(!this.#isClosed, 'cannot listen on a closed link endpoint');
     const listener = await this.#options.network.listen(host, port, (wire) => this.#accept(wire));
     this.#listeners.push(listener);
     return listener.port;
   }
 
   accept(kind: LinkStreamKind, acceptor: LinkAcceptor): void {
-    invariant(!this.#acceptors.has(kind), `streams of kind ${kind} have one acceptor`);
+    invariant(!this.#acceptors.has(kind), `an acceptor for ${kind} streams is already registered`);
     this.#acceptors.set(kind, acceptor);
   }
 
   watch(watcher: LinkWatcher): void {
-    this.#presence.watch(watcher);
+    this.#watchers.push(watcher);
   }
 
   open(to: PeerAddress, kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream {
-    if (this.#isClosed) return this.#openFailed(handlers, 'local');
+    if (this.#isClosed) return this.#failedStream(handlers, 'local');
     const session = this.#sessionTo(to);
-    if (session.hasRoom) return session.open(kind, handlers);
-    this.#options.logger.warn('link-streams-exhausted', 'A link carries no further stream.', {
-      peer: to.nodeId,
-      kind,
-    });
-    return this.#openFailed(handlers, 'local');
+    if (session.canOpenStream) return session.open(kind, handlers);
+    this.#options.logger.warn(
+      'link-streams-exhausted',
+      'Cannot open a stream: the peer link is at its stream limit.',
+      {
+        peer: to.nodeId,
+        kind,
+      },
+    );
+    return this.#failedStream(handlers, 'local');
   }
 
   async close(): Promise<void> {
@@ -109,68 +115,117 @@ class Endpoint implements LinkEndpoint {
     this.#isClosed = true;
     for (const session of [...this.#sessions]) session.fail('local', 'the endpoint was closed');
     await Promise.all(this.#listeners.map((listener) => listener.close()));
-    // Every stream has been told by then.
+    // Streams receive `onClose` on the next tick.
     await yieldToEventLoop(this.#options.clock);
   }
 
-  #openFailed(handlers: LinkStreamHandlers, reason: LinkCloseReason): LinkStream {
+  #failedStream(handlers: LinkStreamHandlers, reason: LinkCloseReason): LinkStream {
     this.#options.clock.soon(() => handlers.onClose(reason));
     return { send: () => false, consumed() {}, close() {} };
   }
 
   #sessionTo(to: PeerAddress): LinkSession {
-    const key = keyOf(to);
-    const present = this.#dialled.get(key);
-    if (present !== undefined) return present;
+    const key = peerKey(to);
+    const existing = this.#outbound.get(key);
+    if (existing !== undefined) return existing;
     const session = this.#newSession(to, (down) => {
-      this.#dialled.delete(key);
-      if (down.peer === undefined) this.#whereabouts.missed(to);
-      this.#pacing.ended(to, down.upMs);
+      this.#outbound.delete(key);
+      this.#dials.onLinkEnded(to, down.upMs);
     });
-    this.#dialled.set(key, session);
-    this.#pacing.whenDue(to, () => {
+    this.#outbound.set(key, session);
+    this.#dials.schedule(to, () => {
       if (session.isDown) return;
       const network =
-        to.nodeId === this.#options.identity.nodeId ? this.#loop : this.#options.network;
-      const at = this.#whereabouts.of(to);
-      session.dialling(network.dial(at, session), at === to);
+        to.nodeId === this.#options.identity.nodeId ? this.#loopback : this.#options.network;
+      const address = this.#dials.nextAddress(to);
+      session.attachOutbound(network.dial(address, session), address === to);
     });
     return session;
   }
 
   #accept(wire: Wire): WireHandlers {
     const session = this.#newSession(undefined, () => {});
-    session.accepted(wire);
+    session.attachInbound(wire);
     if (this.#isClosed) session.fail('local', 'the endpoint was closed');
     return session;
   }
 
   #newSession(
     dialled: PeerAddress | undefined,
-    ended: (session: LinkSession) => void,
+    onEnded: (session: LinkSession) => void,
   ): LinkSession {
     const { clock, identity } = this.#options;
     const session = new LinkSession({
       clock,
-      own: identity,
+      local: identity,
       timings: this.#timings,
       dialled,
-      acceptorOf: (kind) => this.#acceptors.get(kind),
-      onUp: (up, peer) => {
-        this.#log.up(peer, up.remote);
-        this.#presence.up(peer);
-        if (dialled === undefined) this.#pacing.dialledBy(peer);
+      findAcceptor: (kind) => this.#acceptors.get(kind),
+      onUp: ({ remote }, peer) => {
+        this.#onLinkUp(peer, remote);
+        if (dialled === undefined) this.#dials.onInboundLink(peer);
       },
-      onOtherCluster: (peer) => this.#presence.otherCluster(peer),
-      onHungUp: (gone) => this.#sessions.delete(gone),
+      onOtherCluster: (peer) => this.#notify((watcher) => watcher.onOtherCluster?.(peer)),
+      onWireClosed: (closed) => this.#sessions.delete(closed),
       onDown: (down, reason, detail) => {
-        ended(down);
+        onEnded(down);
         const { peer, remote } = down;
-        this.#log.down({ to: dialled, peer, remote, reason, detail });
-        if (peer !== undefined) this.#presence.down(peer, reason);
+        if (peer === undefined) this.#logFailedAttempt(dialled, remote, reason, detail);
+        else this.#onLinkDown(peer, remote, reason, detail);
       },
     });
     this.#sessions.add(session);
     return session;
+  }
+
+  #onLinkUp(peer: PeerIdentity, remote: string): void {
+    const { logger, identity } = this.#options;
+    const fields = { peer: peer.nodeId, incarnation: peer.incarnationId, remote };
+    logger.info('link-up', 'Peer link established.', fields);
+    if (peer.nodeId === identity.nodeId) return;
+    const count = this.#linkCounts.get(peer.incarnationId) ?? 0;
+    this.#linkCounts.set(peer.incarnationId, count + 1);
+    if (count === 0) this.#notify((watcher) => watcher.onUp(peer));
+  }
+
+  #onLinkDown(peer: PeerIdentity, remote: string, reason: LinkCloseReason, detail: string): void {
+    const { logger } = this.#options;
+    const fields = { peer: peer.nodeId, incarnation: peer.incarnationId, reason, detail, remote };
+    if (reason === 'closed' || reason === 'local')
+      logger.info('link-down', 'Peer link closed.', fields);
+    else logger.warn('link-down', 'Peer link failed.', fields);
+    const count = this.#linkCounts.get(peer.incarnationId) ?? 0;
+    if (count > 1) this.#linkCounts.set(peer.incarnationId, count - 1);
+    if (count !== 1) return;
+    this.#linkCounts.delete(peer.incarnationId);
+    this.#notify((watcher) => watcher.onDown(peer, reason));
+  }
+
+  /** Logs a connection that never completed the handshake. `to` is undefined if it was inbound. */
+  #logFailedAttempt(
+    to: PeerAddress | undefined,
+    remote: string,
+    reason: LinkCloseReason,
+    detail: string,
+  ): void {
+    if (reason === 'local') return;
+    if (to === undefined) {
+      const message = 'Inbound peer connection closed before the handshake completed.';
+      this.#failureLog.warn(
+        'link-rejected',
+        message,
+        { reason, detail, remote },
+        `inbound ${reason}`,
+      );
+      return;
+    }
+    const fields = { peer: to.nodeId, address: formatHostPort(to), reason, detail };
+    const key = `outbound ${to.nodeId} ${reason}`;
+    this.#failureLog.warn('link-failed', 'Cannot connect to peer.', fields, key);
+  }
+
+  /** Deferred, because a watcher may open or close streams. Notifications keep their order. */
+  #notify(callback: (watcher: LinkWatcher) => void): void {
+    this.#options.clock.soon(() => this.#watchers.forEach(callback));
   }
 }

@@ -1,9 +1,9 @@
 /**
- * One link from its first byte to its end: hello, heartbeats, silence, and the frames in between.
+ * The lifecycle of one peer link: handshake, heartbeats, timeouts and frame dispatch.
  *
- * Invariants: (1) nothing but a hello is read before the peer is known and fits, and nothing else is
- * sent but a goodbye; (2) every wait has a limit, so a session always comes to an end or is heard from;
- * (3) `onDown` and `onHungUp` are called once each.
+ * - Until the peer's hello is accepted, only a hello is read, and only a hello or goodbye is sent.
+ * - Every wait has a timeout, so a session with an unresponsive peer always ends.
+ * - `onDown` and `onWireClosed` are each called exactly once.
  */
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
@@ -17,8 +17,7 @@ import type {
   PeerAddress,
   PeerIdentity,
 } from '../runtime/link.ts';
-import { frameType, goodbyeFrame, heartbeatFrame } from './frame.ts';
-import { FrameDecoder, type FrameFault } from './frame-decoder.ts';
+import { FrameDecoder, type FrameError, frameType, goodbyeFrame, heartbeatFrame } from './frame.ts';
 import { encodeHello, findMismatch, type Hello, type HelloMismatch, readHello } from './hello.ts';
 import { Outbox } from './outbox.ts';
 import { StreamTable } from './stream-table.ts';
@@ -27,18 +26,18 @@ import type { Wire, WireCloseReason, WireHandlers } from './wire.ts';
 
 export interface LinkSessionOptions {
   readonly clock: Clock;
-  readonly own: PeerIdentity;
+  readonly local: PeerIdentity;
   readonly timings: LinkTimings;
-  /** The node that this side dials, or undefined on an accepted wire. */
+  /** The peer of an outbound link, or undefined for an inbound one. */
   readonly dialled: PeerAddress | undefined;
-  acceptorOf(kind: LinkStreamKind): LinkAcceptor | undefined;
+  findAcceptor(kind: LinkStreamKind): LinkAcceptor | undefined;
   onUp(session: LinkSession, peer: PeerIdentity): void;
-  /** The node that was dialled has answered, and is of another cluster. */
+  /** The dialled node responded but belongs to a different cluster. */
   onOtherCluster(peer: PeerIdentity): void;
-  /** `detail` is for the log: what was seen. */
+  /** `detail` describes the cause for the log. */
   onDown(session: LinkSession, reason: LinkCloseReason, detail: string): void;
-  /** The wire is closed: with the link, or after a silent one has lingered. */
-  onHungUp(session: LinkSession): void;
+  /** Called along with `onDown`, or later if the connection lingers after a timeout. */
+  onWireClosed(session: LinkSession): void;
 }
 
 export class LinkSession implements WireHandlers {
@@ -46,35 +45,35 @@ export class LinkSession implements WireHandlers {
   readonly #outbox: Outbox;
   readonly #streams: StreamTable;
   readonly #decoder: FrameDecoder;
-  #phase: 'waiting' | 'dialling' | 'greeting' | 'up' | 'lingering' | 'down' = 'waiting';
+  #phase: 'waiting' | 'dialling' | 'handshaking' | 'up' | 'lingering' | 'down' = 'waiting';
   #wire: Wire | undefined;
-  #isSure = true;
-  /** The limit of the present phase; once up, the heartbeat. */
+  #isKnownAddress = true;
+  /** The timeout of the current phase, or the heartbeat timer once the link is up. */
   #timer: Timer | undefined;
-  /** What came of a hello that is not complete. */
-  #greeting: Buffer = Buffer.alloc(0);
-  #heardAt = 0;
-  #tickedAt = 0;
+  #partialHello: Buffer = Buffer.alloc(0);
+  #lastReceivedAt = 0;
+  #lastTickAt = 0;
   #upSince = 0;
   #peer: PeerIdentity | undefined;
 
   constructor(options: LinkSessionOptions) {
     this.#options = options;
-    const { clock, own } = options;
-    this.#outbox = new Outbox(clock, () => this.fail('local', 'more is queued than may wait'));
+    const { clock, local } = options;
+    this.#outbox = new Outbox(clock, () => this.fail('local', 'send buffer limit exceeded'));
     this.#streams = new StreamTable({
       clock,
       outbox: this.#outbox,
       isDialler: options.dialled !== undefined,
-      own,
-      acceptorOf: (kind) => options.acceptorOf(kind),
+      local,
+      findAcceptor: (kind) => options.findAcceptor(kind),
     });
     this.#decoder = new FrameDecoder({
       onFrame: (type, streamId, header, payload) => {
         if (type === frameType.heartbeat) return;
-        if (type === frameType.goodbye) return this.fail('silent', 'the peer heard nothing');
-        const fault = this.#streams.receive(type, streamId, header, payload);
-        if (fault !== undefined) this.fail('protocol', fault);
+        if (type === frameType.goodbye)
+          return this.fail('silent', 'the peer timed out waiting for data from this node');
+        const error = this.#streams.receive(type, streamId, header, payload);
+        if (error !== undefined) this.fail('protocol', error);
       },
     });
   }
@@ -83,53 +82,54 @@ export class LinkSession implements WireHandlers {
     return this.#phase === 'lingering' || this.#phase === 'down';
   }
 
-  /** The peer, once its hello was taken. */
+  /** Set once the handshake has completed. */
   get peer(): PeerIdentity | undefined {
     return this.#peer;
   }
 
-  /** The other end of the wire, for logs. */
+  /** The remote address, for logging. */
   get remote(): string {
     return this.#wire?.remote ?? '';
   }
 
-  /** For how long the link was or has been up. */
-  get upMs(): number {
-    return this.#peer === undefined ? 0 : this.#options.clock.now() - this.#upSince;
+  /** Time since the handshake completed, or undefined if it never did. */
+  get upMs(): number | undefined {
+    return this.#peer === undefined ? undefined : this.#options.clock.now() - this.#upSince;
   }
 
-  /** True if `open` may be called. */
-  get hasRoom(): boolean {
-    return this.#streams.hasRoom;
+  get canOpenStream(): boolean {
+    return this.#streams.canOpenStream;
   }
 
   open(kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream {
     return this.#streams.open(kind, handlers);
   }
 
-  /** The wire is being dialled; `isSure` where the peer is known to have that address. */
-  dialling(wire: Wire, isSure: boolean): void {
+  /** Attaches a connecting wire. `isKnownAddress` is false for a configured fallback address. */
+  attachOutbound(wire: Wire, isKnownAddress: boolean): void {
     this.#wire = wire;
-    this.#isSure = isSure;
+    this.#isKnownAddress = isKnownAddress;
     this.#phase = 'dialling';
-    this.#limit(this.#options.timings.dialMs, () => this.fail('unreachable', 'no connection'));
+    this.#setTimeout(this.#options.timings.dialMs, () =>
+      this.fail('unreachable', 'connect timed out'),
+    );
   }
 
-  /** The wire was accepted: the peer is to say hello. */
-  accepted(wire: Wire): void {
+  /** Attaches an accepted wire and waits for the peer's hello. */
+  attachInbound(wire: Wire): void {
     this.#wire = wire;
     this.#awaitHello();
   }
 
   onOpen(): void {
     this.#awaitHello();
-    invariant(this.#options.dialled !== undefined, 'only a dialled wire opens');
+    invariant(this.#options.dialled !== undefined, 'onOpen was called for an inbound connection');
     this.#sendHello(this.#options.dialled.nodeId);
   }
 
   onBytes(chunk: Buffer): void {
-    if (this.#phase === 'greeting') this.#greet(chunk);
-    else if (this.#phase === 'up') this.#heard(this.#decoder.push(chunk));
+    if (this.#phase === 'handshaking') this.#receiveHello(chunk);
+    else if (this.#phase === 'up') this.#afterRead(this.#decoder.push(chunk));
   }
 
   space(): Buffer | undefined {
@@ -138,149 +138,152 @@ export class LinkSession implements WireHandlers {
 
   onFilled(count: number): void {
     if (this.#phase !== 'up') return;
-    this.#heard(this.#decoder.filled(count));
+    this.#afterRead(this.#decoder.filled(count));
   }
 
-  onClose(reason: WireCloseReason, detail = 'the connection ended'): void {
-    // Only an address that was the peer's says by refusing that its process is gone.
-    this.fail(reason === 'refused' && !this.#isSure ? 'unreachable' : reason, detail);
+  onClose(reason: WireCloseReason, detail = 'connection closed'): void {
+    // A refused connection shows that the peer is down only if the address is known to be its own.
+    this.fail(reason === 'refused' && !this.#isKnownAddress ? 'unreachable' : reason, detail);
   }
 
-  /** Ends the link, and its wire after `lingerMs`. When it has ended, this only closes a wire that lingers. */
+  /** Ends the link and closes the wire after `lingerMs`. A second call closes a lingering wire. */
   fail(reason: LinkCloseReason, detail: string, lingerMs = 0): void {
     if (this.#phase === 'down') return;
-    if (this.#phase === 'lingering') return this.#hangUp('silent');
+    if (this.#phase === 'lingering') return this.#closeWire('silent');
     this.#phase = 'down';
     this.#decoder.stop();
     this.#outbox.stop();
     this.#streams.end(reason);
     if (lingerMs > 0) {
       this.#phase = 'lingering';
-      // The peer hangs up when it reads this. Closing here could reset the wire, and lose the frame.
+      // Let the peer close first. Closing here could reset the connection and lose the goodbye.
       this.#wire?.write([goodbyeFrame], () => {});
-      this.#limit(lingerMs, () => this.#hangUp(reason));
-    } else this.#hangUp(reason);
+      this.#setTimeout(lingerMs, () => this.#closeWire(reason));
+    } else this.#closeWire(reason);
     this.#options.onDown(this, reason, detail);
   }
 
-  #hangUp(reason: LinkCloseReason): void {
+  #closeWire(reason: LinkCloseReason): void {
     this.#phase = 'down';
     this.#timer?.cancel();
-    // After a mismatch the peer is still to read this side's hello.
+    // Flush before closing: after a mismatch, the peer still needs to read our hello.
     if (reason === 'mismatch' || reason === 'local') this.#wire?.end();
     else this.#wire?.destroy();
-    this.#options.onHungUp(this);
+    this.#options.onWireClosed(this);
   }
 
   #awaitHello(): void {
-    this.#phase = 'greeting';
+    this.#phase = 'handshaking';
     const { dialled, timings } = this.#options;
     const reason = dialled === undefined ? 'protocol' : 'unreachable';
-    // A peer that was dialled may have taken this side's hello: for it the link is up.
+    // A dialled peer may have accepted our hello and consider the link up, so it needs a goodbye.
     const lingerMs = dialled === undefined ? 0 : timings.hangUpMs - timings.helloMs;
-    this.#limit(timings.helloMs, () => this.fail(reason, 'no hello in time', lingerMs));
+    this.#setTimeout(timings.helloMs, () => this.fail(reason, 'handshake timed out', lingerMs));
   }
 
-  #sendHello(meantFor: Hello['meantFor']): void {
-    const { own } = this.#options;
-    const hello = { identity: own, meantFor, streamCreditBytes: limits.linkStreamCreditBytes };
+  #sendHello(recipient: Hello['recipient']): void {
+    const { local } = this.#options;
+    const hello = { identity: local, recipient, streamCreditBytes: limits.linkStreamCreditBytes };
     this.#wire?.write([encodeHello(hello)], () => {});
   }
 
-  #greet(chunk: Buffer): void {
-    this.#greeting = Buffer.concat([this.#greeting, chunk]);
-    const reading = readHello(this.#greeting);
-    switch (reading.kind) {
+  #receiveHello(chunk: Buffer): void {
+    this.#partialHello = Buffer.concat([this.#partialHello, chunk]);
+    const result = readHello(this.#partialHello);
+    switch (result.kind) {
       case 'incomplete':
         return;
       case 'not-a-link':
-        this.fail('protocol', `not a link: ${printable(this.#greeting)}`);
+        this.fail(
+          'protocol',
+          `not the peer link protocol; received: ${printable(this.#partialHello)}`,
+        );
         return;
       case 'malformed':
-        this.fail('protocol', 'a malformed hello');
+        this.fail('protocol', 'malformed hello');
         return;
       case 'other-version':
-        // The preface never changes: the peer reads this side's version and gives up as well.
-        if (this.#options.dialled === undefined) this.#sendHello(this.#options.own.nodeId);
-        this.fail('mismatch', `wire version ${reading.version}`);
+        // Every version can read the preface, so the peer will detect the mismatch too.
+        if (this.#options.dialled === undefined) this.#sendHello(this.#options.local.nodeId);
+        this.fail('mismatch', `unsupported wire version ${result.version}`);
         return;
       case 'hello':
-        this.#meet(reading.hello, this.#greeting.subarray(reading.used));
+        this.#completeHandshake(result.hello, this.#partialHello.subarray(result.used));
     }
   }
 
-  #meet(hello: Hello, rest: Buffer): void {
-    const { own, dialled } = this.#options;
+  #completeHandshake(hello: Hello, rest: Buffer): void {
+    const { local, dialled } = this.#options;
     const peer = hello.identity;
     if (dialled === undefined) this.#sendHello(peer.nodeId);
-    const mismatch = findMismatch(own, hello, dialled?.nodeId);
-    if (mismatch === 'another cluster' && peer.nodeId === dialled?.nodeId)
+    const mismatch = findMismatch(local, hello, dialled?.nodeId);
+    if (mismatch === 'cluster ID mismatch' && peer.nodeId === dialled?.nodeId)
       this.#options.onOtherCluster(peer);
     if (mismatch !== undefined) {
-      this.fail('mismatch', `${mismatch}: ${differenceOf(mismatch, hello, this.#options)}`);
+      this.fail('mismatch', `${mismatch}: ${describeMismatch(mismatch, hello, this.#options)}`);
       return;
     }
-    this.#greeting = Buffer.alloc(0);
+    this.#partialHello = Buffer.alloc(0);
     this.#peer = peer;
     this.#phase = 'up';
-    this.#upSince = this.#heardAt = this.#tickedAt = this.#options.clock.now();
+    this.#upSince = this.#lastReceivedAt = this.#lastTickAt = this.#options.clock.now();
     this.#timer?.cancel();
-    this.#beat();
+    this.#scheduleHeartbeat();
     this.#options.onUp(this, peer);
     this.#streams.start(peer, hello.streamCreditBytes);
     if (this.#wire !== undefined) this.#outbox.start(this.#wire);
-    if (rest.length > 0) this.#heard(this.#decoder.push(rest));
+    if (rest.length > 0) this.#afterRead(this.#decoder.push(rest));
   }
 
-  #heard(fault: FrameFault | undefined): void {
-    this.#heardAt = this.#options.clock.now();
-    if (fault !== undefined) this.fail('protocol', `a bad frame: ${fault}`);
+  #afterRead(error: FrameError | undefined): void {
+    this.#lastReceivedAt = this.#options.clock.now();
+    if (error !== undefined) this.fail('protocol', `invalid frame: ${error}`);
   }
 
-  #beat(): void {
+  #scheduleHeartbeat(): void {
     const { clock, timings } = this.#options;
-    // All links of a node beat at the same time: each time that an idle process wakes up costs it more.
+    // Align the heartbeats of all links, so that an idle process wakes up once per interval.
     const waitMs = timings.heartbeatMs - (clock.now() % timings.heartbeatMs);
     this.#timer = clock.after(waitMs, () => {
       const now = clock.now();
-      // This process itself stood still: what the peer sent meanwhile is not read yet.
-      if (now - this.#tickedAt > 2 * timings.heartbeatMs) this.#heardAt = now;
-      this.#tickedAt = now;
-      const unheardMs = now - this.#heardAt;
-      if (unheardMs >= timings.silentMs) {
-        const detail = `nothing was heard for ${Math.round(unheardMs)} ms`;
-        this.fail('silent', detail, timings.hangUpMs - unheardMs);
+      // This process was paused and may have unread data, so do not blame the peer.
+      if (now - this.#lastTickAt > 2 * timings.heartbeatMs) this.#lastReceivedAt = now;
+      this.#lastTickAt = now;
+      const silenceMs = now - this.#lastReceivedAt;
+      if (silenceMs >= timings.silentMs) {
+        const detail = `no data received for ${Math.round(silenceMs)} ms`;
+        this.fail('silent', detail, timings.hangUpMs - silenceMs);
         return;
       }
-      const hasSpoken = now - this.#outbox.writtenAtMs < timings.heartbeatMs / 2;
-      if (!hasSpoken) this.#outbox.sendOwn(heartbeatFrame);
-      this.#beat();
+      const hasSentRecently = now - this.#outbox.writtenAtMs < timings.heartbeatMs / 2;
+      if (!hasSentRecently) this.#outbox.sendLinkFrame(heartbeatFrame);
+      this.#scheduleHeartbeat();
     });
   }
 
-  #limit(ms: number, whenOver: () => void): void {
+  #setTimeout(ms: number, onTimeout: () => void): void {
     this.#timer?.cancel();
-    this.#timer = this.#options.clock.after(ms, whenOver);
+    this.#timer = this.#options.clock.after(ms, onTimeout);
   }
 }
 
-/** Both sides of what does not fit: it is the trace that a wrong directory or address leaves in the log. */
-function differenceOf(
+/** Names both sides of a mismatch, so that the log points to the wrong directory or address. */
+function describeMismatch(
   mismatch: HelloMismatch,
-  { identity: peer, meantFor }: Hello,
-  { own, dialled }: LinkSessionOptions,
+  { identity: peer, recipient }: Hello,
+  { local, dialled }: LinkSessionOptions,
 ): string {
   const node = `node ${peer.nodeId}`;
-  if (mismatch === 'another cluster')
-    return `${node} is of cluster ${peer.clusterId}, the data directory of this node is of ${own.clusterId}`;
+  if (mismatch === 'cluster ID mismatch')
+    return `${node} belongs to cluster ${peer.clusterId}, but this node's data directory belongs to ${local.clusterId}`;
   if (mismatch === 'no common feature level')
-    return `${node} speaks ${peer.featureMin}..${peer.featureMax}, this node ${own.featureMin}..${own.featureMax}`;
+    return `${node} supports ${peer.featureMin}..${peer.featureMax}, but this node supports ${local.featureMin}..${local.featureMax}`;
   return dialled === undefined || dialled.nodeId === peer.nodeId
-    ? `${node} looks for node ${meantFor} here, this is node ${own.nodeId}`
-    : `${node} listens there, not node ${dialled.nodeId}`;
+    ? `${node} expected node ${recipient} at this address, but this is node ${local.nodeId}`
+    : `expected node ${dialled.nodeId} at that address, but found ${node}`;
 }
 
-/** The first bytes as ASCII, everything else as dots. */
+/** Renders the first bytes for the log, with dots for unprintable characters. */
 function printable(bytes: Buffer): string {
   return bytes.toString('latin1', 0, 24).replaceAll(/[^ -~]/g, '.');
 }

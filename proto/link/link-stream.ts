@@ -1,10 +1,10 @@
 /**
- * One logical stream of a link, as one side sees it: what waits to be sent, and the credit of both
- * directions.
+ * One end of a stream on a peer link: its send queue and credit-based flow control.
  *
- * Invariants: (1) a payload is sent only while the peer's credit is above zero, so a receiver holds
- * at most its credit and one frame; (2) frames leave in the order of `send`; (3) `onClose` is called
- * once, and nothing after it.
+ * - A payload is sent only while credit is positive, so a receiver buffers at most its window plus
+ *   one frame.
+ * - Frames are sent in the order of the `send` calls.
+ * - `onClose` is called once, and no handler is called after it.
  */
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
@@ -18,45 +18,42 @@ import type {
 } from '../runtime/link.ts';
 import { encodeClose, encodeFrameHead, frameType, type StreamCloseCode } from './frame.ts';
 
-/** A frame on its way out. */
 export interface OutgoingFrame {
   readonly head: Buffer;
   readonly payload: readonly Uint8Array[];
   readonly payloadBytes: number;
-  /** Told when the machine has taken it. */
+  /** Called once the frame has been written to the socket. */
   readonly sent?: (() => void) | undefined;
 }
 
-/** What a stream needs of the link that carries it. */
+/** Callbacks from a stream to the link that carries it. */
 export interface StreamCarrier {
-  /** A frame of so many bytes was added to the stream's queue. */
   frameQueued(stream: LinkStreamEnd, bytes: number): void;
-  /** The stream has credit to give back. */
+  /** The stream has credit to return to the peer. */
   creditDue(stream: LinkStreamEnd): void;
-  /** This side has closed the stream; its close frame is queued, its user not told. */
-  closedHere(stream: LinkStreamEnd, reason: LinkCloseReason): void;
+  /** The close frame is queued, but the stream's `onClose` has not been called yet. */
+  closedLocally(stream: LinkStreamEnd, reason: LinkCloseReason): void;
 }
 
 const noParts: readonly Uint8Array[] = [];
-/** Credit goes back in portions of this share of the window: few frames, and the peer never waits. */
-const creditPortion = limits.linkStreamCreditBytes / 4;
+/** Returning credit a quarter window at a time needs few frames and does not stall the sender. */
+const creditBatchBytes = limits.linkStreamCreditBytes / 4;
 
 export class LinkStreamEnd implements LinkStream {
   readonly id: number;
   readonly kind: LinkStreamKind;
   readonly #carrier: StreamCarrier;
   #handlers: LinkStreamHandlers | undefined;
-  /** Frames that have not left. */
   readonly #queue = new Queue<OutgoingFrame>();
   #queuedBytes = 0;
   #queuedPayloadBytes = 0;
-  /** Payload bytes that the peer lets this side send. Below zero by at most one frame. */
+  /** Payload bytes that this side may still send. Can go negative by at most one frame. */
   #credit: number;
   /** `send` returned false and `onDrain` has not been called since. */
   #isBlocked = false;
-  /** Payload bytes handed to the user and not given back. */
+  /** Payload bytes delivered to the handlers and not yet reported as consumed. */
   #unconsumed = 0;
-  /** Payload bytes given back by the user and not yet granted to the peer. */
+  /** Consumed payload bytes not yet returned to the peer as credit. */
   #owed = 0;
   #isClosed = false;
 
@@ -67,8 +64,8 @@ export class LinkStreamEnd implements LinkStream {
     this.#credit = credit;
   }
 
-  /** Sets who is told. An accepted stream gets its handlers from the acceptor, after it was made. */
-  handle(handlers: LinkStreamHandlers): void {
+  /** Separate from the constructor, because an acceptor needs the stream to create its handlers. */
+  setHandlers(handlers: LinkStreamHandlers): void {
     this.#handlers = handlers;
   }
 
@@ -76,61 +73,68 @@ export class LinkStreamEnd implements LinkStream {
     if (this.#isClosed) return false;
     let payloadBytes = 0;
     for (const part of payload) payloadBytes += part.length;
-    invariant(payloadBytes <= limits.maxLinkFrameBytes, 'a payload fits into one frame');
-    invariant(header.length <= limits.maxLinkHeaderBytes, 'a header fits into one frame');
+    invariant(
+      payloadBytes <= limits.maxLinkFrameBytes,
+      'payload exceeds the link frame size limit',
+    );
+    invariant(
+      header.length <= limits.maxLinkHeaderBytes,
+      'header exceeds the link header size limit',
+    );
     const head = encodeFrameHead(frameType.data, this.id, header, payloadBytes);
     this.#push({ head, payload, payloadBytes, sent });
-    this.#isBlocked = !this.#hasRoom();
+    this.#isBlocked = !this.#hasCapacity();
     return !this.#isBlocked;
   }
 
   consumed(bytes: number): void {
     if (this.#isClosed || bytes === 0) return;
-    invariant(bytes > 0 && bytes <= this.#unconsumed, 'only received bytes are given back, once');
+    invariant(
+      bytes > 0 && bytes <= this.#unconsumed,
+      'consumed() must not exceed the unconsumed bytes received',
+    );
     this.#unconsumed -= bytes;
     this.#owed += bytes;
-    if (this.#owed >= creditPortion) this.#carrier.creditDue(this);
+    if (this.#owed >= creditBatchBytes) this.#carrier.creditDue(this);
   }
 
-  /** Frames that have credit still leave; the first that waits for credit is dropped with all behind it. */
+  /** Sends the queued frames up to the first that lacks credit, and drops the rest. */
   close(): void {
     this.closeWith('closed', 'local');
   }
 
-  /** Closes from this side: the peer reads the code, the user of this end the reason. */
+  /** Closes the stream, reporting `code` to the peer and `reason` to the local handlers. */
   closeWith(code: StreamCloseCode, reason: LinkCloseReason): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#push({ head: encodeClose(this.id, code), payload: noParts, payloadBytes: 0 });
-    this.#carrier.closedHere(this, reason);
+    this.#carrier.closedLocally(this, reason);
   }
 
-  /** The link or the peer has ended the stream: nothing leaves any more. */
-  cutOff(): void {
+  /** Closes the stream and discards all queued frames. */
+  abort(): void {
     this.#isClosed = true;
     this.#queue.clear();
     this.#queuedBytes = 0;
     this.#queuedPayloadBytes = 0;
   }
 
-  /** Tells the user of the end. */
-  tellClosed(reason: LinkCloseReason): void {
+  notifyClosed(reason: LinkCloseReason): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;
     handlers?.onClose(reason);
   }
 
-  /** The link is up: what the peer's hello said about credit holds. Nothing has left before. */
-  beginWith(credit: number): void {
+  /** Applies the window from the peer's hello. No frame is sent before this. */
+  setInitialCredit(credit: number): void {
     this.#credit = credit;
   }
 
-  /** Tells the user that the link is up. It may have sent by then. */
-  tellOpen(peer: PeerIdentity): void {
+  notifyOpen(peer: PeerIdentity): void {
     if (!this.#isClosed) this.#handlers?.onOpen?.(peer);
   }
 
-  /** A frame from the peer. False if it breaks the credit that this side gave. */
+  /** Delivers a frame. Returns false if the peer exceeded its credit. */
   receive(header: Buffer, payload: Buffer): boolean {
     const held = this.#unconsumed + this.#owed;
     if (payload.length > 0 && held >= limits.linkStreamCreditBytes) return false;
@@ -139,20 +143,20 @@ export class LinkStreamEnd implements LinkStream {
     return true;
   }
 
-  /** The peer allows more. False if it allows more than it could have taken. */
+  /** Adds send credit. Returns false if the total is larger than any valid window. */
   receiveCredit(bytes: number): boolean {
     this.#credit += bytes;
     return this.#credit <= 0xffffffff;
   }
 
-  /** Credit to give back now; the caller sends it. */
+  /** Returns and clears the credit owed to the peer. The caller must send it. */
   takeOwed(): number {
     const owed = this.#owed;
     this.#owed = 0;
     return owed;
   }
 
-  /** Bytes that wait here, heads included. */
+  /** Includes frame prefixes and headers. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
@@ -161,40 +165,40 @@ export class LinkStreamEnd implements LinkStream {
     return this.#isClosed;
   }
 
-  /** True if the next frame may leave. */
+  /** Whether `takeFrame` would return a frame. */
   get isReady(): boolean {
     const next = this.#queue.at(0);
-    return next !== undefined && (this.#mayLeave(next) || this.#isClosed);
+    return next !== undefined && (this.#canSend(next) || this.#isClosed);
   }
 
-  /** The next frame that may leave, or undefined. */
+  /** Dequeues the next frame, if credit allows. */
   takeFrame(): OutgoingFrame | undefined {
     const frame = this.#queue.at(0);
     if (frame === undefined) return undefined;
-    if (this.#mayLeave(frame)) {
+    if (this.#canSend(frame)) {
       this.#shift(frame);
       this.#credit -= frame.payloadBytes;
       return frame;
     }
     if (!this.#isClosed) return undefined;
-    // Closed on this side while out of credit. Only the close frame leaves: any other would arrive behind a gap.
+    // Closed while out of credit. Send only the close frame, since later data would follow a gap.
     const close = this.#queue.at(this.#queue.length - 1);
-    this.cutOff();
+    this.abort();
     return close;
   }
 
-  /** Tells the user that there is room again, if it was told to wait. Never called from `send`. */
+  /** Calls `onDrain` if a blocked stream has capacity again. Never called from `send`. */
   maybeDrain(): void {
-    if (!this.#isBlocked || this.#isClosed || !this.#hasRoom()) return;
+    if (!this.#isBlocked || this.#isClosed || !this.#hasCapacity()) return;
     this.#isBlocked = false;
     this.#handlers?.onDrain?.();
   }
 
-  #mayLeave(frame: OutgoingFrame): boolean {
+  #canSend(frame: OutgoingFrame): boolean {
     return frame.payloadBytes === 0 || this.#credit > 0;
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return (
       this.#queuedPayloadBytes < this.#credit && this.#queuedBytes < limits.linkStreamCreditBytes
     );

@@ -1,11 +1,11 @@
 /**
- * What one side of a link has to send. All that one turn produced leaves in one write: frames of the
- * link itself first, then one frame of each stream in turn, so that a bulk stream delays another by
- * no more than what the machine has already been given.
+ * Schedules the writes of one peer link. The frames queued in an event-loop tick are batched:
+ * link-level frames first, then one frame per stream round-robin. A bulk stream therefore delays
+ * the others only by the data already handed to the socket.
  *
- * Invariants: (1) the machine is given at most about 2 MiB that it has not taken; (2) all that waits
- * is at most `linkBufferBytesMax`, beyond it the link is given up; (3) payload parts of 1 KiB and more
- * are never copied, smaller parts that follow each other leave as one.
+ * - About 2 MiB at most is pending in the socket.
+ * - The link fails if the total backlog exceeds the link buffer limit.
+ * - Payload parts of 1 KiB or more are never copied. Adjacent smaller parts are coalesced.
  */
 import { limits } from '../model/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
@@ -14,8 +14,8 @@ import { type CreditGrant, encodeCredit } from './frame.ts';
 import type { LinkStreamEnd, OutgoingFrame } from './link-stream.ts';
 import type { Wire } from './wire.ts';
 
-const batchBytesTarget = 1024 * 1024;
-const smallBytes = 1024;
+const targetBatchBytes = 1024 * 1024;
+const coalesceBelowBytes = 1024;
 const noParts: readonly Uint8Array[] = [];
 
 export class Outbox {
@@ -23,53 +23,51 @@ export class Outbox {
   readonly #onOverflow: () => void;
   #wire: Wire | undefined;
   #isStopped = false;
-  readonly #schedule: () => void;
-  /** Frames of the link itself, whole. */
-  #own: Buffer[] = [];
-  /** Streams with frames that may leave, in turn. A stream is here at most once. */
-  readonly #turns = new Set<LinkStreamEnd>();
-  readonly #creditors = new Set<LinkStreamEnd>();
+  readonly #scheduleFlush: () => void;
+  /** Encoded open and heartbeat frames, which bypass the stream queues. */
+  #linkFrames: Buffer[] = [];
+  /** Streams with a sendable frame, in round-robin order. */
+  readonly #ready = new Set<LinkStreamEnd>();
+  readonly #owingCredit = new Set<LinkStreamEnd>();
   /** Bytes in the queues of all streams. */
   #queuedBytes = 0;
-  /** Bytes given to the machine that it has not taken. */
+  /** Bytes in socket writes that have not completed. */
   #unsentBytes = 0;
   #writtenAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock, onOverflow: () => void) {
     this.#clock = clock;
     this.#onOverflow = onOverflow;
-    this.#schedule = oncePerTick(clock, () => this.#flush());
+    this.#scheduleFlush = oncePerTick(clock, () => this.#flush());
   }
 
-  /** When the machine was last given something: the peer hears of it like of a heartbeat. */
+  /** Time of the last write. Any write serves as a heartbeat. */
   get writtenAtMs(): number {
     return this.#writtenAtMs;
   }
 
-  /** Streams that this side has closed and whose close frame has not left. */
+  /** Number of locally closed streams whose close frame is still queued. */
   get closingStreams(): number {
-    return [...this.#turns].filter(({ isClosed }) => isClosed).length;
+    return [...this.#ready].filter(({ isClosed }) => isClosed).length;
   }
 
-  /** From here on things leave. */
   start(wire: Wire): void {
     this.#wire = wire;
-    this.#schedule();
+    this.#scheduleFlush();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#wire = undefined;
-    this.#own = [];
-    this.#turns.clear();
-    this.#creditors.clear();
+    this.#linkFrames = [];
+    this.#ready.clear();
+    this.#owingCredit.clear();
   }
 
-  /** A frame of the link itself. */
-  sendOwn(frame: Buffer): void {
+  sendLinkFrame(frame: Buffer): void {
     if (this.#isStopped) return;
-    this.#own.push(frame);
-    this.#schedule();
+    this.#linkFrames.push(frame);
+    this.#scheduleFlush();
   }
 
   frameQueued(stream: LinkStreamEnd, bytes: number): void {
@@ -78,36 +76,36 @@ export class Outbox {
     if (this.#queuedBytes + this.#unsentBytes > limits.maxLinkBufferBytes) this.#onOverflow();
   }
 
-  /** The stream may have become able to send. */
+  /** Schedules a flush if the stream has a sendable frame. */
   wake(stream: LinkStreamEnd): void {
     if (this.#isStopped || !stream.isReady) return;
-    this.#turns.add(stream);
-    this.#schedule();
+    this.#ready.add(stream);
+    this.#scheduleFlush();
   }
 
   creditDue(stream: LinkStreamEnd): void {
     if (this.#isStopped) return;
-    this.#creditors.add(stream);
-    this.#schedule();
+    this.#owingCredit.add(stream);
+    this.#scheduleFlush();
   }
 
-  /** The stream takes nothing more, so the peer needs no credit for it. */
+  /** Cancels the pending credit grant of a stream that no longer receives. */
   dropCredit(stream: LinkStreamEnd): void {
-    this.#creditors.delete(stream);
+    this.#owingCredit.delete(stream);
   }
 
-  /** The stream is gone with all that it had queued. */
-  forget(stream: LinkStreamEnd): void {
+  /** Removes a stream and subtracts its queued bytes from the backlog. */
+  remove(stream: LinkStreamEnd): void {
     this.#queuedBytes -= stream.queuedBytes;
-    this.#turns.delete(stream);
-    this.#creditors.delete(stream);
+    this.#ready.delete(stream);
+    this.#owingCredit.delete(stream);
   }
 
   #flush(): void {
-    while (this.#wire !== undefined && this.#unsentBytes < batchBytesTarget) {
+    while (this.#wire !== undefined && this.#unsentBytes < targetBatchBytes) {
       const sent: (() => void)[] = [];
       const batch = this.#takeBatch(sent);
-      // A user that was told of room meanwhile may have ended the link.
+      // An `onDrain` handler may have ended the link.
       if (batch.length === 0 || this.#isStopped) return;
       let bytes = 0;
       for (const part of batch) bytes += part.length;
@@ -115,46 +113,46 @@ export class Outbox {
       this.#writtenAtMs = this.#clock.now();
       this.#wire.write(batch, () => {
         this.#unsentBytes -= bytes;
-        for (const tell of sent) tell();
+        for (const callback of sent) callback();
         this.#flush();
       });
     }
   }
 
-  /** Up to the target size; a single larger frame leaves alone. Adds who wants to know when it has left. */
+  /** Takes frames until the target size is reached, and collects their callbacks in `sent`. */
   #takeBatch(sent: (() => void)[]): readonly Uint8Array[] {
-    const parts: Uint8Array[] = this.#own;
-    this.#own = [];
-    if (this.#creditors.size > 0) parts.push(this.#takeCredit());
+    const parts: Uint8Array[] = this.#linkFrames;
+    this.#linkFrames = [];
+    if (this.#owingCredit.size > 0) parts.push(this.#takeCredit());
     let bytes = 0;
-    // A user that is told of room may open a stream, whose frames must not overtake its open frame.
-    while (bytes < batchBytesTarget && this.#own.length === 0) {
+    // An `onDrain` handler may open a stream, whose data must not overtake its open frame.
+    while (bytes < targetBatchBytes && this.#linkFrames.length === 0) {
       const frame = this.#takeFrame();
       if (frame === undefined) break;
       bytes += frame.head.length + frame.payloadBytes;
       parts.push(frame.head, ...frame.payload);
       if (frame.sent !== undefined) sent.push(frame.sent);
     }
-    return joinSmall(parts);
+    return coalesce(parts);
   }
 
   #takeCredit(): Buffer {
     const grants: CreditGrant[] = [];
-    for (const stream of this.#creditors) {
+    for (const stream of this.#owingCredit) {
       grants.push({ streamId: stream.id, bytes: stream.takeOwed() });
     }
-    this.#creditors.clear();
+    this.#owingCredit.clear();
     return encodeCredit(grants);
   }
 
-  /** One frame of the stream whose turn it is; the stream then queues up again behind the others. */
+  /** Takes a frame from the first ready stream and moves that stream to the back. */
   #takeFrame(): OutgoingFrame | undefined {
-    for (const stream of this.#turns) {
-      this.#turns.delete(stream);
+    for (const stream of this.#ready) {
+      this.#ready.delete(stream);
       const before = stream.queuedBytes;
       const frame = stream.takeFrame();
       this.#queuedBytes -= before - stream.queuedBytes;
-      if (stream.isReady) this.#turns.add(stream);
+      if (stream.isReady) this.#ready.add(stream);
       stream.maybeDrain();
       if (frame !== undefined) return frame;
     }
@@ -162,8 +160,8 @@ export class Outbox {
   }
 }
 
-/** Runs of small parts as one part each: copying them is cheaper than a piece of a write for each. */
-function joinSmall(parts: readonly Uint8Array[]): readonly Uint8Array[] {
+/** Concatenates runs of small parts. Copying them is cheaper than writing each separately. */
+function coalesce(parts: readonly Uint8Array[]): readonly Uint8Array[] {
   if (parts.length < 2) return parts.length === 0 ? noParts : parts;
   const joined: Uint8Array[] = [];
   let run: Uint8Array[] = [];
@@ -173,7 +171,7 @@ function joinSmall(parts: readonly Uint8Array[]): readonly Uint8Array[] {
     run = [];
   };
   for (const part of parts) {
-    if (part.length < smallBytes) {
+    if (part.length < coalesceBelowBytes) {
       run.push(part);
       continue;
     }

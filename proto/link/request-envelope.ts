@@ -1,23 +1,23 @@
 /**
- * The header of a frame on a stream that carries requests. All numbers are big-endian.
+ * The frame header used by RPC streams on a peer link. Numbers are big-endian.
  *
  * | offset | bytes | field                                                     |
  * |-------:|------:|-----------------------------------------------------------|
  * |      0 |     1 | 1 call, 2 reply, 3 error, 4 notice                        |
  * |      1 |     1 | 0                                                         |
- * |      2 |     2 | method, numbered by the user; 0 in replies and errors     |
+ * |      2 |     2 | method number; 0 in replies and errors                    |
  * |      4 |     4 | call id, chosen by the caller, 0 in notices               |
- * |      8 |     4 | calls: milliseconds until the caller gives up; else 0     |
- * |     12 |   ... | the message; of an error: JSON of code, message and facts |
+ * |      8 |     4 | timeout of a call in milliseconds; otherwise 0            |
+ * |     12 |   ... | the message, or for an error its fields as JSON           |
  */
 import { type ErrorOutcome, HighwaterError, isErrorCode } from '../model/errors.ts';
 import { limits } from '../model/limits.ts';
 
 export const envelopeKind = { call: 1, reply: 2, error: 3, notice: 4 } as const;
 export const envelopeBytes = 12;
-const textCharsMax = 4096;
-/** As many messages of this size as may wait on a stream are far from filling a link. */
-const smallBytesMax = 4096;
+const maxTextLength = 4096;
+/** Messages up to this size cannot fill the link's buffer, even at the concurrent call limit. */
+const maxSmallMessageBytes = 4096;
 
 export interface Envelope {
   readonly kind: number;
@@ -36,11 +36,11 @@ export function encodeEnvelope(envelope: Envelope, message: Uint8Array): Buffer 
   return bytes;
 }
 
-/** Throws on what is no envelope. The message is a view of the header. */
+/** Throws INVALID_REQUEST if the header is malformed. The returned message is a view into it. */
 export function decodeEnvelope(header: Buffer): Envelope & { readonly message: Buffer } {
   const kind = header.length < envelopeBytes ? 0 : header.readUInt8(0);
   if (kind < envelopeKind.call || kind > envelopeKind.notice) {
-    throw new HighwaterError('INVALID_REQUEST', 'not the envelope of a request');
+    throw new HighwaterError('INVALID_REQUEST', 'malformed request envelope');
   }
   return {
     kind,
@@ -52,35 +52,36 @@ export function decodeEnvelope(header: Buffer): Envelope & { readonly message: B
 }
 
 /**
- * What does not fit into a frame concerns this call alone. So does a large message for a stream that is blocked:
- * enough of them would end the link, and the heartbeats of a broker with it.
+ * Returns the error for a message that exceeds the frame limit, or is large while the stream is
+ * blocked. Failing that one call prevents a buffer overflow that would drop the link, and the
+ * broker's heartbeats with it.
  */
-export function faultOf(
+export function checkSendable(
   { header, payload = [] }: { header: Uint8Array; payload?: readonly Uint8Array[] },
   isBlocked: boolean,
   outcome: ErrorOutcome,
 ): HighwaterError | undefined {
-  const bytesMax = limits.maxLinkHeaderBytes - envelopeBytes;
-  if (header.length > bytesMax) {
-    const text = `a message of ${header.length} bytes between nodes; expected up to ${bytesMax}`;
+  const maxBytes = limits.maxLinkHeaderBytes - envelopeBytes;
+  if (header.length > maxBytes) {
+    const text = `inter-node message of ${header.length} bytes exceeds the limit of ${maxBytes}`;
     return new HighwaterError('MESSAGE_TOO_LARGE', text, { outcome });
   }
-  const isLarge = header.length > smallBytesMax || payload.length > 0;
+  const isLarge = header.length > maxSmallMessageBytes || payload.length > 0;
   if (!isBlocked || !isLarge) return undefined;
-  return new HighwaterError('OVERLOADED', 'too many bytes wait between two nodes', { outcome });
+  return new HighwaterError('OVERLOADED', 'the send buffer of the peer link is full', { outcome });
 }
 
-/** Message and facts may repeat what a client sent: they are cut, so that every error fits into a frame. */
+/** Truncates the message and facts, which may echo client input, so that they fit in a frame. */
 export function encodeError(error: HighwaterError): Buffer {
   const { code, outcome } = error;
-  const message = error.message.slice(0, textCharsMax);
+  const message = error.message.slice(0, maxTextLength);
   const facts = Object.fromEntries(
-    Object.entries(error.facts).map(([key, fact]) => [key, fact.slice(0, textCharsMax)]),
+    Object.entries(error.facts).map(([key, fact]) => [key, fact.slice(0, maxTextLength)]),
   );
   return Buffer.from(JSON.stringify({ code, message, facts, outcome }));
 }
 
-/** The error that the other side threw. A code that is not known here becomes INTERNAL. */
+/** Decodes a remote error. An unknown error code becomes INTERNAL. */
 export function decodeError(bytes: Buffer): HighwaterError {
   const fields = parseObject(bytes.toString());
   const { code, message, outcome } = fields;
@@ -100,14 +101,14 @@ function parseObject(text: string): Readonly<Record<string, unknown>> {
   } catch (caught) {
     if (!(caught instanceof SyntaxError)) throw caught;
   }
-  throw new HighwaterError('INVALID_REQUEST', 'not an encoded error');
+  throw new HighwaterError('INVALID_REQUEST', 'malformed error response: expected a JSON object');
 }
 
 function isOutcome(value: unknown): value is ErrorOutcome {
   return value === 'not-written' || value === 'maybe-written';
 }
 
-/** Facts are texts; what is no scalar has no text that could be trusted to exist. */
+/** Keeps only scalar facts, because `String()` can throw on an untrusted object. */
 function readFacts(value: unknown): Record<string, string> {
   if (typeof value !== 'object' || value === null) return {};
   const facts = Object.entries(value).filter(([, fact]) => isScalar(fact));

@@ -1,10 +1,10 @@
 /**
- * Calls with an answer, and one-way notices, over one stream of a link. Both ends may call; calls and
- * notices arrive in the order they were made, answers in the order they are ready.
+ * Request-response calls and one-way notices over one stream of a peer link. Either end may call.
+ * Calls and notices arrive in order; responses arrive as they complete.
  *
- * Invariants: (1) every call ends: with the answer, the error that the other side threw, its deadline,
- * or CONNECTION_LOST when the stream closes; (2) at most `linkRequestsMax` calls wait on each side,
- * more are OVERLOADED; (3) a call fails with the outcome `not-written` only if it never left and never will.
+ * - Every call settles: with a response, a remote error, DEADLINE_EXCEEDED or CONNECTION_LOST.
+ * - Each side limits its concurrent calls and rejects further ones with OVERLOADED.
+ * - A transport failure has the outcome `not-written` only if the call can never reach the peer.
  */
 import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation, invariant } from '../model/invariant.ts';
@@ -21,16 +21,16 @@ import type {
 } from '../runtime/link.ts';
 import type { Logger } from '../runtime/logger.ts';
 import {
+  checkSendable,
   decodeEnvelope,
   decodeError,
   type Envelope,
   encodeEnvelope,
   encodeError,
   envelopeKind,
-  faultOf,
 } from './request-envelope.ts';
 
-/** A message with its optional bulk, as it arrives. Both are private and may be kept. */
+/** A received message. Its buffers are not reused, so they may be retained. */
 export interface LinkMessage {
   readonly header: Buffer;
   readonly payload: Buffer;
@@ -44,16 +44,16 @@ export interface OutgoingLinkMessage {
 
 export interface LinkCall extends LinkMessage {
   readonly peer: PeerIdentity;
-  /** Milliseconds that the caller waits from now on. */
+  /** The caller's timeout, as a duration. */
   readonly deadlineMs: number;
 }
 
-/** Answers a call. What it throws as a HighwaterError is thrown at the caller; anything else is INTERNAL there. */
+/** Handles a call. A thrown HighwaterError reaches the caller; other errors become INTERNAL. */
 export type LinkCallHandler = (call: LinkCall) => Promise<OutgoingLinkMessage>;
-/** Takes a notice; the payload's credit goes back when it returns. */
+/** Handles a notice. The payload's flow-control credit is released when the handler returns. */
 export type LinkNoticeHandler = (notice: LinkMessage, peer: PeerIdentity) => void;
 
-/** What one end of the stream does for the other, by method number (0 to 65535). */
+/** The handlers of one end of the stream, by method number (0 to 65535). */
 export interface LinkService {
   readonly calls?: ReadonlyMap<number, LinkCallHandler>;
   readonly notices?: ReadonlyMap<number, LinkNoticeHandler>;
@@ -63,12 +63,14 @@ export interface LinkService {
 }
 
 export interface LinkRequests {
-  /** Calls that are not answered yet, also beyond their deadline: so long they count at the other side. */
+  /**
+   * Calls without a response. Includes timed-out calls, which still count against the peer's limit.
+   */
   readonly inFlightCount: number;
   call(method: number, message: OutgoingLinkMessage, deadlineMs: number): Promise<LinkMessage>;
-  /** False: wait before sending more bulk; the notice itself is accepted. */
+  /** Queues a notice. Returns false to ask the caller to pause large sends. */
   notify(method: number, message: OutgoingLinkMessage): boolean;
-  /** Fails what waits with CONNECTION_LOST. */
+  /** Closes the stream and fails pending calls with CONNECTION_LOST. */
   close(): void;
 }
 
@@ -84,12 +86,12 @@ export function openRequests(
   service: LinkService,
   options: LinkRequestsOptions,
 ): LinkRequests {
-  const requests = new Requests(service, options);
-  requests.stream = endpoint.open(target.to, target.kind, requests);
+  const requests = new Requests(options);
+  requests.attach(endpoint.open(target.to, target.kind, requests), undefined, () => service);
   return requests;
 }
 
-/** Serves all streams of a kind; `serve` is called for each, and may keep `requests` to call back. */
+/** Calls `serve` for each inbound stream of a kind. It may keep `requests` to call the peer. */
 export function acceptRequests(
   endpoint: LinkEndpoint,
   kind: LinkStreamKind,
@@ -97,61 +99,79 @@ export function acceptRequests(
   options: LinkRequestsOptions,
 ): void {
   endpoint.accept(kind, (stream, peer) => {
-    const requests = new Requests(undefined, options);
-    requests.stream = stream;
-    requests.peer = peer;
-    requests.service = serve(requests, peer);
+    const requests = new Requests(options);
+    requests.attach(stream, peer, () => serve(requests, peer));
     return requests;
   });
 }
 
-interface Waiting {
+interface PendingCall {
   readonly timer: Timer;
-  resolve(answer: LinkMessage): void;
+  resolve(response: LinkMessage): void;
   reject(error: HighwaterError): void;
 }
 
-const callIdMax = 0xffffffff;
+const maxUint32 = 0xffffffff;
 
 class Requests implements LinkRequests, LinkStreamHandlers {
   readonly #options: LinkRequestsOptions;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pending = new Map<number, PendingCall>();
   #lastCallId = 0;
-  /** Calls of the other side that are being answered. */
-  #answering = 0;
+  /** Number of inbound calls being handled. */
+  #activeHandlers = 0;
   #isBlocked = false;
-  /** What was sent before still leaves then, even if the link comes up only later. */
-  #isClosedHere = false;
-  #closed: LinkCloseReason | undefined;
-  inFlightCount = 0;
-  stream: LinkStream | undefined;
-  service: LinkService;
-  /** Known once the link is up. */
-  peer: PeerIdentity | undefined;
+  /** After a local close, queued calls are still sent, even if the link comes up only later. */
+  #isClosedLocally = false;
+  #closeReason: LinkCloseReason | undefined;
+  #inFlightCount = 0;
+  #stream: LinkStream | undefined;
+  #service: LinkService = {};
+  /** Set once the link is up. */
+  #peer: PeerIdentity | undefined;
 
-  constructor(service: LinkService | undefined, options: LinkRequestsOptions) {
-    this.service = service ?? {};
+  constructor(options: LinkRequestsOptions) {
     this.#options = options;
   }
 
+  get inFlightCount(): number {
+    return this.#inFlightCount;
+  }
+
+  /** Creates the service last, because it may start sending immediately. */
+  attach(
+    stream: LinkStream,
+    peer: PeerIdentity | undefined,
+    createService: () => LinkService,
+  ): void {
+    this.#stream = stream;
+    this.#peer = peer;
+    this.#service = createService();
+  }
+
   call(method: number, message: OutgoingLinkMessage, deadlineMs: number): Promise<LinkMessage> {
-    if (this.#closed !== undefined) return Promise.reject(lost(this.#closed, false));
-    const fault = faultOf(message, this.#isBlocked, 'not-written');
-    if (fault !== undefined) return Promise.reject(fault);
-    if (this.#waiting.size >= limits.maxLinkRequests) {
-      const error = new HighwaterError('OVERLOADED', 'too much waits for this peer');
+    if (this.#closeReason !== undefined)
+      return Promise.reject(connectionLost(this.#closeReason, false));
+    const sendError = checkSendable(message, this.#isBlocked, 'not-written');
+    if (sendError !== undefined) return Promise.reject(sendError);
+    if (this.#pending.size >= limits.maxLinkRequests) {
+      const error = new HighwaterError('OVERLOADED', 'too many pending requests to this peer');
       return Promise.reject(error);
     }
-    this.#lastCallId = this.#lastCallId === callIdMax ? 1 : this.#lastCallId + 1;
+    this.#lastCallId = this.#lastCallId === maxUint32 ? 1 : this.#lastCallId + 1;
     const callId = this.#lastCallId;
-    const ms = Math.max(0, Math.min(Math.ceil(deadlineMs), callIdMax));
+    const ms = Math.max(0, Math.min(Math.ceil(deadlineMs), maxUint32));
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(ms, () => {
-        this.#waiting.delete(callId);
-        reject(new HighwaterError('DEADLINE_EXCEEDED', `no answer within ${Math.round(ms)} ms`));
+        this.#pending.delete(callId);
+        reject(
+          new HighwaterError(
+            'DEADLINE_EXCEEDED',
+            `the peer did not respond within ${Math.round(ms)} ms`,
+          ),
+        );
       });
-      this.#waiting.set(callId, { timer, resolve, reject });
-      this.inFlightCount += 1;
+      this.#pending.set(callId, { timer, resolve, reject });
+      this.#inFlightCount += 1;
       this.#send({ kind: envelopeKind.call, method, callId, deadlineMs: ms }, message);
     });
   }
@@ -161,13 +181,13 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   }
 
   close(): void {
-    this.#isClosedHere = true;
-    this.stream?.close();
+    this.#isClosedLocally = true;
+    this.#stream?.close();
   }
 
   onOpen(peer: PeerIdentity): void {
-    this.peer = peer;
-    this.service.onOpen?.(peer);
+    this.#peer = peer;
+    this.#service.onOpen?.(peer);
   }
 
   onDrain(): void {
@@ -175,85 +195,82 @@ class Requests implements LinkRequests, LinkStreamHandlers {
   }
 
   onClose(reason: LinkCloseReason): void {
-    this.#closed = reason;
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
-    for (const call of waiting) {
+    this.#closeReason = reason;
+    const pending = [...this.#pending.values()];
+    this.#pending.clear();
+    for (const call of pending) {
       call.timer.cancel();
-      call.reject(lost(reason, this.peer !== undefined || this.#isClosedHere));
+      call.reject(connectionLost(reason, this.#peer !== undefined || this.#isClosedLocally));
     }
-    this.service.onClose?.(reason);
+    this.#service.onClose?.(reason);
   }
 
   onFrame(header: Buffer, payload: Buffer): void {
     const envelope = decodeEnvelope(header);
     const message: LinkMessage = { header: envelope.message, payload };
-    if (envelope.kind === envelopeKind.call) this.#answer(envelope, message);
-    else if (envelope.kind === envelopeKind.notice) this.#notice(envelope.method, message);
-    else this.#settle(envelope, message);
+    if (envelope.kind === envelopeKind.call) this.#handleCall(envelope, message);
+    else if (envelope.kind === envelopeKind.notice) this.#handleNotice(envelope.method, message);
+    else this.#handleResponse(envelope, message);
   }
 
-  #notice(method: number, message: LinkMessage): void {
-    // A notice that a newer peer sends and this one does not know is no error.
-    this.service.notices?.get(method)?.(message, this.#knownPeer());
-    this.stream?.consumed(message.payload.length);
+  #handleNotice(method: number, message: LinkMessage): void {
+    // Ignore unknown notices, which a newer peer may send.
+    this.#service.notices?.get(method)?.(message, this.#knownPeer());
+    this.#stream?.consumed(message.payload.length);
   }
 
-  #settle(envelope: Envelope, message: LinkMessage): void {
-    // Read first: what cannot be read ends the link, which fails the call only while that still waits.
+  #handleResponse(envelope: Envelope, message: LinkMessage): void {
+    // Decode first. A decoding error ends the link, which rejects only calls that are still
+    // pending.
     const error = envelope.kind === envelopeKind.error ? decodeError(message.header) : undefined;
-    const call = this.#waiting.get(envelope.callId);
-    this.#waiting.delete(envelope.callId);
-    this.inFlightCount -= 1;
-    this.stream?.consumed(message.payload.length);
-    if (call === undefined) return; // It came after the deadline.
+    const call = this.#pending.get(envelope.callId);
+    this.#pending.delete(envelope.callId);
+    this.#inFlightCount -= 1;
+    this.#stream?.consumed(message.payload.length);
+    if (call === undefined) return; // The call has timed out.
     call.timer.cancel();
     if (error === undefined) call.resolve(message);
     else call.reject(error);
   }
 
-  #answer(envelope: Envelope, message: LinkMessage): void {
+  #handleCall(envelope: Envelope, message: LinkMessage): void {
     const { callId, method, deadlineMs } = envelope;
-    const handler = this.service.calls?.get(method);
-    const refusal = this.#refusal(handler, method);
-    if (handler === undefined || refusal !== undefined) {
-      this.stream?.consumed(message.payload.length);
-      this.#sendError(callId, refusal ?? new HighwaterError('INTERNAL', 'no handler'));
+    const handler = this.#service.calls?.get(method);
+    if (handler === undefined || this.#activeHandlers >= limits.maxLinkRequests) {
+      this.#stream?.consumed(message.payload.length);
+      const error =
+        handler === undefined
+          ? new HighwaterError('UNSUPPORTED_VERSION', `the peer does not support method ${method}`)
+          : new HighwaterError('OVERLOADED', 'the peer is handling too many concurrent requests');
+      this.#sendError(callId, error);
       return;
     }
-    this.#answering += 1;
+    this.#activeHandlers += 1;
     const finish = (send: () => void): void => {
-      this.#answering -= 1;
-      this.stream?.consumed(message.payload.length);
+      this.#activeHandlers -= 1;
+      this.#stream?.consumed(message.payload.length);
       send();
     };
     const reply: Envelope = { kind: envelopeKind.reply, method: 0, callId, deadlineMs: 0 };
     const call: LinkCall = { ...message, peer: this.#knownPeer(), deadlineMs };
-    // Inside a promise, so that what a handler throws at once is an answer too.
+    // The promise turns a synchronous throw into an error response too.
     new Promise<OutgoingLinkMessage>((resolve) => resolve(handler(call))).then(
-      (answer) =>
+      (response) =>
         finish(() => {
-          const fault = faultOf(answer, this.#isBlocked, 'maybe-written');
-          if (fault === undefined) this.#send(reply, answer);
-          else this.#sendError(callId, fault);
+          const sendError = checkSendable(response, this.#isBlocked, 'maybe-written');
+          if (sendError === undefined) this.#send(reply, response);
+          else this.#sendError(callId, sendError);
         }),
-      (caught: unknown) => finish(() => this.#sendError(callId, this.#thrown(caught, method))),
+      (caught: unknown) =>
+        finish(() => this.#sendError(callId, this.#toRemoteError(caught, method))),
     );
-  }
-
-  #refusal(handler: LinkCallHandler | undefined, method: number): HighwaterError | undefined {
-    if (handler === undefined) {
-      return new HighwaterError('UNSUPPORTED_VERSION', `method ${method} is not known here`);
-    }
-    if (this.#answering < limits.maxLinkRequests) return undefined;
-    return new HighwaterError('OVERLOADED', 'too many calls are being answered');
   }
 
   #send(envelope: Envelope, message: OutgoingLinkMessage): boolean {
     const header = encodeEnvelope(envelope, message.header);
-    const hasRoom = this.stream?.send(header, message.payload) ?? false;
-    this.#isBlocked = !hasRoom;
-    return hasRoom;
+    const hasCapacity = this.#stream?.send(header, message.payload) ?? false;
+    this.#isBlocked = !hasCapacity;
+    return hasCapacity;
   }
 
   #sendError(callId: number, error: HighwaterError): void {
@@ -261,8 +278,8 @@ class Requests implements LinkRequests, LinkStreamHandlers {
     this.#send(envelope, { header: encodeError(error) });
   }
 
-  /** What the caller gets to see. The details of a defect stay in the log of this node. */
-  #thrown(caught: unknown, method: number): HighwaterError {
+  /** Hides unexpected errors from the caller and logs their details locally. */
+  #toRemoteError(caught: unknown, method: number): HighwaterError {
     if (caught instanceof HighwaterError) return caught;
     if (caught instanceof InvariantViolation) {
       this.#options.clock.soon(() => {
@@ -270,18 +287,25 @@ class Requests implements LinkRequests, LinkStreamHandlers {
       });
     }
     const fields = { method, error: String(caught) };
-    this.#options.logger.error('link-call-failed', 'A call failed by a defect.', fields);
-    return new HighwaterError('INTERNAL', 'the call failed; the log of the node says more');
+    this.#options.logger.error(
+      'link-call-failed',
+      'Unexpected error while handling a peer request.',
+      fields,
+    );
+    return new HighwaterError(
+      'INTERNAL',
+      'internal error on the remote node; see its log for details',
+    );
   }
 
   #knownPeer(): PeerIdentity {
-    invariant(this.peer !== undefined, 'a frame comes after the hello');
-    return this.peer;
+    invariant(this.#peer !== undefined, 'received a frame before the handshake completed');
+    return this.#peer;
   }
 }
 
-function lost(reason: LinkCloseReason, mayArrive: boolean): HighwaterError {
-  const message = `the stream is closed: ${reason}`;
+function connectionLost(reason: LinkCloseReason, mayArrive: boolean): HighwaterError {
+  const message = `the peer link stream was closed (reason: ${reason})`;
   const outcome = mayArrive ? {} : ({ outcome: 'not-written' } as const);
   return new HighwaterError('CONNECTION_LOST', message, { facts: { reason }, ...outcome });
 }

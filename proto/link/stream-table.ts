@@ -1,8 +1,8 @@
 /**
- * The logical streams of one link: opens them, hands them their frames and ends them.
+ * Tracks the streams of one peer link, limits their number and routes incoming frames to them.
  *
- * Invariants: (1) ids only grow, so a frame for an id that was and is gone is a late one and is
- * dropped, and a frame for an id that never was is a breach; (2) at most `linkStreamsMax` are open.
+ * Stream IDs only increase. A frame for a closed stream is late and is dropped, while a frame for
+ * an ID that was never opened is a protocol violation.
  */
 import { HighwaterError } from '../model/errors.ts';
 import { limits } from '../model/limits.ts';
@@ -20,18 +20,18 @@ import { noCluster } from './hello.ts';
 import { LinkStreamEnd, type StreamCarrier } from './link-stream.ts';
 import type { Outbox } from './outbox.ts';
 
-/** How the peer broke the rules of the link, for the log. */
-export type StreamFault = string;
+/** Describes the peer's violation for the log. */
+export type ProtocolViolation = string;
 
 export interface StreamTableOptions {
   readonly clock: Clock;
   readonly outbox: Outbox;
   readonly isDialler: boolean;
-  readonly own: PeerIdentity;
-  acceptorOf(kind: LinkStreamKind): LinkAcceptor | undefined;
+  readonly local: PeerIdentity;
+  findAcceptor(kind: LinkStreamKind): LinkAcceptor | undefined;
 }
 
-const streamIdMax = 0xffffffff;
+const maxStreamId = 0xffffffff;
 
 export class StreamTable implements StreamCarrier {
   readonly #options: StreamTableOptions;
@@ -48,54 +48,54 @@ export class StreamTable implements StreamCarrier {
   }
 
   /**
-   * True if another stream may be opened from this side. An open frame overtakes close frames that wait,
-   * so the peer would still count their streams, and end the link for one too many.
+   * Counts streams that are still closing. An open frame overtakes queued close frames, so the peer
+   * could otherwise see too many streams and drop the link.
    */
-  get hasRoom(): boolean {
+  get canOpenStream(): boolean {
     const open = this.#streams.size + this.#outbox.closingStreams;
-    return open < limits.maxLinkStreams && this.#lastId < streamIdMax;
+    return open < limits.maxLinkStreams && this.#lastId < maxStreamId;
   }
 
   /** Opens a stream from the side that dialled. */
   open(kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream {
     this.#lastId += 1;
     const stream = new LinkStreamEnd(this.#lastId, kind, this, this.#credit);
-    stream.handle(handlers);
+    stream.setHandlers(handlers);
     this.#streams.set(stream.id, stream);
-    this.#outbox.sendOwn(encodeOpen(stream.id, kind));
+    this.#outbox.sendLinkFrame(encodeOpen(stream.id, kind));
     const peer = this.#peer;
-    // Before anything can have left, let alone been answered: what is lost later may have arrived.
-    if (peer !== undefined) queueMicrotask(() => stream.tellOpen(peer));
+    // Notify before the next flush. Callers assume that nothing was sent until `onOpen` has run.
+    if (peer !== undefined) queueMicrotask(() => stream.notifyOpen(peer));
     return stream;
   }
 
-  /** The link is up. */
+  /** Starts the streams that were opened before the handshake completed. */
   start(peer: PeerIdentity, credit: number): void {
     this.#peer = peer;
     this.#credit = credit;
     for (const stream of [...this.#streams.values()]) {
-      stream.beginWith(credit);
-      stream.tellOpen(peer);
+      stream.setInitialCredit(credit);
+      stream.notifyOpen(peer);
       this.#outbox.wake(stream);
     }
   }
 
-  /** The link is down: nothing of any stream leaves or arrives any more, and the users are told. */
+  /** Aborts all streams because the link is down. */
   end(reason: LinkCloseReason): void {
     for (const stream of this.#streams.values()) {
-      stream.cutOff();
-      this.#tellSoon(stream, reason);
+      stream.abort();
+      this.#notifyClosedSoon(stream, reason);
     }
     this.#streams.clear();
   }
 
-  /** One frame from the peer, heartbeats excepted. */
+  /** Handles any frame other than a heartbeat or goodbye. */
   receive(
     type: number,
     streamId: number,
     header: Buffer,
     payload: Buffer,
-  ): StreamFault | undefined {
+  ): ProtocolViolation | undefined {
     switch (type) {
       case frameType.data:
         return this.#receiveData(streamId, header, payload);
@@ -106,7 +106,7 @@ export class StreamTable implements StreamCarrier {
       case frameType.close:
         return this.#receiveClose(streamId, header);
       default:
-        return `a frame of type ${type}`;
+        return `unexpected frame type ${type}`;
     }
   }
 
@@ -118,83 +118,86 @@ export class StreamTable implements StreamCarrier {
     this.#outbox.creditDue(stream);
   }
 
-  closedHere(stream: LinkStreamEnd, reason: LinkCloseReason): void {
+  closedLocally(stream: LinkStreamEnd, reason: LinkCloseReason): void {
     this.#streams.delete(stream.id);
     this.#outbox.dropCredit(stream);
-    this.#tellSoon(stream, reason);
+    this.#notifyClosedSoon(stream, reason);
   }
 
-  #receiveData(streamId: number, header: Buffer, payload: Buffer): StreamFault | undefined {
+  #receiveData(streamId: number, header: Buffer, payload: Buffer): ProtocolViolation | undefined {
     const stream = this.#streams.get(streamId);
-    if (stream === undefined) return this.#late(streamId);
+    if (stream === undefined) return this.#checkWasOpened(streamId);
     try {
-      return stream.receive(header, payload) ? undefined : 'more bytes than there was credit for';
+      return stream.receive(header, payload)
+        ? undefined
+        : 'stream exceeded its flow-control credit';
     } catch (caught) {
-      // What the user of the stream cannot read is the peer's fault, and costs it the link.
-      if (caught instanceof HighwaterError) return `a bad message: ${caught.message}`;
+      // A message that the handler cannot decode is a protocol violation.
+      if (caught instanceof HighwaterError) return `invalid message: ${caught.message}`;
       throw caught;
     }
   }
 
-  #receiveCredit(header: Buffer): StreamFault | undefined {
+  #receiveCredit(header: Buffer): ProtocolViolation | undefined {
     const grants = readCredit(header);
-    if (grants === undefined) return 'a malformed credit frame';
+    if (grants === undefined) return 'malformed credit frame';
     for (const grant of grants) {
       const stream = this.#streams.get(grant.streamId);
       if (stream === undefined) {
-        const fault = this.#late(grant.streamId);
-        if (fault !== undefined) return fault;
+        const violation = this.#checkWasOpened(grant.streamId);
+        if (violation !== undefined) return violation;
         continue;
       }
-      if (!stream.receiveCredit(grant.bytes)) return 'more credit than there can be';
+      if (!stream.receiveCredit(grant.bytes)) return 'flow-control credit overflow';
       this.#outbox.wake(stream);
       stream.maybeDrain();
     }
     return undefined;
   }
 
-  #receiveOpen(streamId: number, header: Buffer): StreamFault | undefined {
+  #receiveOpen(streamId: number, header: Buffer): ProtocolViolation | undefined {
     const kind = readOpen(header);
-    if (this.#options.isDialler) return 'a stream opened by the side that was dialled';
-    if (kind === undefined) return 'a stream of an unknown kind';
-    if (streamId !== this.#lastId + 1) return `stream ${streamId} after stream ${this.#lastId}`;
+    if (this.#options.isDialler) return 'only the dialling side may open streams';
+    if (kind === undefined) return 'unknown stream kind';
+    if (streamId !== this.#lastId + 1)
+      return `expected stream ID ${this.#lastId + 1}, got ${streamId}`;
     if (this.#streams.size >= limits.maxLinkStreams) return 'too many streams';
     this.#lastId = streamId;
     const peer = this.#peer;
-    if (peer === undefined) return 'a stream before the hello';
+    if (peer === undefined) return 'stream opened before the handshake';
     const stream = new LinkStreamEnd(streamId, kind, this, this.#credit);
     this.#streams.set(streamId, stream);
-    const acceptor = this.#options.acceptorOf(kind);
+    const acceptor = this.#options.findAcceptor(kind);
     if (acceptor === undefined) stream.closeWith('refused', 'local');
     else if (!this.#isAllowed(kind, peer)) stream.closeWith('mismatch', 'local');
-    else stream.handle(acceptor(stream, peer));
+    else stream.setHandlers(acceptor(stream, peer));
     return undefined;
   }
 
-  /** A node without a cluster may ask to join one and nothing else. */
+  /** A node without a cluster may open only control streams, which it needs in order to join. */
   #isAllowed(kind: LinkStreamKind, peer: PeerIdentity): boolean {
     if (kind === 'control') return true;
-    return peer.clusterId === this.#options.own.clusterId && peer.clusterId !== noCluster;
+    return peer.clusterId === this.#options.local.clusterId && peer.clusterId !== noCluster;
   }
 
-  #receiveClose(streamId: number, header: Buffer): StreamFault | undefined {
+  #receiveClose(streamId: number, header: Buffer): ProtocolViolation | undefined {
     const reason = readClose(header);
-    if (reason === undefined) return 'a malformed close frame';
+    if (reason === undefined) return 'malformed close frame';
     const stream = this.#streams.get(streamId);
-    if (stream === undefined) return this.#late(streamId);
+    if (stream === undefined) return this.#checkWasOpened(streamId);
     this.#streams.delete(streamId);
-    this.#outbox.forget(stream);
-    stream.cutOff();
-    this.#tellSoon(stream, reason);
+    this.#outbox.remove(stream);
+    stream.abort();
+    this.#notifyClosedSoon(stream, reason);
     return undefined;
   }
 
-  #late(streamId: number): StreamFault | undefined {
-    return streamId >= 1 && streamId <= this.#lastId ? undefined : `no stream ${streamId}`;
+  #checkWasOpened(streamId: number): ProtocolViolation | undefined {
+    return streamId >= 1 && streamId <= this.#lastId ? undefined : `unknown stream ${streamId}`;
   }
 
-  /** Later in the turn: the user may be in the middle of a call to this very stream. */
-  #tellSoon(stream: LinkStreamEnd, reason: LinkCloseReason): void {
-    this.#options.clock.soon(() => stream.tellClosed(reason));
+  /** Deferred, because the stream's owner may be in the middle of a call on it. */
+  #notifyClosedSoon(stream: LinkStreamEnd, reason: LinkCloseReason): void {
+    this.#options.clock.soon(() => stream.notifyClosed(reason));
   }
 }

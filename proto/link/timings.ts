@@ -1,23 +1,23 @@
-/** How patient a link is. Every wait of the link is one of these. */
 import { limits } from '../model/limits.ts';
 
+/** The timeouts and intervals of a peer link. */
 export interface LinkTimings {
-  /** From accepting or opening a connection (TLS included) to the peer's hello. */
+  /** Timeout for the peer's hello, counted from when the connection (including TLS) is open. */
   readonly helloMs: number;
-  /** From dialling to an open connection; after that the peer counts as unreachable. */
+  /** Connect timeout, after which the peer counts as unreachable. */
   readonly dialMs: number;
-  /** How often each side says that it lives. */
   readonly heartbeatMs: number;
-  /** Nothing heard for so long closes the link as silent. Several heartbeats fit in. */
+  /** Closes the link as `silent` after this long without data. Spans several heartbeats. */
   readonly silentMs: number;
   /**
-   * The wire of a silent link stays open until nothing was heard for so long, or the peer has read the goodbye.
-   * Without that it would take the closing for the end of this process, and not wait for the session (rule 6.8).
+   * Keeps the connection of a silent link open until this long after the last data, or until the
+   * peer reads the goodbye. The peer would mistake an earlier close for a crash of this process and
+   * not wait for the broker session to expire (rule 6.8).
    */
   readonly hangUpMs: number;
-  /** The wait before the second attempt in a row; each further failure doubles it. */
+  /** Backoff after the first failed attempt. It doubles with each further failure. */
   readonly minBackoffMs: number;
-  /** The longest wait, and how long a link must have been up to count as a success. */
+  /** Maximum backoff, and how long a link must stay up to reset the backoff. */
   readonly maxBackoffMs: number;
 }
 

@@ -1,49 +1,50 @@
 /**
- * A wire is one connection that moves bytes in order, or closes. It is all that the link asks of a
- * network: TCP, TLS, the simulated network and the loop inside one process differ only here, so the
- * hello, the frames, the credits and the failure rules exist once.
+ * The transport below a peer link. A wire is an ordered byte connection: TCP, TLS, in-process or
+ * simulated. The handshake, framing and flow control above it are the same for all of them.
  *
- * Invariant: after `onClose`, and after the own `destroy`, no handler is called.
+ * No handler is called after `onClose`, `end` or `destroy`.
  */
 import type { PeerAddress } from '../runtime/link.ts';
 
 /**
- * How a wire ended without this side's doing. `refused`: nobody listens there. `unreachable`: no
- * answer. `closed`: it was open and ended. `mismatch`: the two sides' credentials do not fit.
+ * Why a wire closed, other than by a local request:
+ * - `refused`: nothing listens at the address.
+ * - `unreachable`: the host did not respond.
+ * - `closed`: an open connection ended.
+ * - `mismatch`: TLS authentication failed.
  */
 export type WireCloseReason = 'refused' | 'unreachable' | 'closed' | 'mismatch';
 
 export interface WireHandlers {
-  /** A dialled wire is open. Never called on accepted ones. */
+  /** An outbound wire has connected. Not called for inbound wires. */
   onOpen(): void;
-  /** The next bytes. The chunk is lent for the call: who keeps bytes of it copies them. */
+  /** The chunk is valid only during the call. Copy any bytes that must be kept. */
   onBytes(chunk: Buffer): void;
-  /** Where the next bytes may be put at once instead of being lent, if they are payload anyway. */
+  /** Optionally returns a buffer to read the next bytes into, which avoids a copy. */
   space(): Buffer | undefined;
-  /** So many bytes were put at the start of what `space` returned last. */
+  /** `count` bytes were read into the buffer last returned by `space`. */
   onFilled(count: number): void;
   /** `detail` is for the log. */
   onClose(reason: WireCloseReason, detail?: string): void;
 }
 
 export interface Wire {
-  /** The other end, for logs only. */
+  /** The remote address, for logging only. */
   readonly remote: string;
-  /** Sends the parts as one write; `written` is called when the machine has taken them all. */
+  /** Writes the parts together, and calls `written` once the OS has accepted them all. */
   write(parts: readonly Uint8Array[], written: () => void): void;
-  /** Lets what was written go out, then closes. No handler is called any more. */
+  /** Flushes pending writes, then closes. */
   end(): void;
-  /** Closes at once; what was written may be lost. No handler is called any more. */
+  /** Closes immediately. Pending writes may be lost. */
   destroy(): void;
 }
 
 export interface WireListener {
   readonly port: number;
-  /** Stops to listen and ends what is no wire yet; open wires stay. */
+  /** Stops listening and aborts unfinished TLS handshakes. Established wires stay open. */
   close(): Promise<void>;
 }
 
-/** Where wires come from. */
 export interface WireNetwork {
   listen(host: string, port: number, accept: (wire: Wire) => WireHandlers): Promise<WireListener>;
   /** Never calls a handler before it returns. */

@@ -6,8 +6,13 @@ import {
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
 import { FollowerFrame, LeaderFrame } from '../../proto/generated/highwater/peer/v1/replication.ts';
 import { controlMethods, controlNotices } from '../../proto/link/control-methods.ts';
-import { frameType, readClose, readCredit, readOpen } from '../../proto/link/frame.ts';
-import { FrameDecoder } from '../../proto/link/frame-decoder.ts';
+import {
+  FrameDecoder,
+  frameType,
+  readClose,
+  readCredit,
+  readOpen,
+} from '../../proto/link/frame.ts';
 import { readHello } from '../../proto/link/hello.ts';
 import { decodeEnvelope, envelopeKind } from '../../proto/link/request-envelope.ts';
 import type { LinkStreamKind } from '../../proto/runtime/link.ts';

@@ -1,23 +1,24 @@
 /**
- * Which brokers hold which partitions, as a draft that can be changed and counted: within each topic and in
- * all. Only brokers that serve have a share. What the others hold stays theirs: one that is drained or down
- * comes back to it, and a removal makes its own moves.
+ * The planner's mutable draft of the replica assignment, with counts per topic and cluster-wide.
+ *
+ * Only active brokers are balanced. A fenced or drained broker keeps its replicas because it is
+ * expected back, and a removal plans its own reassignments.
  */
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 
 export interface DescribedBroker {
   readonly node: NodeId;
   readonly rack: string;
-  /** Neither fenced nor on its way out. */
+  /** Not fenced, drained or being removed. */
   readonly isServing: boolean;
 }
 
 export interface DescribedPartition {
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** Who is to hold it once all is done that runs; the preferred leader first. */
+  /** The replicas after any running reassignment completes, preferred leader first. */
   readonly replicas: readonly NodeId[];
-  /** It has a leader or is about to, from which a new replica could copy, and is not on the move already. */
+  /** The partition has a leader to copy from, or soon will, and is not being reassigned. */
   readonly canMove: boolean;
 }
 
@@ -27,20 +28,20 @@ export interface DescribedCluster {
   readonly topics: readonly (readonly DescribedPartition[])[];
 }
 
-/** How many replicas, or how many first replicas, each broker has. */
+/** A counter per broker. */
 export class Counts {
   readonly #byNode = new Map<NodeId, number>();
 
-  of(node: NodeId): number {
+  get(node: NodeId): number {
     return this.#byNode.get(node) ?? 0;
   }
 
   add(node: NodeId, count: number): void {
-    this.#byNode.set(node, this.of(node) + count);
+    this.#byNode.set(node, this.get(node) + count);
   }
 }
 
-export interface Holdings {
+export interface BrokerLoad {
   readonly replicas: Counts;
   /** Preferred leaderships. */
   readonly leaders: Counts;
@@ -51,59 +52,59 @@ export interface PartitionDraft {
   replicas: readonly NodeId[];
 }
 
-export interface TopicDraft extends Holdings {
+export interface TopicDraft extends BrokerLoad {
   readonly partitions: readonly PartitionDraft[];
 }
 
-export interface Layout extends Holdings {
+export interface Layout extends BrokerLoad {
   readonly serving: readonly NodeId[];
   readonly racks: ReadonlyMap<NodeId, string>;
   readonly topics: readonly TopicDraft[];
 }
 
-/** The cluster as it is. */
-export function layoutOf({ brokers, topics }: DescribedCluster): Layout {
-  const all = noHoldings();
+/** Creates a draft of the current assignment. */
+export function createLayout({ brokers, topics }: DescribedCluster): Layout {
+  const clusterLoad = emptyLoad();
   return {
-    ...all,
+    ...clusterLoad,
     serving: brokers.filter(({ isServing }) => isServing).map(({ node }) => node),
     racks: new Map(brokers.map(({ node, rack }) => [node, rack])),
     topics: topics.map((partitions) => {
-      const own = noHoldings();
+      const topicLoad = emptyLoad();
       for (const { replicas } of partitions)
-        for (const holdings of [own, all]) count(holdings, replicas, 1);
+        for (const load of [topicLoad, clusterLoad]) count(load, replicas, 1);
       return {
-        ...own,
+        ...topicLoad,
         partitions: partitions.map((described) => ({ described, replicas: described.replicas })),
       };
     }),
   };
 }
 
-/** Places a partition elsewhere. */
-export function place(
+/** Sets a partition's replicas and updates the counts. */
+export function assignReplicas(
   layout: Layout,
   topic: TopicDraft,
   partition: PartitionDraft,
   replicas: readonly NodeId[],
 ): void {
-  for (const holdings of [topic, layout]) {
-    count(holdings, partition.replicas, -1);
-    count(holdings, replicas, 1);
+  for (const load of [topic, layout]) {
+    count(load, partition.replicas, -1);
+    count(load, replicas, 1);
   }
   partition.replicas = replicas;
 }
 
-/** Whether the draft has other replicas than the cluster, or has them in another order. */
+/** Whether the draft changes the partition's replicas or their order. */
 export function isMoved({ described, replicas }: PartitionDraft): boolean {
   return replicas.some((node, i) => node !== described.replicas[i]);
 }
 
-function noHoldings(): Holdings {
+function emptyLoad(): BrokerLoad {
   return { replicas: new Counts(), leaders: new Counts() };
 }
 
-function count({ replicas, leaders }: Holdings, nodes: readonly NodeId[], by: 1 | -1): void {
-  for (const node of nodes) replicas.add(node, by);
-  if (nodes[0] !== undefined) leaders.add(nodes[0], by);
+function count({ replicas, leaders }: BrokerLoad, nodes: readonly NodeId[], delta: 1 | -1): void {
+  for (const node of nodes) replicas.add(node, delta);
+  if (nodes[0] !== undefined) leaders.add(nodes[0], delta);
 }

@@ -1,69 +1,76 @@
 /**
- * What has to move for every serving broker to hold its share of the replicas and of the preferred
- * leaderships, within each topic and in all. A pure function of the described cluster: once its moves are
- * made, the next plan is empty.
+ * Plans the reassignments that balance replicas and preferred leaders across the active brokers.
+ * The planner is a pure function, and planning again after applying a plan gives no further moves.
  */
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
-import { evenDeputies } from './even-deputies.ts';
-import { evenLeaders } from './even-leaders.ts';
-import { evenReplicas } from './even-replicas.ts';
-import { type DescribedCluster, isMoved, type Layout, layoutOf } from './layout.ts';
+import { balanceLeaders } from './balance-leaders.ts';
+import { balanceReplicas } from './balance-replicas.ts';
+import { Counts, createLayout, type DescribedCluster, isMoved, type Layout } from './layout.ts';
 
+/** One reassignment in a {@link SpreadPlan}. */
 export interface PlannedMove {
+  /** Topic name. */
   readonly topic: string;
+  /** Partition number. */
   readonly partition: PartitionNumber;
-  /** In preference order. */
+  /** The current replicas, preferred leader first. */
   readonly from: readonly NodeId[];
-  /** The same nodes in another order where only the preferred leader changes: nothing is copied then. */
+  /** The target replicas. If only the order differs from `from`, no data is copied. */
   readonly to: readonly NodeId[];
 }
 
-/** What a broker holds, and will hold. */
+/** A broker's load before and after a {@link SpreadPlan}. */
 export interface BrokerShare {
+  /** Node ID. */
   readonly node: NodeId;
-  /** Only who serves gets anything: neither fenced, nor drained, nor on its way out. */
+  /** False if the broker is fenced, drained or being removed. It then receives nothing. */
   readonly isServing: boolean;
+  /** Current number of replicas. */
   readonly replicas: number;
+  /** Number of replicas after the plan. */
   readonly replicasAfter: number;
-  /** Partitions that prefer it as their leader. */
+  /** Current number of partitions for which the broker is the preferred leader. */
   readonly preferred: number;
+  /** Number of preferred leaderships after the plan. */
   readonly preferredAfter: number;
 }
 
+/** The result of {@link Admin.planSpread}. */
 export interface SpreadPlan {
-  /** Those that copy records come first. */
+  /** The reassignments to start. Those that copy data come first. */
   readonly moves: readonly PlannedMove[];
+  /** The effect on each broker. */
   readonly brokers: readonly BrokerShare[];
-  /** Where there are no moves: those that are wanted all the same, of partitions without a leader. */
+  /** Moves that are needed but impossible without a leader. Filled only when `moves` is empty. */
   readonly leaderless: readonly PlannedMove[];
 }
 
 export function planSpread(cluster: DescribedCluster): Omit<SpreadPlan, 'leaderless'> {
-  const before = layoutOf(cluster);
-  const after = layoutOf(cluster);
-  evenReplicas(after);
-  evenLeaders(after);
-  evenDeputies(after);
-  const moves = movesOf(after);
+  const before = createLayout(cluster);
+  const after = createLayout(cluster);
+  balanceReplicas(after);
+  balanceLeaders(after);
+  balanceSuccessors(after);
+  const moves = collectMoves(after);
   return {
-    moves: [...moves.filter(isCopy), ...moves.filter((move) => !isCopy(move))],
+    moves: [...moves.filter(copiesData), ...moves.filter((move) => !copiesData(move))],
     brokers: cluster.brokers.map(({ node, isServing }) => ({
       node,
       isServing,
-      replicas: before.replicas.of(node),
-      replicasAfter: after.replicas.of(node),
-      preferred: before.leaders.of(node),
-      preferredAfter: after.leaders.of(node),
+      replicas: before.replicas.get(node),
+      replicasAfter: after.replicas.get(node),
+      preferred: before.leaders.get(node),
+      preferredAfter: after.leaders.get(node),
     })),
   };
 }
 
-/** Whether a broker gets a replica that it has not. */
-export function isCopy({ from, to }: Pick<PlannedMove, 'from' | 'to'>): boolean {
+/** Whether the move adds a replica, as opposed to only reordering. */
+export function copiesData({ from, to }: Pick<PlannedMove, 'from' | 'to'>): boolean {
   return to.some((node) => !from.includes(node));
 }
 
-function movesOf({ topics }: Layout): PlannedMove[] {
+function collectMoves({ topics }: Layout): PlannedMove[] {
   return topics
     .flatMap(({ partitions }) => partitions)
     .filter(isMoved)
@@ -73,4 +80,32 @@ function movesOf({ topics }: Layout): PlannedMove[] {
       from,
       to,
     }));
+}
+
+/**
+ * Chooses the second replica, which takes over if the preferred leader fails, so that a failed
+ * broker's partitions spread over all the others. Only partitions that move anyway are reordered,
+ * so that a balanced cluster gets an empty plan.
+ */
+function balanceSuccessors({ serving, topics }: Layout): void {
+  const successorsByLeader = new Map<NodeId, Counts>();
+  const inactiveRank = (node: NodeId): number => (serving.includes(node) ? 0 : 1);
+  const all = topics.flatMap(({ partitions }) =>
+    partitions.map((partition) => ({ partition, moves: isMoved(partition) })),
+  );
+  // Count the unchanged partitions first, so that the moving ones can compensate for them.
+  all.sort((a, b) => Number(a.moves) - Number(b.moves));
+  for (const { partition, moves } of all) {
+    const [leader, ...followers] = partition.replicas;
+    if (leader === undefined) continue;
+    const successors = successorsByLeader.get(leader) ?? new Counts();
+    successorsByLeader.set(leader, successors);
+    if (moves) {
+      followers.sort(
+        (a, b) => inactiveRank(a) - inactiveRank(b) || successors.get(a) - successors.get(b),
+      );
+      partition.replicas = [leader, ...followers];
+    }
+    if (followers[0] !== undefined) successors.add(followers[0], 1);
+  }
 }

@@ -1,31 +1,34 @@
-/** `highwater bench produce|consume|latency`: what a cluster of one's own can do, from this machine. */
+/** `highwater bench produce|consume|latency`: load tests against an existing cluster. */
+
+import { randomFillSync } from 'node:crypto';
 import { acksLevels } from '../../../proto/model/acks.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
 import type { Client } from '../../client.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import type { SentBatch } from '../../producer/send-group.ts';
-import {
-  choiceOption,
-  clusterOptions,
-  integerOption,
-  parseBoundedInteger,
-  withClient,
-} from '../cluster-option.ts';
+import { choiceOption, integerOption, parseBoundedInteger } from '../arguments.ts';
 import { type Command, type CommandContext, type CommandOption, exitCodes } from '../command.ts';
-import { LoadProgress } from '../load/load-progress.ts';
-import { LoadValues } from '../load/load-values.ts';
-import { sendSteadily } from '../load/steady-sends.ts';
-import { interruptedMs, waitNotes } from '../waiting-records.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { LatencyHistogram, sharedNow } from '../load/latency-histogram.ts';
+import { runOpenLoop } from '../load/open-loop.ts';
+import type { Output, Row } from '../output.ts';
+import { createRetryReporter, interruptGraceMs } from '../progress.ts';
 
 const writeOptions: readonly CommandOption[] = [
   { name: 'record-bytes', value: 'BYTES', description: 'Size of each value.', default: '1024' },
-  { name: 'acks', value: 'LEVEL', description: `One of ${acksLevels.join(', ')}.`, default: 'all' },
+  {
+    name: 'acks',
+    value: 'LEVEL',
+    description: `Acknowledgement level: ${acksLevels.join(', ')}.`,
+    default: 'all',
+  },
   {
     name: 'compression',
     value: 'CODEC',
-    description: `One of ${compressionNames.join(', ')}; the payload is random.`,
+    description: `Compression codec: ${compressionNames.join(', ')}. Values are random bytes.`,
     default: 'none',
   },
 ];
@@ -33,14 +36,24 @@ const writeOptions: readonly CommandOption[] = [
 export const benchProduceCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'records', value: 'NUMBER', description: 'How many.', default: '1000000' },
+    {
+      name: 'records',
+      value: 'NUMBER',
+      description: 'Number of records to send.',
+      default: '1000000',
+    },
     {
       name: 'batch',
       value: 'NUMBER',
-      description: 'Records in each call; 1: one by one.',
+      description: 'Records per send call.',
       default: '1000',
     },
-    { name: 'in-flight', value: 'NUMBER', description: 'Calls under way.', default: '64' },
+    {
+      name: 'in-flight',
+      value: 'NUMBER',
+      description: 'Maximum number of concurrent send calls.',
+      default: '64',
+    },
     ...writeOptions,
     ...clusterOptions,
   ],
@@ -48,7 +61,7 @@ export const benchProduceCommand: Command = {
     'highwater bench produce load --records 1000000 --record-bytes 100',
     'highwater bench produce load --batch 1 --in-flight 10000 --acks leader',
   ],
-  run: (input) => withClient(input, (client) => benchProduce(input, client)),
+  run: (context) => withClient(context, (client) => benchProduce(context, client)),
 };
 
 export const benchConsumeCommand: Command = {
@@ -57,59 +70,59 @@ export const benchConsumeCommand: Command = {
     {
       name: 'records',
       value: 'NUMBER',
-      description: 'How many at most; all that are there without.',
+      description: 'Maximum number of records to read (default all).',
     },
     ...clusterOptions,
   ],
   examples: ['highwater bench consume load --records 1000000'],
-  run: (input) => withClient(input, (client) => benchConsume(input, client)),
+  run: (context) => withClient(context, (client) => benchConsume(context, client)),
 };
 
 export const benchLatencyCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    { name: 'rate', value: 'NUMBER', description: 'Records a second.', default: '1000' },
-    { name: 'seconds', value: 'NUMBER', description: 'How long.', default: '10' },
+    { name: 'rate', value: 'NUMBER', description: 'Records per second.', default: '1000' },
+    { name: 'seconds', value: 'NUMBER', description: 'Duration of the test.', default: '10' },
     ...writeOptions,
     ...clusterOptions,
   ],
   examples: ['highwater bench latency load --rate 20000 --seconds 30 --acks semi-sync'],
-  run: (input) => withClient(input, (client) => benchLatency(input, client)),
+  run: (context) => withClient(context, (client) => benchLatency(context, client)),
 };
 
-async function benchProduce(input: CommandContext, client: Client): Promise<number> {
-  const [topic = ''] = input.positionals;
-  const total = integerOption(input, 'records', 1) ?? 1;
-  const size = integerOption(input, 'batch', 1) ?? 1;
-  const inFlight = integerOption(input, 'in-flight', 1) ?? 1;
-  const { producer, values, valueBytes } = writerOf(input, client);
-  const progress = new LoadProgress(input.output, 'acknowledged');
-  const underWay: Promise<SentBatch>[] = [];
-  const oldest = async (): Promise<void> => {
-    const count = (await underWay.shift())?.count ?? 0;
+async function benchProduce(context: CommandContext, client: Client): Promise<number> {
+  const [topic = ''] = context.positionals;
+  const total = integerOption(context, 'records', 1) ?? 1;
+  const size = integerOption(context, 'batch', 1) ?? 1;
+  const maxInFlight = integerOption(context, 'in-flight', 1) ?? 1;
+  const { producer, values, valueBytes } = createLoadWriter(context, client);
+  const progress = new LoadProgress(context.output, 'acknowledged');
+  const inFlight: Promise<SentBatch>[] = [];
+  const awaitOldest = async (): Promise<void> => {
+    const count = (await inFlight.shift())?.count ?? 0;
     progress.add(count, count * valueBytes);
   };
-  for (let sent = 0; sent < total && !input.signal.aborted; ) {
+  for (let sent = 0; sent < total && !context.signal.aborted; ) {
     const records: ProducerRecord[] = [];
     for (const end = Math.min(total, sent + size); sent < end; sent++)
       records.push({ topic, value: values.at(sent) });
     const send = producer.sendBatch(records);
-    // It is looked at when its turn comes; until then its failure is nobody's, which would end the process.
+    // The send is awaited later. Until then, a failure must not become an unhandled rejection.
     send.catch(() => undefined);
-    underWay.push(send);
-    if (underWay.length >= inFlight) await oldest();
+    inFlight.push(send);
+    if (inFlight.length >= maxInFlight) await awaitOldest();
   }
-  while (underWay.length > 0) await oldest();
-  input.output.value(progress.summary());
-  return input.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
+  while (inFlight.length > 0) await awaitOldest();
+  context.output.value(progress.summary());
+  return context.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
 }
 
-async function benchConsume(input: CommandContext, client: Client): Promise<number> {
-  const [topic = ''] = input.positionals;
-  const total = integerOption(input, 'records', 1) ?? Number.POSITIVE_INFINITY;
-  const { signal } = input;
+async function benchConsume(context: CommandContext, client: Client): Promise<number> {
+  const [topic = ''] = context.positionals;
+  const total = integerOption(context, 'records', 1) ?? Number.POSITIVE_INFINITY;
+  const { signal } = context;
   const reader = client.reader({ topic, from: 'earliest', to: 'latest', signal });
-  const progress = new LoadProgress(input.output, 'read');
+  const progress = new LoadProgress(context.output, 'read');
   for await (const batch of reader.batches()) {
     const cursor = batch.cursor();
     let records = 0;
@@ -121,24 +134,43 @@ async function benchConsume(input: CommandContext, client: Client): Promise<numb
     progress.add(records, bytes);
     if (progress.records >= total) break;
   }
-  input.output.value(progress.summary());
+  context.output.value(progress.summary());
   return exitCodes.ok;
 }
 
-async function benchLatency(input: CommandContext, client: Client): Promise<number> {
-  const [topic = ''] = input.positionals;
-  const recordsPerSecond = integerOption(input, 'rate', 1) ?? 1;
-  const seconds = integerOption(input, 'seconds', 1) ?? 1;
-  const { producer, values, valueBytes } = writerOf(input, client);
-  // The first record finds the leader; its time is not that of the others.
+async function benchLatency(context: CommandContext, client: Client): Promise<number> {
+  const [topic = ''] = context.positionals;
+  const recordsPerSecond = integerOption(context, 'rate', 1) ?? 1;
+  const seconds = integerOption(context, 'seconds', 1) ?? 1;
+  const { producer, values, valueBytes } = createLoadWriter(context, client);
+  // Warm up: the first send includes finding the leader, so it is not measured.
   await producer.send({ topic, value: values.at(0) });
-  const progress = new LoadProgress(input.output, 'acknowledged');
-  const { signal } = input;
-  const onAck = (): void => progress.add(1, valueBytes);
-  const plan = { topic, recordsPerSecond, seconds, signal, onAck };
-  const { latency, failed, failure } = await sendSteadily(producer, values, plan);
+  const progress = new LoadProgress(context.output, 'acknowledged');
+  const { signal } = context;
+  const latency = new LatencyHistogram();
+  let failed = 0;
+  let failure: HighwaterError | undefined;
+  await runOpenLoop({
+    count: Math.round(recordsPerSecond * seconds),
+    recordsPerSecond,
+    signal,
+    send(index, dueMs, onSettled) {
+      producer.send({ topic, value: values.at(index) }).then(
+        () => {
+          latency.record(sharedNow() - dueMs);
+          progress.add(1, valueBytes);
+          onSettled();
+        },
+        (caught: unknown) => {
+          failed++;
+          failure ??= HighwaterError.from(caught);
+          onSettled();
+        },
+      );
+    },
+  });
   const { p50, p99, p999, max } = latency.summary();
-  input.output.value({
+  context.output.value({
     ...progress.summary(),
     failed,
     p50Ms: p50,
@@ -156,13 +188,87 @@ interface LoadWriter {
   readonly valueBytes: number;
 }
 
-function writerOf(input: CommandContext, client: Client): LoadWriter {
-  const acks = choiceOption(input, 'acks', acksLevels) ?? 'all';
-  const compression = choiceOption(input, 'compression', compressionNames) ?? 'none';
-  // The payload is random, so that no topic takes more, whatever the codec.
-  const size = input.option('record-bytes') ?? '';
+function createLoadWriter(context: CommandContext, client: Client): LoadWriter {
+  const acks = choiceOption(context, 'acks', acksLevels) ?? 'all';
+  const compression = choiceOption(context, 'compression', compressionNames) ?? 'none';
+  // Random values do not compress, so the batch size limit applies with any codec.
+  const size = context.option('record-bytes') ?? '';
   const valueBytes = parseBoundedInteger(size, '--record-bytes', limits.maxBatchBytes);
-  const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
-  input.signal.addEventListener('abort', () => void producer.close({ timeoutMs: interruptedMs }));
+  const producer = client.producer({ acks, compression, onRetry: createRetryReporter(context) });
+  context.signal.addEventListener(
+    'abort',
+    () => void producer.close({ timeoutMs: interruptGraceMs }),
+  );
   return { producer, values: new LoadValues(valueBytes), valueBytes };
+}
+
+const reportIntervalMs = 1_000;
+
+/** Prints the throughput of a running benchmark and computes its summary. */
+class LoadProgress {
+  readonly #output: Output;
+  readonly #label: string;
+  readonly #startedAt = performance.now();
+  readonly #cpuAtStart = process.cpuUsage();
+  #records = 0;
+  #bytes = 0;
+  #reportedAt = this.#startedAt;
+  #reportedRecords = 0;
+
+  constructor(output: Output, label: string) {
+    this.#output = output;
+    this.#label = label;
+  }
+
+  get records(): number {
+    return this.#records;
+  }
+
+  add(records: number, bytes: number): void {
+    this.#records += records;
+    this.#bytes += bytes;
+    const now = performance.now();
+    if (now - this.#reportedAt < reportIntervalMs) return;
+    const rate = ((this.#records - this.#reportedRecords) / (now - this.#reportedAt)) * 1000;
+    this.#output.note(`${this.#records} records ${this.#label}, ${Math.round(rate)} records/s`);
+    this.#reportedAt = now;
+    this.#reportedRecords = this.#records;
+  }
+
+  summary(): Row {
+    const seconds = (performance.now() - this.#startedAt) / 1000;
+    const cpu = process.cpuUsage(this.#cpuAtStart);
+    return {
+      records: this.#records,
+      seconds: threeFigures(seconds),
+      recordsPerSecond: Math.round(this.#records / seconds),
+      megabytesPerSecond: threeFigures(this.#bytes / 1e6 / seconds),
+      clientCpuSeconds: threeFigures((cpu.user + cpu.system) / 1e6),
+    };
+  }
+}
+
+function threeFigures(value: number): number {
+  return Number(value.toPrecision(3));
+}
+
+/** Enough different values that no compressor sees the same one twice within a batch. */
+const slabBytes = 8 * 1024 * 1024;
+const maxValues = 10_000;
+
+/** A pool of incompressible record values, generated once and reused round-robin. */
+class LoadValues {
+  readonly #values: readonly Buffer[];
+
+  constructor(valueBytes: number) {
+    const count = Math.max(1, Math.min(maxValues, Math.floor(slabBytes / valueBytes)));
+    const slab = randomFillSync(Buffer.allocUnsafeSlow(count * valueBytes));
+    this.#values = Array.from({ length: count }, (_, index) =>
+      slab.subarray(index * valueBytes, (index + 1) * valueBytes),
+    );
+  }
+
+  at(index: number): Buffer {
+    return this.#values[index % this.#values.length] ?? Buffer.alloc(0);
+  }
 }

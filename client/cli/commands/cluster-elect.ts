@@ -1,17 +1,36 @@
-/** `highwater cluster elect`: another leader for a partition, what that would cost, and how it ended. */
-import type { LossPreviewInfo, PartitionRef } from '../../admin/cluster-admin.ts';
-import type { PartitionInfo } from '../../admin/topic-admin.ts';
+/** `highwater cluster elect`: transfers leadership, or previews and runs unclean elections. */
+
+import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import type { LossPreviewInfo } from '../../admin/cluster-admin.ts';
+import type { PartitionRef } from '../../admin/reassignments.ts';
+import type { PartitionInfo, TopicInfo } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { sleep } from '../../waiting.ts';
-import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
-import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
-import { belowMinimum } from './below-minimum.ts';
-import { partitionArgument } from './cluster.ts';
-import { candidateColumns, electLeaderless, givenUpNodes } from './elect-leaderless.ts';
+import { integerOption, parseNodeList, partitionArgument } from '../arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import type { Output } from '../output.ts';
 
-/** A hand-over takes some milliseconds; where the leader hangs in it, as long as a broker's session. */
-const handOverMsMax = 10_000;
-const lookEveryMs = 100;
+/** A transfer normally takes milliseconds, but up to a session timeout if the leader hangs. */
+const transferTimeoutMs = 10_000;
+const leaderPollMs = 100;
+const maxConcurrentElections = 32;
+const candidateColumns = [
+  'node',
+  'verifiedEpoch',
+  'storedEnd',
+  'recordsLostAtLeast',
+  'suspect',
+  'why',
+];
 
 export const clusterElectCommand: Command = {
   positionals: ['[topic/partition]'],
@@ -19,18 +38,21 @@ export const clusterElectCommand: Command = {
     {
       name: 'leader',
       value: 'NODE',
-      description: 'Who is to lead (default the preferred replica).',
+      description: 'Node to elect (default the preferred replica).',
     },
-    { name: 'dry-run', description: 'Only show what each replica would lack.' },
-    { name: 'unclean', description: 'Accept the loss that --dry-run shows.' },
+    { name: 'dry-run', description: 'Show the data loss for each candidate without electing.' },
+    {
+      name: 'unclean',
+      description: 'Allow an unclean election, accepting the loss shown by --dry-run.',
+    },
     {
       name: 'leaderless',
-      description: 'All partitions without a leader, or those of the topic that is named.',
+      description: 'Apply to all leaderless partitions of the cluster, or of the given topic.',
     },
     {
       name: 'without',
       value: 'NODE,…',
-      description: 'Nodes that are lost for good; a replica on any other has to answer.',
+      description: 'Nodes that are permanently lost. Replicas on all other nodes must respond.',
     },
     ...clusterOptions,
   ],
@@ -41,48 +63,48 @@ export const clusterElectCommand: Command = {
     'highwater cluster elect --leaderless --dry-run',
     'highwater cluster elect orders --leaderless --without 1,3 --unclean',
   ],
-  run(input) {
-    if (input.has('leaderless')) return electLeaderless(input);
-    if (input.positionals.length === 0)
-      throw new UsageError('give topic/partition, or --leaderless');
-    if (input.has('without') && !input.has('unclean'))
-      throw new UsageError('--without goes with --unclean or --leaderless');
-    return withClient(input, (client) => electOne(client, input));
+  run(context) {
+    if (context.has('leaderless')) return electLeaderless(context);
+    if (context.positionals.length === 0)
+      throw new UsageError('specify topic/partition or --leaderless');
+    if (context.has('without') && !context.has('unclean'))
+      throw new UsageError('--without requires --unclean or --leaderless');
+    return withClient(context, (client) => electPartition(client, context));
   },
 };
 
-async function electOne(client: Client, input: CommandContext): Promise<number> {
-  const target = partitionArgument(input);
-  const leader = integerOption(input, 'leader', 1);
-  const givenUp = givenUpNodes(input);
-  const before = await partitionOf(client, target, input);
-  checkElection(input, target, before, leader);
-  const expected = givenUp && before?.replicas.filter((id) => !givenUp.includes(id));
+async function electPartition(client: Client, context: CommandContext): Promise<number> {
+  const target = partitionArgument(context);
+  const leader = integerOption(context, 'leader', 1);
+  const lostNodes = lostNodesOption(context);
+  const before = await describePartition(client, target, context);
+  checkElection(context, target, before, leader);
+  const expected = lostNodes && before?.replicas.filter((id) => !lostNodes.includes(id));
   const { candidates, hindrance } = await client.admin.elect(target, {
-    unclean: input.has('unclean'),
-    dryRun: input.has('dry-run'),
+    unclean: context.has('unclean'),
+    dryRun: context.has('dry-run'),
     expectedCandidates: expected ?? [],
-    signal: input.signal,
+    signal: context.signal,
     ...(leader === undefined ? {} : { leader }),
   });
-  const takesAny = leader === undefined && input.has('unclean');
-  const wanted = leader ?? (takesAny ? before?.leader : before?.replicas[0]);
-  if (input.has('dry-run')) {
+  const acceptsAnyLeader = leader === undefined && context.has('unclean');
+  const wanted = leader ?? (acceptsAnyLeader ? before?.leader : before?.replicas[0]);
+  if (context.has('dry-run')) {
     if (candidates.length > 0 || before?.leader === undefined) {
-      tellCandidates(input, candidates);
-      tellSilent(input, target, before, candidates);
-    } else tellHandOver(input, target, before, { wanted, hindrance });
+      printCandidates(context, candidates);
+      warnAboutUnresponsive(context, target, before, candidates);
+    } else printTransferPreview(context, target, before, { wanted, hindrance });
     return exitCodes.ok;
   }
-  // Also where it seemed to lead: the broker that said so may have been behind.
-  if (candidates.length === 0 && !takesAny)
-    return awaitHandOver(client, target, { wanted, former: before?.leader }, input);
-  tellCandidates(input, candidates);
-  await tellLeader(client, target, input, candidates);
+  // Wait even if the target already appeared to lead: that metadata may have been stale.
+  if (candidates.length === 0 && !acceptsAnyLeader)
+    return awaitTransfer(client, target, { wanted, former: before?.leader }, context);
+  printCandidates(context, candidates);
+  await printElectedLeader(client, target, context, candidates);
   return exitCodes.ok;
 }
 
-async function partitionOf(
+async function describePartition(
   client: Client,
   { topic, partition }: PartitionRef,
   { signal }: CommandContext,
@@ -91,9 +113,9 @@ async function partitionOf(
   return partitions[partition];
 }
 
-/** A mistyped node is a mistake of usage; one that is not in sync yet is waited for, and so is a leader. */
+/** Rejects a target that is not a replica, and warns if the election will have to wait. */
 function checkElection(
-  input: CommandContext,
+  context: CommandContext,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   wanted: number | undefined,
@@ -102,19 +124,19 @@ function checkElection(
   const { replicas, isr, leader } = before;
   if (wanted !== undefined && !replicas.includes(wanted))
     throw new UsageError(
-      `node ${wanted} has no replica of ${topic}/${partition}; they are on ${replicas.join(', ')}`,
+      `node ${wanted} has no replica of ${topic}/${partition}; the replicas are on ${replicas.join(', ')}`,
     );
-  if (input.has('dry-run')) return;
-  if (leader === undefined && !input.has('unclean'))
-    input.output.note(
-      `${topic}/${partition} has no leader; waiting for a replica that lacks nothing. --dry-run tells what the others have, --unclean goes on with that`,
+  if (context.has('dry-run')) return;
+  if (leader === undefined && !context.has('unclean'))
+    context.output.note(
+      `${topic}/${partition} has no leader; waiting for a replica that can lead without data loss. Use --dry-run to inspect the other replicas, or --unclean to elect one of them.`,
     );
   if (leader !== undefined && wanted !== undefined && !isr.includes(wanted))
-    input.output.note(`node ${wanted} is not in sync; waiting until it is`);
+    context.output.note(`node ${wanted} is not in the ISR; waiting for it to catch up`);
 }
 
-/** The table of candidates does not say that the loss was accepted. Without any there was a leader already. */
-async function tellLeader(
+/** Prints the result of an election. No candidates means that there already was a leader. */
+async function printElectedLeader(
   client: Client,
   { topic, partition }: PartitionRef,
   { output, signal }: CommandContext,
@@ -123,14 +145,14 @@ async function tellLeader(
   const described = await client.admin.describeTopic(topic, { signal });
   const state = described.partitions[partition];
   if (state?.leader === undefined) return;
-  const leads = `node ${state.leader} leads ${topic}/${partition}`;
-  if (candidates.length === 0) return output.print(`${leads} already`);
-  output.print(`\n${leads} now`);
-  const lack = belowMinimum(described, [{ state, answered: candidates.length }]);
-  if (lack !== undefined) output.note(lack);
+  const leads = `leads ${topic}/${partition}`;
+  if (candidates.length === 0) return output.print(`node ${state.leader} already ${leads}`);
+  output.print(`\nnode ${state.leader} now ${leads}`);
+  const warning = minIsrWarning(described, [{ state, responded: candidates.length }]);
+  if (warning !== undefined) output.note(warning);
 }
 
-function tellCandidates({ output }: CommandContext, candidates: readonly LossPreviewInfo[]): void {
+function printCandidates({ output }: CommandContext, candidates: readonly LossPreviewInfo[]): void {
   if (candidates.length === 0) return;
   output.rows(
     candidateColumns,
@@ -138,64 +160,253 @@ function tellCandidates({ output }: CommandContext, candidates: readonly LossPre
   );
 }
 
-/** What each would lack is counted among those that have answered: the others may have more than all of them. */
-function tellSilent(
+/** The loss preview compares only replicas that responded. The others may hold more records. */
+function warnAboutUnresponsive(
   { output }: CommandContext,
   { topic, partition }: PartitionRef,
   before: PartitionInfo | undefined,
   candidates: readonly LossPreviewInfo[],
 ): void {
-  const silent = before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
-  if (silent.length === 0) return;
+  const unresponsive =
+    before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
+  if (unresponsive.length === 0) return;
   output.note(
-    `${topic}/${partition} has no leader, and node ${silent.join(', ')} has not answered: what is only there is not counted, and an unclean election loses it.`,
+    `${topic}/${partition} has no leader, and node ${unresponsive.join(', ')} has not responded. Records stored only there are not counted, and an unclean election would lose them.`,
   );
 }
 
-/** What an election of a partition would do that has a leader: nobody loses anything. */
-function tellHandOver(
+/** Prints the dry run for a partition that has a leader, where no data can be lost. */
+function printTransferPreview(
   { output }: CommandContext,
   target: PartitionRef,
   before: PartitionInfo | undefined,
-  asked: { readonly wanted: number | undefined; readonly hindrance: string | undefined },
+  preview: { readonly wanted: number | undefined; readonly hindrance: string | undefined },
 ): void {
   const { leader, isr = [] } = before ?? {};
-  const { wanted, hindrance } = asked;
+  const { wanted, hindrance } = preview;
   const isInSync = wanted !== undefined && isr.includes(wanted);
   const facts = { ...target, leader, wanted, isInSync };
   output.value(hindrance === undefined ? facts : { ...facts, hindrance });
   if (wanted === leader)
-    output.print(`node ${wanted} leads ${target.topic}/${target.partition} already`);
+    output.print(`node ${wanted} already leads ${target.topic}/${target.partition}`);
   else if (hindrance !== undefined)
-    output.print(`There is a leader, and it would not hand over: node ${wanted} ${hindrance}.`);
-  else if (isInSync)
-    output.print('There is a leader: it hands over in order, and nothing is lost.');
-  else output.print('There is a leader, and this node is not in sync: it would be waited for.');
+    output.print(`Leadership would not be transferred: node ${wanted} ${hindrance}.`);
+  else if (isInSync) output.print('Leadership would be transferred without data loss.');
+  else
+    output.print(`Node ${wanted} is not in the ISR. The transfer would wait for it to catch up.`);
 }
 
-/** A script that goes on to stop the former leader must not do so while that still leads. */
-async function awaitHandOver(
+/** Waits until the new leader is visible, so that a script can safely stop the old one next. */
+async function awaitTransfer(
   client: Client,
   target: PartitionRef,
   { wanted, former }: Readonly<Record<'wanted' | 'former', number | undefined>>,
-  input: CommandContext,
+  context: CommandContext,
 ): Promise<number> {
-  const clock = clockOf(input);
-  const until = clock.now() + handOverMsMax;
-  let leader = (await partitionOf(client, target, input))?.leader;
+  const clock = commandClock(context);
+  const deadlineMs = clock.now() + transferTimeoutMs;
+  let leader = (await describePartition(client, target, context))?.leader;
   const when = leader === wanted && former === wanted ? 'already' : 'now';
-  while (leader !== wanted && clock.now() < until) {
-    await sleep(clock, lookEveryMs, input.signal);
-    leader = (await partitionOf(client, target, input))?.leader;
+  while (leader !== wanted && clock.now() < deadlineMs) {
+    await sleep(clock, leaderPollMs, context.signal);
+    leader = (await describePartition(client, target, context))?.leader;
   }
   const name = `${target.topic}/${target.partition}`;
   if (leader === wanted) {
-    input.output.print(`node ${leader} leads ${name} ${when}`);
+    context.output.print(`node ${leader} ${when} leads ${name}`);
     return exitCodes.ok;
   }
-  const instead = leader === undefined ? 'it has no leader' : `node ${leader} does`;
-  input.output.note(
-    `node ${wanted} does not lead ${name} after ${handOverMsMax / 1_000} s: ${instead}. highwater cluster events tells why; asking again may help`,
+  const instead =
+    leader === undefined ? 'the partition has no leader' : `the leader is node ${leader}`;
+  context.output.note(
+    `node ${wanted} did not become leader of ${name} within ${transferTimeoutMs / 1_000} s: ${instead}. Check "highwater cluster events" for the cause, then retry.`,
   );
   return exitCodes.failed;
+}
+
+/** The result of trying to elect a leader for one leaderless partition. */
+interface Attempt {
+  readonly topic: string;
+  readonly state: PartitionInfo;
+  readonly candidates: readonly LossPreviewInfo[];
+  /** Replicas that have not responded and are not listed in `--without`. */
+  readonly awaited: readonly number[];
+  readonly isElected: boolean;
+}
+
+/**
+ * Runs unclean elections for all leaderless partitions after nodes were permanently lost.
+ *
+ * An operator cannot review thousands of partitions, and some may only be waiting for a restart. So
+ * a partition is skipped unless each of its replicas has responded or is listed in `--without`.
+ */
+function electLeaderless(context: CommandContext): Promise<number> {
+  const lostNodes = parseLeaderlessOptions(context);
+  const { output, signal } = context;
+  const [topicName] = context.positionals;
+  return withClient(context, async (client) => {
+    const topics =
+      topicName === undefined
+        ? (await client.admin.listTopics({ signal })).filter(({ offline }) => offline > 0)
+        : [await client.admin.describeTopic(topicName, { signal })];
+    const attempts: Attempt[] = [];
+    try {
+      for (const { name: topic } of topics) {
+        output.status(`electing leaders for ${topic}`);
+        attempts.push(...(await electInTopic(client, topic, lostNodes, context)));
+      }
+    } catch (caught) {
+      if (!context.has('dry-run'))
+        output.note(
+          'Some leaders may have been elected; see "highwater cluster events". Run the command again to continue.',
+        );
+      throw caught;
+    } finally {
+      output.status('');
+    }
+    const leaderless = attempts.filter(({ state }) => state.leader === undefined);
+    if (attempts.length === 0)
+      output.print(`Every partition of ${topicName ?? 'the cluster'} has a leader.`);
+    else if (context.has('dry-run')) printAllCandidates(output, leaderless);
+    else printAttempts(output, attempts);
+    reportStillLeaderless(output, leaderless);
+    return context.has('dry-run') || leaderless.length === 0 ? exitCodes.ok : exitCodes.failed;
+  });
+}
+
+function parseLeaderlessOptions(context: CommandContext): number[] {
+  if (!context.has('dry-run') && !context.has('unclean'))
+    throw new UsageError(
+      '--leaderless requires --dry-run or --unclean; clean elections happen automatically',
+    );
+  if (context.has('leader') || context.positionals.some((word) => word.includes('/')))
+    throw new UsageError('--leaderless takes an optional topic, but no partition or --leader');
+  return lostNodesOption(context) ?? [];
+}
+
+function lostNodesOption(context: CommandContext): number[] | undefined {
+  const nodes = context.option('without');
+  return nodes === undefined ? undefined : parseNodeList(nodes, '--without');
+}
+
+async function electInTopic(
+  { admin }: Client,
+  topic: string,
+  lostNodes: readonly number[],
+  context: CommandContext,
+): Promise<Attempt[]> {
+  const { signal } = context;
+  const attempt = async (state: PartitionInfo): Promise<Attempt> => {
+    const target = { topic, partition: state.partition };
+    const { candidates } = await admin.elect(target, { dryRun: true, signal });
+    const responded = candidates.map(({ node }) => node);
+    // Keep a --without node that did respond. If the list ended up empty, the controller would wait
+    // for every running replica.
+    const expectedCandidates = state.replicas.filter(
+      (id) => responded.includes(id) || !lostNodes.includes(id),
+    );
+    const awaited = expectedCandidates.filter((id) => !responded.includes(id));
+    const preview = { topic, state, candidates, awaited, isElected: false };
+    if (context.has('dry-run') || awaited.length > 0 || candidates.length === 0) return preview;
+    try {
+      // The response has no candidates if the partition got a leader in the meantime.
+      const election = await admin.elect(target, { unclean: true, expectedCandidates, signal });
+      return { ...preview, ...election, isElected: election.candidates.length > 0 };
+    } catch (caught) {
+      if (HighwaterError.from(caught).facts['silent'] === undefined) throw caught;
+      // A node has gone down since the dry run.
+      return attempt(state);
+    }
+  };
+  const semaphore = new Semaphore(maxConcurrentElections);
+  const { partitions } = await admin.describeTopic(topic, { signal });
+  const waiting = partitions.filter(({ leader }) => leader === undefined);
+  const results = await Promise.all(waiting.map((state) => semaphore.run(() => attempt(state))));
+  const after = await admin.describeTopic(topic, { signal });
+  const attempts = results.map((result) => ({
+    ...result,
+    state: after.partitions[result.state.partition] ?? result.state,
+  }));
+  const elected = attempts.filter(({ isElected }) => isElected);
+  const survivors = elected.map(({ state, candidates }) => ({
+    state,
+    responded: candidates.length,
+  }));
+  const warning = minIsrWarning(after, survivors);
+  if (warning !== undefined) context.output.note(warning);
+  return attempts;
+}
+
+function printAllCandidates(output: Output, leaderless: readonly Attempt[]): void {
+  const rows = leaderless.flatMap(({ topic, state: { partition }, candidates }) =>
+    candidates.map((candidate) => ({ topic, partition, ...candidate })),
+  );
+  if (rows.length > 0) output.rows(['topic', 'partition', ...candidateColumns], rows);
+}
+
+function printAttempts(output: Output, attempts: readonly Attempt[]): void {
+  output.rows(
+    ['topic', 'partition', 'leader', 'unclean', 'storedEnd'],
+    attempts.map(({ topic, state: { partition, leader }, candidates, isElected }) => ({
+      topic,
+      partition,
+      leader,
+      unclean: isElected,
+      storedEnd: candidates.find(({ node }) => node === leader)?.storedEnd,
+    })),
+  );
+}
+
+/** Explains why partitions remain leaderless, or would after a dry run. */
+function reportStillLeaderless(output: Output, leaderless: readonly Attempt[]): void {
+  const summarize = ([first, ...more]: readonly Attempt[]): string =>
+    `${first?.topic}/${first?.state.partition}${more.length > 0 ? ` and ${more.length} more` : ''}`;
+  const withoutCandidates = leaderless.filter(({ candidates }) => candidates.length === 0);
+  if (withoutCandidates.length > 0)
+    output.note(
+      `No replica of ${summarize(withoutCandidates)} has responded. Start at least one, even with an empty disk.`,
+    );
+  const blocked = leaderless.filter(
+    ({ candidates, awaited }) => candidates.length > 0 && awaited.length > 0,
+  );
+  if (blocked.length === 0) return;
+  const nodes = [...new Set(blocked.flatMap(({ awaited }) => awaited))].toSorted((a, b) => a - b);
+  output.note(
+    `Node ${nodes.join(', ')} has not responded for ${summarize(blocked)}, so records stored only there are not counted. To elect a leader anyway and lose those records, list the node in --without.`,
+  );
+}
+
+interface ElectedPartition {
+  readonly state: PartitionInfo;
+  /** Number of replicas that took part in the election. */
+  readonly responded: number;
+}
+
+/**
+ * An unclean election can leave a partition with a leader but below min ISR. Returns a warning
+ * about the worst such partition, or undefined if there is none.
+ */
+function minIsrWarning(topic: TopicInfo, elected: readonly ElectedPartition[]): string | undefined {
+  const { name, settings } = topic;
+  const configured = Number(
+    settings.find((setting) => setting.name === 'min.insync.replicas')?.value ?? 1,
+  );
+  const [worst, ...others] = elected
+    .map(({ state, responded }) => ({
+      partition: state.partition,
+      minimum: Math.min(configured, state.replicas.length),
+      // Replicas that responded will rejoin the ISR automatically.
+      live: Math.max(responded, state.isr.length),
+    }))
+    .filter(({ live, minimum }) => live < minimum)
+    .toSorted((a, b) => a.live - b.live);
+  if (worst === undefined) return undefined;
+  const { partition, live, minimum } = worst;
+  const more =
+    others.length === 0 ? '' : `, and so do ${others.length} more partitions of the topic`;
+  // The settings of internal topics cannot be changed.
+  const lowerMinIsrHint = isSystemTopic(name)
+    ? ''
+    : ` To resume immediately with lower durability, run "highwater topic alter ${name} --config min.insync.replicas=${live}".`;
+  return `${name}/${partition} has fewer live replicas (${live}) than min.insync.replicas (${minimum})${more}. Until more are in sync, acks=all writes are rejected and consumers may not see all records. Start a missing node, even with an empty disk, or use "highwater cluster reassign".${lowerMinIsrHint}`;
 }

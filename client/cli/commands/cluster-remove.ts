@@ -1,84 +1,101 @@
-/** `highwater cluster remove`: waits for replicas to move, and not for those that cannot. */
-import type { RemovalProgress } from '../../admin/cluster-admin.ts';
-import type { LeavingProgress } from '../../admin/leaving.ts';
-import { isHeldUp } from '../../admin/reassignments.ts';
+/** `highwater cluster remove`: reassigns all replicas of a broker and then unregisters it. */
+import {
+  isBlocked,
+  type LeavingProgress,
+  type RemovalProgress,
+} from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
-import { clusterOptions, withClient } from '../cluster-option.ts';
+import { nodeArgument } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes } from '../command.ts';
-import { nodeArgument, untilNone } from './cluster.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { pollUntilZero } from '../progress.ts';
 
-/** So many answers in a row: a node may be about to come back. */
-const hopelessAnswersMax = 20;
-/** So many in a row with as many replicas left, before the moves are named. */
-const quietAnswersMax = 30;
-const namedMax = 5;
+/** Consecutive blocked polls to tolerate, since a fenced node may be about to return. */
+const maxBlockedPolls = 20;
+/** Consecutive polls without progress before the slow reassignments are listed. */
+const maxIdlePolls = 30;
+const maxListed = 5;
 
 export const clusterRemoveCommand: Command = {
   positionals: ['<node>'],
   options: clusterOptions,
   examples: ['highwater cluster remove 4'],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const node = nodeArgument(input);
-      const { output } = input;
-      const { replicasLeft, kept, isLeaving } = await removed(client, node, input);
+  run: (context) =>
+    withClient(context, async (client) => {
+      const node = nodeArgument(context);
+      const { output } = context;
+      const { replicasLeft, kept, isLeaving } = await removeAndWait(client, node, context);
       output.value({ node, replicasLeft });
       if (!isLeaving) {
-        output.note(`Somebody has ended the removal: node ${node} stays, with what has not moved.`);
+        output.note(
+          `The removal was cancelled by another client. Node ${node} keeps its remaining replicas.`,
+        );
         return exitCodes.failed;
       }
       if (replicasLeft === 0) return exitCodes.ok;
-      output.note(`node ${node} keeps what no other node can take:`);
+      output.note(`These replicas cannot be moved off node ${node}:`);
       for (const { topic, partition, replicas, waitsFor, hindrance } of kept) {
-        const fenced = waitsFor.length === 0 ? [] : [`waits for ${waitsFor.join(', ')}`];
-        const why = fenced.concat(hindrance ?? []).join('; ') || 'needs another node';
-        output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${why}`);
+        const fenced =
+          waitsFor.length === 0 ? [] : [`is waiting for fenced node ${waitsFor.join(', ')}`];
+        const reason = fenced.concat(hindrance ?? []).join('; ') || 'no other node is available';
+        output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${reason}`);
       }
-      tellThatItGoesOn(input, node);
+      reportRemovalContinues(context, node);
       return exitCodes.failed;
     }),
 };
 
 type Removal = RemovalProgress & Pick<LeavingProgress, 'isLeaving'>;
 
-/** Resolves once the node is unregistered, or holds only what nobody else can take, or is to stay. */
-async function removed(client: Client, node: number, input: CommandContext): Promise<Removal> {
-  const { signal } = input;
+/** Starts the removal and waits until it completes, is blocked or is cancelled. */
+async function removeAndWait(
+  client: Client,
+  node: number,
+  context: CommandContext,
+): Promise<Removal> {
+  const { signal } = context;
   let progress: Removal | undefined;
-  let hopelessAnswers = 0;
-  let quietAnswers = 0;
-  const leftToMove = async (): Promise<number> => {
+  let blockedPolls = 0;
+  let idlePolls = 0;
+  const countRemaining = async (): Promise<number> => {
     const before = progress?.replicasLeft;
-    // Asked for once: another operator may end it.
+    // Request the removal only once. Repeating it would override another operator's cancellation.
     progress =
       progress === undefined
         ? { ...(await client.admin.remove(node, { signal })), isLeaving: true }
         : await client.admin.leaving(node, { signal });
     const { replicasLeft, kept, isLeaving } = progress;
     if (!isLeaving) return 0;
-    const isHopeless =
+    const isStuck =
       replicasLeft === before && kept.length > 0 && !(await isCopying(client, signal));
-    hopelessAnswers = isHopeless ? hopelessAnswers + 1 : 0;
-    quietAnswers = replicasLeft === before ? quietAnswers + 1 : 0;
-    const isQuiet = quietAnswers > 0 && quietAnswers % quietAnswersMax === 0;
-    if (isQuiet && (await isOnlyDrained(client, node, signal))) {
+    blockedPolls = isStuck ? blockedPolls + 1 : 0;
+    idlePolls = replicasLeft === before ? idlePolls + 1 : 0;
+    const isIdle = idlePolls > 0 && idlePolls % maxIdlePolls === 0;
+    if (isIdle && (await isOnlyDrained(client, node, signal))) {
       progress = { ...progress, isLeaving: false };
       return 0;
     }
-    if (quietAnswers === quietAnswersMax) await tellWhatCopies(client, input);
-    return hopelessAnswers > hopelessAnswersMax ? 0 : replicasLeft;
+    if (idlePolls === maxIdlePolls) await reportSlowReassignments(client, context);
+    return blockedPolls > maxBlockedPolls ? 0 : replicasLeft;
   };
   try {
-    await untilNone(input, leftToMove, (count) => `node ${node} still holds ${count} replicas`);
+    await pollUntilZero(
+      context,
+      countRemaining,
+      (count) => `node ${node} still holds ${count} replicas`,
+    );
   } catch (caught) {
     if (progress === undefined) throw caught;
-    tellThatItGoesOn(input, node);
+    reportRemovalContinues(context, node);
     throw caught;
   }
   return progress ?? { replicasLeft: 0, kept: [], isLeaving: true };
 }
 
-/** Somebody may have ended the removal and begun a drain between two looks: the metadata does not tell them apart. */
+/**
+ * Detects a removal that was cancelled and replaced by a drain between two polls. The metadata
+ * stream shows both as `draining`.
+ */
 async function isOnlyDrained(
   { admin }: Client,
   node: number,
@@ -88,36 +105,44 @@ async function isOnlyDrained(
   return brokers.some((broker) => broker.node === node && broker.state.endsWith('drain'));
 }
 
-/** Moves that wait may take the turns of others, which then seem to have a place and never begin. */
+/**
+ * Whether any reassignment is making progress. Blocked ones can occupy all reassignment slots, so
+ * the remaining replicas may look movable and yet never start.
+ */
 async function isCopying(client: Client, signal: AbortSignal): Promise<boolean> {
-  const moves = await client.admin.reassignments({ signal });
-  return !moves.every(isHeldUp);
+  const reassignments = await client.admin.reassignments({ signal });
+  return !reassignments.every(isBlocked);
 }
 
-/** The metadata does not tell a long copy from one whose node cannot reach the leader: so the wait goes on. */
-async function tellWhatCopies(
+/**
+ * Lists the reassignments being waited for. The command keeps waiting, because the metadata cannot
+ * distinguish a long copy from a replica that cannot reach its leader.
+ */
+async function reportSlowReassignments(
   { admin }: Client,
   { output, signal }: CommandContext,
 ): Promise<void> {
-  // It only explains a wait, and what keeps it from an answer does not end that.
-  const moves = await admin.reassignments({ signal }).catch(() => []);
-  const copying = moves.filter((move) => !isHeldUp(move)).slice(0, namedMax);
-  let isTold = false;
+  // This is only a diagnostic, so errors must not fail the command.
+  const reassignments = await admin.reassignments({ signal }).catch(() => []);
+  const copying = reassignments
+    .filter((reassignment) => !isBlocked(reassignment))
+    .slice(0, maxListed);
+  let hasReported = false;
   for (const { topic, partition } of copying) {
     const described = await admin.describeTopic(topic, { signal }).catch(() => undefined);
     const { leader, waitingFor = '' } = described?.partitions[partition] ?? {};
     if (leader === undefined || waitingFor === '') continue;
-    output.note(`  ${topic}/${partition}, led by node ${leader}, waits for ${waitingFor}`);
-    isTold = true;
+    output.note(`  ${topic}/${partition} (leader ${leader}) is waiting for ${waitingFor}`);
+    hasReported = true;
   }
-  if (isTold)
+  if (hasReported)
     output.note(
-      'Much data takes its time. A node that cannot reach the leader never catches up: its log says link-failed.',
+      'Large partitions take time to copy. A node that cannot reach the leader never catches up: check its log for link-failed.',
     );
 }
 
-function tellThatItGoesOn({ output }: CommandContext, node: number): void {
+function reportRemovalContinues({ output }: CommandContext, node: number): void {
   output.note(
-    `The removal goes on by itself. highwater cluster drain ${node} --undo ends it, and what has not moved stays.`,
+    `The removal continues in the background. To cancel it and keep the remaining replicas, run "highwater cluster drain ${node} --undo".`,
   );
 }

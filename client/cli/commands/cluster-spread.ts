@@ -1,89 +1,99 @@
-/** `highwater cluster spread`: a new broker takes its share of what is there, some partitions at a time. */
-import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
+/** `highwater cluster spread`: rebalances replicas and preferred leaders across the brokers. */
+
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { copiesData, type PlannedMove, type SpreadPlan } from '../../admin/core/spread-plan.ts';
+import { isBlocked, type ReassignmentInfo } from '../../admin/reassignments.ts';
 import type { Client } from '../../client.ts';
 import { abbreviateList, formatPartition } from '../../metadata/cluster-view.ts';
 import { sleep } from '../../waiting.ts';
-import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
-import { type Command, type CommandContext, clockOf, exitCodes } from '../command.ts';
+import { integerOption } from '../arguments.ts';
+import { type Command, type CommandContext, commandClock, exitCodes } from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
 import type { Output } from '../output.ts';
-import { MovesUnderWay } from './moves-under-way.ts';
+import { pollIntervalMs } from '../progress.ts';
 
-const everyMs = 500;
-const nothingToMove = 'Nothing to move: each broker that serves holds its share.';
-/** So many looks in a row at which all moves are held up: a node may be about to come back. */
-const stuckLooksMax = 20;
+const balancedMessage = 'Nothing to reassign: the active brokers are balanced.';
+/** Consecutive blocked polls to tolerate, since a fenced node may be about to return. */
+const maxBlockedPolls = 20;
+/** Polls without output before a reminder is printed. */
+const maxSilentPolls = 120;
+/** Errors that affect only one reassignment: its replicas changed, or its topic or broker is gone. */
+const skippableErrors = ['INVALID_REASSIGNMENT', 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'];
 
 export const clusterSpreadCommand: Command = {
   options: [
-    { name: 'dry-run', description: 'Only show what would move, and what each broker would hold.' },
+    {
+      name: 'dry-run',
+      description: 'Show the plan and the resulting distribution without applying it.',
+    },
     {
       name: 'moves',
       value: 'COUNT',
-      description: 'How many partitions are on the way at a time.',
+      description: 'Maximum number of concurrent reassignments.',
       default: '10',
     },
     ...clusterOptions,
   ],
   examples: ['highwater cluster spread --dry-run', 'highwater cluster spread --moves 3'],
-  run(input) {
-    const atOnceMax = integerOption(input, 'moves', 1) ?? 1;
-    return withClient(input, async (client) => {
-      if (input.has('dry-run')) {
-        showPlan(input.output, await client.admin.planSpread({ signal: input.signal }));
+  run(context) {
+    const maxConcurrent = integerOption(context, 'moves', 1) ?? 1;
+    return withClient(context, async (client) => {
+      if (context.has('dry-run')) {
+        printPlan(context.output, await client.admin.planSpread({ signal: context.signal }));
         return exitCodes.ok;
       }
-      const moves = new MovesUnderWay(client, input.output, atOnceMax);
+      const runner = new ReassignmentRunner(client, context.output, maxConcurrent);
       try {
-        return await spread(client, moves, input);
+        return await spread(client, runner, context);
       } catch (caught) {
-        input.output.status('');
-        moves.tellWhatGoesOn();
+        context.output.status('');
+        runner.reportUnfinished();
         throw caught;
       }
     });
   },
 };
 
-/** Plans again until there is nothing to move: meanwhile topics and brokers may have come and gone. */
+/** Plans and executes until the plan is empty, since topics and brokers may change meanwhile. */
 async function spread(
   client: Client,
-  moves: MovesUnderWay,
-  input: CommandContext,
+  runner: ReassignmentRunner,
+  context: CommandContext,
 ): Promise<number> {
-  const { output, signal } = input;
-  let refused = '';
+  const { output, signal } = context;
+  let rejectedPlanKey = '';
   for (;;) {
     const plan = await client.admin.planSpread({ signal });
-    const wanted = JSON.stringify(plan.moves);
-    // Each refusal was told, and the same ones would come again.
-    if (wanted === refused) return exitCodes.failed;
-    const begunBefore = moves.begun;
-    moves.plan(plan.moves);
-    let stuckLooks = 0;
+    const planKey = JSON.stringify(plan.moves);
+    // This exact plan was already rejected, and the errors have been printed.
+    if (planKey === rejectedPlanKey) return exitCodes.failed;
+    const startedBefore = runner.startedCount;
+    runner.setPlan(plan.moves);
+    let blockedPolls = 0;
     let hasWaited = false;
-    while (await moves.goOn(signal)) {
+    while (await runner.poll(signal)) {
       hasWaited = true;
-      stuckLooks = moves.isStuck ? stuckLooks + 1 : 0;
-      if (stuckLooks > stuckLooksMax) {
+      blockedPolls = runner.isStuck ? blockedPolls + 1 : 0;
+      if (blockedPolls > maxBlockedPolls) {
         output.status('');
-        moves.tellWhatGoesOn();
+        runner.reportUnfinished();
         return exitCodes.failed;
       }
-      await sleep(clockOf(input), everyMs, signal);
+      await sleep(commandClock(context), pollIntervalMs, signal);
     }
     output.status('');
     if (plan.moves.length === 0) {
-      // It has counted on moves that ran, and these may have been cancelled.
+      // The plan assumed that running reassignments complete, but they may have been cancelled.
       if (hasWaited) continue;
-      showEnd(output, plan, moves.begun);
+      printResult(output, plan, runner.startedCount);
       return plan.leaderless.length === 0 ? exitCodes.ok : exitCodes.failed;
     }
-    // Somebody else may have made these moves meanwhile.
-    if (moves.begun === begunBefore) refused = wanted;
+    // Nothing started. Plan once more, since another client may have made the same changes.
+    if (runner.startedCount === startedBefore) rejectedPlanKey = planKey;
   }
 }
 
-function showPlan(output: Output, plan: SpreadPlan): void {
+function printPlan(output: Output, plan: SpreadPlan): void {
   const { moves, brokers } = plan;
   if (moves.length > 0) {
     output.rows(
@@ -97,11 +107,11 @@ function showPlan(output: Output, plan: SpreadPlan): void {
     brokers.map((broker) => ({ ...broker })),
   );
   output.print('');
-  if (moves.length === 0) tellRest(output, plan, nothingToMove);
-  else output.print(`${moves.length} moves. Nothing was changed.`);
+  if (moves.length === 0) printConclusion(output, plan, balancedMessage);
+  else output.print(`${moves.length} reassignments planned. Nothing was changed.`);
 }
 
-function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
+function printResult(output: Output, plan: SpreadPlan, moved: number): void {
   output.rows(
     ['node', 'isServing', 'replicas', 'preferred'],
     plan.brokers.map(({ node, isServing, replicas, preferred }) => ({
@@ -112,13 +122,179 @@ function showEnd(output: Output, plan: SpreadPlan, moved: number): void {
     })),
   );
   output.print('');
-  tellRest(output, plan, moved === 0 ? nothingToMove : `Done after ${moved} moves.`);
+  printConclusion(
+    output,
+    plan,
+    moved === 0 ? balancedMessage : `Done after ${moved} reassignments.`,
+  );
 }
 
-/** A plan without moves says that all is well only if it leaves none out. */
-function tellRest(output: Output, { leaderless }: SpreadPlan, allIsWell: string): void {
-  if (leaderless.length === 0) return output.print(allIsWell);
+/** An empty plan means a balanced cluster only if no leaderless partition was left out. */
+function printConclusion(output: Output, { leaderless }: SpreadPlan, successMessage: string): void {
+  if (leaderless.length === 0) return output.print(successMessage);
   output.note(
-    `Not every broker holds its share: ${abbreviateList(leaderless.map(formatPartition))} cannot move without a leader. highwater cluster elect --leaderless --dry-run tells what their replicas have.`,
+    `The cluster is not balanced: ${abbreviateList(leaderless.map(formatPartition))} cannot be reassigned without a leader. Run "highwater cluster elect --leaderless --dry-run" to inspect the replicas.`,
   );
+}
+
+/** Starts planned reassignments with limited concurrency and reports the progress of each. */
+class ReassignmentRunner {
+  readonly #client: Client;
+  readonly #output: Output;
+  readonly #maxConcurrent: number;
+  #planned: PlannedMove[] = [];
+  /** Keyed by `topic/partition`. Includes reassignments started by other clients. */
+  #running = new Map<string, ReassignmentInfo>();
+  /** Partitions whose current blocker has been reported. */
+  readonly #reportedBlocked = new Set<string>();
+  #startedCount = 0;
+  #isStuck = false;
+  #silentPolls = 0;
+
+  constructor(client: Client, output: Output, maxConcurrent: number) {
+    this.#client = client;
+    this.#output = output;
+    this.#maxConcurrent = maxConcurrent;
+  }
+
+  get startedCount(): number {
+    return this.#startedCount;
+  }
+
+  /** Whether the last poll started nothing and found every running reassignment blocked. */
+  get isStuck(): boolean {
+    return this.#isStuck;
+  }
+
+  setPlan(moves: readonly PlannedMove[]): void {
+    this.#planned = [...moves];
+  }
+
+  /** Refreshes progress and starts as many reassignments as allowed. Returns false when done. */
+  async poll(signal: AbortSignal): Promise<boolean> {
+    const startedBefore = this.#startedCount;
+    this.#update(await this.#client.admin.reassignments({ signal }));
+    // Blocked reassignments free their slot. Skip targets with a full disk, or everything planned
+    // for them would start and then compete for any space that is freed.
+    const fullNodes = new Set([...this.#running.values()].flatMap((move) => move.waitsForRoom));
+    for (;;) {
+      const index = this.#planned.findIndex((move) => !addsReplicaOn(move, fullNodes));
+      const next = this.#planned[index];
+      // Reordering replicas copies no data, so it needs no slot.
+      if (next === undefined || (copiesData(next) && !this.#hasFreeSlot())) break;
+      await this.#start(next, signal);
+      this.#planned.splice(index, 1);
+    }
+    const running = [...this.#running.values()];
+    this.#isStuck = this.#startedCount === startedBefore && running.every(isBlocked);
+    if (++this.#silentPolls > maxSilentPolls) this.#report(`still running: ${this.#statusLine()}`);
+    this.#output.status(running.length === 0 ? '' : this.#statusLine());
+    return running.length > 0;
+  }
+
+  /** On an early exit, lists the running reassignments and how to cancel or resume. */
+  reportUnfinished(): void {
+    if (this.#running.size === 0) return;
+    const output = this.#output;
+    const fenced = new Set<number>();
+    output.note('No more reassignments will be started. These continue in the background:');
+    for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
+      const condition = waitsFor.length === 0 ? '' : `, once node ${waitsFor.join(', ')} is back`;
+      const reason = hindrance === undefined ? '' : `; the partition ${hindrance}`;
+      output.note(`  ${name} to ${replicas.join(',')}${condition}${reason}`);
+      for (const node of waitsFor) fenced.add(node);
+    }
+    const growing = [...this.#running].flatMap(([name, { isGrowing }]) =>
+      isGrowing ? [name] : [],
+    );
+    const which = growing.length === this.#running.size ? '' : ` of ${growing.join(', ')}`;
+    if (growing.length > 0)
+      output.note(
+        `To cancel one${which}, run "highwater cluster reassign TOPIC/PARTITION --cancel".`,
+      );
+    for (const node of fenced)
+      output.note(`If node ${node} is permanently lost, run "highwater cluster remove ${node}".`);
+    output.note('Run "highwater cluster spread" again to continue.');
+  }
+
+  /** Blocked reassignments copy no data, so they do not count towards the limit. */
+  #hasFreeSlot(): boolean {
+    const copying = [...this.#running.values()].filter((move) => !isBlocked(move));
+    return copying.length < this.#maxConcurrent;
+  }
+
+  #update(current: readonly ReassignmentInfo[]): void {
+    const before = this.#running;
+    this.#running = new Map(current.map((info) => [formatPartition(info), info]));
+    let left = this.#running.size + this.#planned.length;
+    const finished = [...before].filter(([name]) => !this.#running.has(name));
+    left += finished.length;
+    for (const [name, move] of finished)
+      this.#report(`${name}: ${this.#describeOutcome(move)}, ${--left} left`);
+    for (const [name, { replicas, waitsFor, hindrance }] of this.#running) {
+      const previous = before.get(name);
+      if (previous === undefined)
+        this.#report(`${name}: already being reassigned to ${replicas.join(',')}`);
+      if (waitsFor.length > 0 && previous?.waitsFor.join() !== waitsFor.join())
+        this.#report(`${name}: waiting for node ${waitsFor.join(', ')}, which is fenced`);
+      // Report a blocker only on its second poll: every leadership transfer is briefly leaderless.
+      if (hindrance === undefined || hindrance !== previous?.hindrance)
+        this.#reportedBlocked.delete(name);
+      else if (!this.#reportedBlocked.has(name)) {
+        this.#reportedBlocked.add(name);
+        this.#report(`${name} ${hindrance}`);
+      }
+    }
+  }
+
+  /** Uses cached metadata, which listing the reassignments has just refreshed. */
+  #describeOutcome(move: ReassignmentInfo): string {
+    const replicas = this.#client.replicasOf(move)?.join(',');
+    if (replicas === undefined) return 'topic deleted';
+    return replicas === move.replicas.join(',')
+      ? 'done'
+      : `cancelled or superseded; replicas are ${replicas}`;
+  }
+
+  async #start({ topic, partition, from, to }: PlannedMove, signal: AbortSignal): Promise<void> {
+    const name = formatPartition({ topic, partition });
+    const move = {
+      topic,
+      partition,
+      replicas: to,
+      waitsFor: [],
+      waitsForRoom: [],
+      isGrowing: true,
+    };
+    const wasRunning = this.#running.has(name);
+    // Track it before the call, so that it is also listed after an interrupt during the call.
+    if (copiesData({ from, to }) && !wasRunning) this.#running.set(name, move);
+    try {
+      // The plan may be hours old. Without `expectedReplicas`, it could drop replicas added since.
+      await this.#client.admin.reassign({ topic, partition }, to, {
+        expectedReplicas: from,
+        signal,
+      });
+      this.#startedCount++;
+      this.#report(`${name}: ${from.join(',')} → ${to.join(',')}`);
+    } catch (caught) {
+      const { code, message, mayHaveBeenApplied } = HighwaterError.from(caught);
+      if (!mayHaveBeenApplied && !wasRunning) this.#running.delete(name);
+      if (!skippableErrors.includes(code)) throw caught;
+      this.#report(`skipped: ${message}`);
+    }
+  }
+
+  #report(line: string): void {
+    this.#silentPolls = 0;
+    this.#output.note(line);
+  }
+
+  #statusLine(): string {
+    return `reassigning ${abbreviateList([...this.#running.keys()])}, ${this.#planned.length} queued`;
+  }
+}
+
+function addsReplicaOn({ from, to }: PlannedMove, nodes: ReadonlySet<number>): boolean {
+  return to.some((node) => nodes.has(node) && !from.includes(node));
 }

@@ -1,10 +1,17 @@
-/** `highwater cluster voters`: who decides, and changing that one at a time. */
+/** `highwater cluster voters`: lists and changes the members of the controller quorum. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Client } from '../../client.ts';
 import { sleep } from '../../waiting.ts';
-import { clusterOptions, parseNodeId, withClient } from '../cluster-option.ts';
-import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
-import { noteAge } from './topic.ts';
+import { parseNodeId } from '../arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { warnIfStale } from '../progress.ts';
 
 export const clusterVotersCommand: Command = {
   positionals: ['[list|add|remove|transfer]', '[node]'],
@@ -12,7 +19,7 @@ export const clusterVotersCommand: Command = {
     {
       name: 'address',
       value: 'HOST:PORT',
-      description: 'Where an added node listens for its peers; needed for one that is no broker.',
+      description: 'Peer address of the node to add. Required if the node is not a broker.',
     },
     ...clusterOptions,
   ],
@@ -23,65 +30,66 @@ export const clusterVotersCommand: Command = {
     'highwater cluster voters remove 1',
     'highwater cluster voters transfer 2',
   ],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const [action = 'list', node] = input.positionals;
-      if (action !== 'list') await change(input, client, action, node);
-      else if (node !== undefined) throw new UsageError('list takes no node');
-      const { voters, controller } = await client.admin.describeCluster({ signal: input.signal });
-      noteAge(input.output, 'quorum', controller);
-      input.output.rows(
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [action = 'list', node] = context.positionals;
+      if (action !== 'list') await runAction(context, client, action, node);
+      else if (node !== undefined) throw new UsageError('"list" takes no node argument');
+      const { voters, controller } = await client.admin.describeCluster({ signal: context.signal });
+      warnIfStale(context.output, 'quorum', controller);
+      context.output.rows(
         ['node', 'address', 'isActive', 'isLearner', 'hasLostStorage', 'storageId'],
         voters.map((voter) => ({ ...voter })),
       );
       for (const { node: id, hasLostStorage } of voters)
         if (hasLostStorage)
-          input.output.note(
-            `node ${id} has another storage than it votes with, and does not count: remove it from the voters, then add it`,
+          context.output.note(
+            `node ${id} cannot vote because its storage ID has changed. Remove it from the voters, then add it again.`,
           );
       return exitCodes.ok;
     }),
 };
 
-/** An election with a successor at hand takes less. */
-const seenMsMax = 5_000;
-const lookMs = 50;
+/** Longer than an election with a designated successor takes. */
+const transferTimeoutMs = 5_000;
+const controllerPollMs = 50;
 
-async function change(
-  input: CommandContext,
+async function runAction(
+  context: CommandContext,
   client: Client,
   action: string,
   node: string | undefined,
 ): Promise<void> {
-  const limits = { signal: input.signal };
+  const limits = { signal: context.signal };
   if (node === undefined) {
-    if (action !== 'transfer') throw new UsageError('expected: list, add, remove or transfer');
-    return moveTo(input, client, await anotherVoter(input, client));
+    if (action !== 'transfer')
+      throw new UsageError('expected "list", "add NODE", "remove NODE" or "transfer [NODE]"');
+    return transferController(context, client, await chooseSuccessor(context, client));
   }
   const id = parseNodeId(node, 'node');
-  const address = input.option('address');
+  const address = context.option('address');
   switch (action) {
     case 'add':
-      input.output.note(`node ${id} catches up, then it votes`);
+      context.output.note(`node ${id} will become a voter once it has caught up`);
       return awaitChange(
-        input,
+        context,
         client.admin.addVoter(id, {
           ...limits,
           ...(address === undefined ? {} : { address }),
         }),
       );
     case 'remove':
-      await expectVoter(input, client, id);
-      return awaitChange(input, client.admin.removeVoter(id, limits));
+      await requireVoter(context, client, id);
+      return awaitChange(context, client.admin.removeVoter(id, limits));
     case 'transfer':
-      await expectVoter(input, client, id);
-      return moveTo(input, client, id);
+      await requireVoter(context, client, id);
+      return transferController(context, client, id);
     default:
-      throw new UsageError('expected: list, add, remove or transfer');
+      throw new UsageError(`unknown action "${action}": expected list, add, remove or transfer`);
   }
 }
 
-/** The active controller goes on with what it was asked for, whether or not anybody waits. */
+/** Warns on an interrupt, because the controller continues the change regardless. */
 async function awaitChange(
   { signal, output }: CommandContext,
   changed: Promise<void>,
@@ -91,44 +99,53 @@ async function awaitChange(
   } catch (caught) {
     if (signal.aborted)
       output.note(
-        'Only the wait has ended: the change may still be made. highwater cluster voters shows who votes.',
+        'Interrupted, but the change may still be applied. Check with "highwater cluster voters".',
       );
     throw caught;
   }
 }
 
-/** Resolves once the broker that is asked knows it too; fails if it does not, as when another voter was elected. */
-async function moveTo(input: CommandContext, client: Client, node: number): Promise<void> {
-  const { output, signal } = input;
-  const clock = clockOf(input);
+/** Waits until the broker reports `node` as controller. Times out if another voter wins. */
+async function transferController(
+  context: CommandContext,
+  client: Client,
+  node: number,
+): Promise<void> {
+  const { output, signal } = context;
+  const clock = commandClock(context);
   await client.admin.transferController(node, { signal });
-  const giveUpMs = clock.now() + seenMsMax;
+  const deadlineMs = clock.now() + transferTimeoutMs;
   while ((await client.admin.describeCluster({ signal })).controller !== node) {
-    if (clock.now() >= giveUpMs)
+    if (clock.now() >= deadlineMs)
       throw new HighwaterError(
         'DEADLINE_EXCEEDED',
-        `node ${node} was asked to be the active controller, and is not seen as it`,
+        `node ${node} was not reported as the active controller within ${transferTimeoutMs} ms of the transfer request`,
       );
-    await sleep(clock, lookMs, signal);
+    await sleep(clock, controllerPollMs, signal);
   }
   output.note(`node ${node} is the active controller`);
 }
 
-/** Nobody removes a voter by a slip of the finger and is told that it went well. */
-async function expectVoter({ signal }: CommandContext, client: Client, id: number): Promise<void> {
+/** Rejects a mistyped node ID, whose removal would otherwise appear to succeed. */
+async function requireVoter({ signal }: CommandContext, client: Client, id: number): Promise<void> {
   const { voters } = await client.admin.describeCluster({ signal });
   if (voters.some(({ node }) => node === id)) return;
   const nodes = voters.map(({ node }) => node).join(', ');
-  throw new UsageError(`node ${id} is no voter; the voters are ${nodes}`);
+  throw new UsageError(`node ${id} is not a voter; the voters are ${nodes}`);
 }
 
-/** One that is known to be down, or not to count, only if there is no better one: the controller says why not. */
-async function anotherVoter({ signal }: CommandContext, client: Client): Promise<number> {
+/**
+ * Prefers a healthy voter. Falls back to any other, so that the controller explains the problem.
+ */
+async function chooseSuccessor({ signal }: CommandContext, client: Client): Promise<number> {
   const { voters, brokers } = await client.admin.describeCluster({ signal });
   const others = voters.filter(({ isActive, isLearner }) => !isActive && !isLearner);
   const down = brokers.filter(({ state }) => !state.startsWith('active')).map(({ node }) => node);
-  const fit = others.find(({ node, hasLostStorage }) => !hasLostStorage && !down.includes(node));
-  const other = fit ?? others[0];
-  if (other === undefined) throw new UsageError('there is no other voter to hand over to');
-  return other.node;
+  const healthy = others.find(
+    ({ node, hasLostStorage }) => !hasLostStorage && !down.includes(node),
+  );
+  const successor = healthy ?? others[0];
+  if (successor === undefined)
+    throw new UsageError('there is no other voter to transfer the controller role to');
+  return successor.node;
 }

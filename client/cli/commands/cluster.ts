@@ -1,27 +1,34 @@
-/** `highwater cluster …`: what the cluster looks like, and moving things in it. */
+/** `highwater cluster describe|reassign|features|events`. */
 
-import type { BrokerInfo, PartitionRef } from '../../admin/cluster-admin.ts';
-import { sleep } from '../../waiting.ts';
-import { clusterOptions, parseInteger, parseNodeId, withClient } from '../cluster-option.ts';
-import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
+import { eventKinds } from '../../../proto/model/events.ts';
+import type { BrokerInfo } from '../../admin/cluster-admin.ts';
+import {
+  choiceOption,
+  integerOption,
+  parseInteger,
+  parseNodeList,
+  partitionArgument,
+} from '../arguments.ts';
+import { type Command, exitCodes, UsageError } from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
 import type { Output } from '../output.ts';
-import { nodeList, noteAge } from './topic.ts';
+import { warnIfStale } from '../progress.ts';
 
 export const clusterDescribeCommand: Command = {
   options: clusterOptions,
   examples: ['highwater cluster describe', 'highwater cluster describe --json'],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const { output } = input;
+  run: (context) =>
+    withClient(context, async (client) => {
+      const { output } = context;
       const { brokers, voters, ...cluster } = await client.admin.describeCluster({
-        signal: input.signal,
+        signal: context.signal,
       });
-      noteAge(output, 'cluster', cluster.controller);
+      warnIfStale(output, 'cluster', cluster.controller);
       if (output.isJson) {
         output.value({
           ...cluster,
-          brokers: brokers.map((one) => one.node),
-          voters: voters.map((one) => one.node),
+          brokers: brokers.map(({ node }) => node),
+          voters: voters.map(({ node }) => node),
         });
       } else output.value(cluster);
       output.print('');
@@ -34,28 +41,43 @@ export const clusterDescribeCommand: Command = {
         ['voter', 'address', 'isActive', 'isLearner'],
         voters.map(({ node, ...voter }) => ({ voter: node, ...voter })),
       );
-      sayWhoHoldsNothing(output, brokers);
+      suggestSpread(output, brokers);
       return exitCodes.ok;
     }),
 };
 
+/** A new broker gets replicas of new topics automatically, but of existing ones only on request. */
+function suggestSpread(output: Output, brokers: readonly BrokerInfo[]): void {
+  const hasMovableReplicas = brokers.some(({ replicas }) => replicas > 1);
+  const empty = brokers.filter(({ state, replicas }) => state === 'active' && replicas === 0);
+  if (!hasMovableReplicas || empty.length === 0) return;
+  const nodes = empty.map(({ node }) => node).join(', ');
+  output.print('');
+  output.print(`Node ${nodes} has no replicas yet. Run "highwater cluster spread" to rebalance.`);
+}
+
 export const clusterReassignCommand: Command = {
   positionals: ['<topic/partition>', '[nodes]'],
-  options: [{ name: 'cancel', description: 'Cancel a running move.' }, ...clusterOptions],
+  options: [
+    { name: 'cancel', description: 'Cancel the reassignment in progress.' },
+    ...clusterOptions,
+  ],
   examples: [
     'highwater cluster reassign orders/3 2,3,4',
     'highwater cluster reassign orders/3 --cancel',
   ],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const target = partitionArgument(input);
-      const nodes = input.positionals[1];
-      if ((nodes === undefined) !== input.has('cancel'))
-        throw new UsageError('give the nodes in preference order, or --cancel');
-      const replicas = nodes === undefined ? [] : nodeList(nodes, 'nodes');
-      await client.admin.reassign(target, replicas, { signal: input.signal });
-      const what = nodes === undefined ? 'is taken back' : 'has begun';
-      input.output.print(`${target.topic}/${target.partition}: the move ${what}`);
+  run: (context) =>
+    withClient(context, async (client) => {
+      const target = partitionArgument(context);
+      const nodes = context.positionals[1];
+      if ((nodes === undefined) !== context.has('cancel'))
+        throw new UsageError(
+          'specify either the target nodes (preferred leader first) or --cancel',
+        );
+      const replicas = nodes === undefined ? [] : parseNodeList(nodes, 'nodes');
+      await client.admin.reassign(target, replicas, { signal: context.signal });
+      const outcome = nodes === undefined ? 'cancelled' : 'started';
+      context.output.print(`${target.topic}/${target.partition}: reassignment ${outcome}`);
       return exitCodes.ok;
     }),
 };
@@ -64,58 +86,63 @@ export const clusterFeaturesCommand: Command = {
   positionals: ['[finalise]', '[level]'],
   options: clusterOptions,
   examples: ['highwater cluster features', 'highwater cluster features finalise'],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const [action, level] = input.positionals;
-      const limits = { signal: input.signal };
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [action, level] = context.positionals;
+      const limits = { signal: context.signal };
       if (action === undefined) {
         const { featureLevel } = await client.admin.describeCluster(limits);
-        input.output.value({ featureLevel });
+        context.output.value({ featureLevel });
         return exitCodes.ok;
       }
-      if (action !== 'finalise') throw new UsageError('expected: finalise [level], or nothing');
-      const wanted = level === undefined ? 0 : parseInteger(level, 'level', 1);
-      const answer = await client.admin.finaliseFeatures(wanted, limits);
-      input.output.value({ featureLevel: answer.level });
-      if (answer.hindrance !== undefined)
-        input.output.note(`Some nodes speak a higher level, but ${answer.hindrance}.`);
+      if (action !== 'finalise')
+        throw new UsageError(
+          `unknown action "${action}": expected "finalise [level]" or no arguments`,
+        );
+      const targetLevel = level === undefined ? 0 : parseInteger(level, 'level', 1);
+      const result = await client.admin.finaliseFeatures(targetLevel, limits);
+      context.output.value({ featureLevel: result.level });
+      if (result.hindrance !== undefined)
+        context.output.note(`Some nodes support a higher feature level, but ${result.hindrance}.`);
       return exitCodes.ok;
     }),
 };
 
-/** A broker that has joined gets replicas of new topics by itself, and of older ones when it is asked for. */
-function sayWhoHoldsNothing(output: Output, brokers: readonly BrokerInfo[]): void {
-  const isFull = brokers.some(({ replicas }) => replicas > 1);
-  const empty = brokers.filter(({ state, replicas }) => state === 'active' && replicas === 0);
-  if (!isFull || empty.length === 0) return;
-  const nodes = empty.map(({ node }) => node).join(', ');
-  output.print('');
-  output.print(`No replica is on node ${nodes} yet: highwater cluster spread moves some there.`);
-}
-
-/** Asks again until nothing is left, and tells how far it has come. */
-export async function untilNone(
-  input: CommandContext,
-  ask: () => Promise<number>,
-  progress: (left: number) => string,
-): Promise<number> {
-  let told = -1;
-  for (;;) {
-    const left = await ask();
-    if (left === 0) return left;
-    if (left !== told) input.output.note(progress(left));
-    told = left;
-    await sleep(clockOf(input), 500, input.signal);
-  }
-}
-
-export function nodeArgument(input: CommandContext): number {
-  return parseNodeId(input.positionals[0] ?? '', 'node');
-}
-
-export function partitionArgument(input: CommandContext): PartitionRef {
-  const [word = ''] = input.positionals;
-  const at = word.lastIndexOf('/');
-  if (at < 1) throw new UsageError(`${JSON.stringify(word)}: expected topic/partition`);
-  return { topic: word.slice(0, at), partition: parseInteger(word.slice(at + 1), 'partition', 0) };
-}
+export const clusterEventsCommand: Command = {
+  options: [
+    { name: 'follow', description: 'Keep printing new events as they occur.' },
+    { name: 'from', value: 'SEQUENCE', description: 'Start at this sequence number.' },
+    {
+      name: 'kind',
+      value: 'KIND',
+      description: 'Show only events of this kind, such as leader-elected.',
+    },
+    {
+      name: 'subject',
+      value: 'SUBJECT',
+      description: 'Show only events about this subject, such as orders/3.',
+    },
+    ...clusterOptions,
+  ],
+  examples: ['highwater cluster events', 'highwater cluster events --follow --kind isr-changed'],
+  run: (context) => {
+    const kind = choiceOption(context, 'kind', eventKinds);
+    return withClient(context, async (client) => {
+      const { output } = context;
+      const subject = context.option('subject');
+      const events = client.admin.events({
+        follow: context.has('follow'),
+        fromSequence: integerOption(context, 'from', 0) ?? 0,
+        signal: context.signal,
+        ...(kind === undefined ? {} : { kind }),
+        ...(subject === undefined ? {} : { subject }),
+      });
+      for await (const { evidence, wallMs, ...event } of events) {
+        const time = new Date(wallMs).toISOString();
+        if (output.isJson) output.value({ time, ...event, evidence: Object.entries(evidence) });
+        else output.print(`${time}  ${event.kind}  ${event.subject}: ${event.reason}`);
+      }
+      return exitCodes.ok;
+    });
+  },
+};

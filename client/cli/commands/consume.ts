@@ -1,20 +1,14 @@
-/** `highwater consume`: records to standard output, at the speed of a pipe. */
+/** `highwater consume`: streams the records of a topic to standard output. */
 import type { Client } from '../../client.ts';
 import type { ReadRecord } from '../../reader/read-record.ts';
 import type { ReaderOptions } from '../../reader/reader-options.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
 import { raceAbort } from '../../waiting.ts';
-import {
-  choiceOption,
-  clusterOptions,
-  integerOption,
-  parseInteger,
-  withClient,
-} from '../cluster-option.ts';
+import { choiceOption, integerOption, parseInteger, parseTimestamp } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
-import { fencedNotes, leaderNotes } from '../leader-notes.ts';
-import { jsonOfRecord } from '../record-json.ts';
-import { typedTime } from '../typed-time.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { reportFencedReplica, reportLeaderless } from '../progress.ts';
+import { formatRecordJson } from '../record-json.ts';
 
 const formats = ['value', 'key-value', 'json'] as const;
 const levels = ['any', 'session', 'leader', 'linearizable'] as const;
@@ -25,32 +19,31 @@ export const consumeCommand: Command = {
     {
       name: 'format',
       value: 'FORMAT',
-      description:
-        'value: a value a line; key-value: with the key and a tab before it; json (as --json).',
+      description: 'Output per line: value, key-value (tab-separated) or json (same as --json).',
       default: 'value',
     },
     {
       name: 'from',
-      value: 'WHERE',
+      value: 'POSITION',
       description:
-        'earliest, latest, an offset, -N for the last N of each partition, or a time (a day alone is of UTC, an hour without a zone is local).',
+        'Start position: earliest, latest, an offset, -N (last N records per partition) or an ISO 8601 time. A bare date is UTC; a time without a zone is local.',
       default: 'earliest',
     },
-    { name: 'to', value: 'OFFSET', description: 'End before this offset.' },
-    { name: 'max', value: 'COUNT', description: 'End after so many records.' },
-    { name: 'follow', description: 'Wait for more instead of ending at the end.' },
-    { name: 'partition', value: 'NUMBER', description: 'Only this partition.' },
+    { name: 'to', value: 'OFFSET', description: 'Stop before this offset.' },
+    { name: 'max', value: 'COUNT', description: 'Stop after this many records.' },
+    { name: 'follow', description: 'Keep waiting for new records at the end of the log.' },
+    { name: 'partition', value: 'NUMBER', description: 'Read only this partition.' },
     {
       name: 'read-from',
       value: 'REPLICA',
-      description: 'leader, nearest, or a node.',
+      description: 'Replica to read from: leader, nearest or a node ID.',
       default: 'leader',
     },
-    { name: 'rack', value: 'RACK', description: 'The own rack, for --read-from nearest.' },
+    { name: 'rack', value: 'RACK', description: 'Rack of this client, for --read-from nearest.' },
     {
       name: 'level',
       value: 'LEVEL',
-      description: `One of ${levels.join(', ')}.`,
+      description: `Read consistency level: ${levels.join(', ')}.`,
       default: 'session',
     },
     ...clusterOptions,
@@ -60,47 +53,47 @@ export const consumeCommand: Command = {
     'highwater consume orders --from -10 --follow',
     'highwater consume orders --from 2026-01-31T12:00:00Z --max 100 --json',
   ],
-  run: (input) =>
-    withClient(input, async (client) => {
-      await printAll(client, input);
+  run: (context) =>
+    withClient(context, async (client) => {
+      await printRecords(client, context);
       return exitCodes.ok;
     }),
 };
 
-async function printAll(client: Client, input: CommandContext): Promise<void> {
-  const max = integerOption(input, 'max', 0) ?? Number.POSITIVE_INFINITY;
-  const format = choiceOption(input, 'format', formats) ?? 'value';
-  const print = printerOf(input.output.isJson ? 'json' : format);
+async function printRecords(client: Client, context: CommandContext): Promise<void> {
+  const max = integerOption(context, 'max', 0) ?? Number.POSITIVE_INFINITY;
+  const format = choiceOption(context, 'format', formats) ?? 'value';
+  const print = createPrinter(context.output.isJson ? 'json' : format);
   let count = 0;
-  // Who wants no record still hears of a topic or partition that is not there.
+  // With --max 0, still open the reader so that an unknown topic or partition is reported.
   const end = max === 0 ? { to: { offset: 0n } } : {};
-  const options = { ...readerOptions(input), ...end };
+  const options = { ...readerOptions(context), ...end };
   const reader = client.reader(options);
-  using _notes = leaderNotes(input, options.topic, reader);
-  using _fenced = fencedNotes(input, options, client);
+  using _leaderless = reportLeaderless(context, options.topic, reader);
+  using _fenced = reportFencedReplica(context, options, client);
   for await (const batch of reader.batches()) {
     const lines: (string | Buffer)[] = [];
     for (const record of batch) {
       print(record, lines);
       if (++count >= max) break;
     }
-    await raceAbort(input.output.write(joined(lines)), input.signal);
+    await raceAbort(context.output.write(concat(lines)), context.signal);
     if (count >= max) return;
   }
 }
 
-function readerOptions(input: CommandContext): ReaderOptions {
-  const [topic = ''] = input.positionals;
-  const partition = integerOption(input, 'partition', 0);
-  const to = integerOption(input, 'to', 0);
-  const rack = input.option('rack');
-  const level = choiceOption(input, 'level', levels);
+function readerOptions(context: CommandContext): ReaderOptions {
+  const [topic = ''] = context.positionals;
+  const partition = integerOption(context, 'partition', 0);
+  const to = integerOption(context, 'to', 0);
+  const rack = context.option('rack');
+  const level = choiceOption(context, 'level', levels);
   return {
     topic,
-    from: startOf(input.option('from') ?? 'earliest'),
-    follow: input.has('follow'),
-    readFrom: replicaOf(input.option('read-from') ?? 'leader'),
-    signal: input.signal,
+    from: parseStart(context.option('from') ?? 'earliest'),
+    follow: context.has('follow'),
+    readFrom: parseReadFrom(context.option('read-from') ?? 'leader'),
+    signal: context.signal,
     ...(partition === undefined ? {} : { partition }),
     ...(to === undefined ? {} : { to: { offset: BigInt(to) } }),
     ...(rack === undefined ? {} : { rack }),
@@ -108,28 +101,28 @@ function readerOptions(input: CommandContext): ReaderOptions {
   };
 }
 
-function startOf(text: string): ReadStart {
+function parseStart(text: string): ReadStart {
   if (text === 'earliest' || text === 'latest') return text;
   if (/^\d{1,16}$/.test(text)) return { offset: BigInt(text) };
   if (/^-\d{1,16}$/.test(text)) return { last: Number(text.slice(1)) };
-  const timestamp = typedTime(text);
+  const timestamp = parseTimestamp(text);
   if (timestamp !== undefined) return { timestamp };
   throw new UsageError(
     `--from ${JSON.stringify(text)}: expected earliest, latest, an offset, -N or a time such as 2026-01-31T12:00:00Z`,
   );
 }
 
-function replicaOf(text: string): 'leader' | 'nearest' | number {
+function parseReadFrom(text: string): 'leader' | 'nearest' | number {
   return text === 'leader' || text === 'nearest' ? text : parseInteger(text, '--read-from', 1);
 }
 
 type Printer = (record: ReadRecord, lines: (string | Buffer)[]) => void;
 
-/** Values are written as the bytes that they are. */
-function printerOf(format: (typeof formats)[number]): Printer {
+/** Except in JSON, keys and values are written as raw bytes. */
+function createPrinter(format: (typeof formats)[number]): Printer {
   switch (format) {
     case 'json':
-      return (record, lines) => lines.push(jsonOfRecord(record), '\n');
+      return (record, lines) => lines.push(formatRecordJson(record), '\n');
     case 'key-value':
       return (record, lines) => lines.push(record.key ?? '', '\t', record.value ?? '', '\n');
     case 'value':
@@ -137,7 +130,7 @@ function printerOf(format: (typeof formats)[number]): Printer {
   }
 }
 
-function joined(parts: readonly (string | Buffer)[]): Buffer | string {
+function concat(parts: readonly (string | Buffer)[]): Buffer | string {
   if (parts.every((part) => typeof part === 'string')) return parts.join('');
   return Buffer.concat(parts.map((part) => (typeof part === 'string' ? Buffer.from(part) : part)));
 }

@@ -1,20 +1,20 @@
-/** `highwater group …` */
+/** `highwater group list|describe|reset|delete`. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { GroupInfo } from '../../admin/group-admin.ts';
 import type { Client } from '../../client.ts';
 import type { ReadStart } from '../../reader/start-offsets.ts';
-import { clusterOptions, integerOption, withClient } from '../cluster-option.ts';
+import { integerOption, parseTimestamp } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
 import type { Row } from '../output.ts';
-import { typedTime } from '../typed-time.ts';
 
 export const groupListCommand: Command = {
   options: clusterOptions,
   examples: ['highwater group list', 'highwater group list --json | jq .group'],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const groups = await client.groups.list({ signal: input.signal });
-      input.output.rows(
+  run: (context) =>
+    withClient(context, async (client) => {
+      const groups = await client.groups.list({ signal: context.signal });
+      context.output.rows(
         ['group', 'state', 'members'],
         groups.map(({ group, state, members }) => ({ group, state, members })),
       );
@@ -25,22 +25,22 @@ export const groupListCommand: Command = {
 export const groupDescribeCommand: Command = {
   positionals: ['<group>'],
   options: [
-    { name: 'members', description: 'The members instead of the partitions.' },
+    { name: 'members', description: 'Show members instead of partition offsets.' },
     ...clusterOptions,
   ],
   examples: ['highwater group describe billing', 'highwater group describe billing --members'],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const [name = ''] = input.positionals;
-      const group = await client.groups.describe(name, { signal: input.signal });
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [name = ''] = context.positionals;
+      const group = await client.groups.describe(name, { signal: context.signal });
       const { state, generation, assignor, members } = group;
-      input.output.print(
+      context.output.print(
         `${name}: ${state}, ${members.length} members, generation ${generation}, ${assignor}`,
       );
-      if (input.has('members'))
-        input.output.rows(['member', 'instance', 'client', 'held', 'target'], memberRows(group));
+      if (context.has('members'))
+        context.output.rows(['member', 'instance', 'client', 'held', 'target'], memberRows(group));
       else
-        input.output.rows(
+        context.output.rows(
           ['topic', 'partition', 'committed', 'watermark', 'lag', 'lagBytes', 'lagMs', 'member'],
           lagRows(group),
         );
@@ -53,12 +53,12 @@ export const groupResetCommand: Command = {
   options: [
     {
       name: 'to',
-      value: 'PLACE',
+      value: 'POSITION',
       description:
-        'earliest, latest, an offset, last:COUNT, or time:MS or time:ISO (a day alone is of UTC, an hour without a zone is local).',
+        'New position: earliest, latest, an offset, last:COUNT, time:MS or time:ISO. A bare date is UTC; a time without a zone is local.',
     },
-    { name: 'partition', value: 'NUMBER', description: 'One partition; all of them if absent.' },
-    { name: 'dry-run', description: 'Say what would be done, and do nothing.' },
+    { name: 'partition', value: 'NUMBER', description: 'Reset only this partition (default all).' },
+    { name: 'dry-run', description: 'Show the new offsets without committing them.' },
     ...clusterOptions,
   ],
   examples: [
@@ -66,25 +66,25 @@ export const groupResetCommand: Command = {
     'highwater group reset billing orders --to time:2026-01-31T12:00:00Z',
     'highwater group reset billing orders --partition 3 --to 1200',
   ],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const [group = '', topic = ''] = input.positionals;
-      const partition = integerOption(input, 'partition', 0);
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [group = '', topic = ''] = context.positionals;
+      const partition = integerOption(context, 'partition', 0);
       const steps = await client.groups.reset(
         group,
         {
           topic,
-          to: placeOf(input),
-          dryRun: input.has('dry-run'),
+          to: parseResetPosition(context),
+          dryRun: context.has('dry-run'),
           ...(partition === undefined ? {} : { partition }),
         },
-        { signal: input.signal },
+        { signal: context.signal },
       );
-      input.output.rows(
+      context.output.rows(
         ['topic', 'partition', 'from', 'to'],
         steps.map((step) => ({ ...step, from: step.from })),
       );
-      if (input.has('dry-run')) await tellDryRun(input, client, group);
+      if (context.has('dry-run')) await reportDryRun(context, client, group);
       return exitCodes.ok;
     }),
 };
@@ -93,17 +93,17 @@ export const groupDeleteCommand: Command = {
   positionals: ['<group>'],
   options: clusterOptions,
   examples: ['highwater group delete billing'],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const [group = ''] = input.positionals;
-      await client.groups.delete(group, { signal: input.signal });
-      input.output.value({ group, deleted: true });
+  run: (context) =>
+    withClient(context, async (client) => {
+      const [group = ''] = context.positionals;
+      await client.groups.delete(group, { signal: context.signal });
+      context.output.value({ group, deleted: true });
       return exitCodes.ok;
     }),
 };
 
-/** The same command without the option refuses a group that has members. */
-async function tellDryRun(
+/** Also warns if the real reset would be rejected because the group has members. */
+async function reportDryRun(
   { output, signal }: CommandContext,
   client: Client,
   group: string,
@@ -112,13 +112,15 @@ async function tellDryRun(
   const members = await client.groups.describe(group, { signal }).then(
     (described) => described.members.length,
     (caught: unknown) => {
-      // A group may be placed before its first member comes.
+      // Offsets may be set for a group that does not exist yet.
       if (HighwaterError.from(caught).code === 'UNKNOWN_GROUP') return 0;
       throw caught;
     },
   );
   if (members > 0)
-    output.note(`group ${group} has ${members} members: it is not reset until they have left`);
+    output.note(
+      `group "${group}" has ${members} active members; stop them before resetting its offsets`,
+    );
 }
 
 function memberRows({ members }: GroupInfo): Row[] {
@@ -132,28 +134,29 @@ function memberRows({ members }: GroupInfo): Row[] {
 }
 
 function lagRows({ partitions }: GroupInfo): Row[] {
-  return partitions.map((one) => ({
-    topic: one.topic,
-    partition: one.partition,
-    committed: one.committed,
-    watermark: one.highWatermark,
-    lag: one.lagRecords,
-    lagBytes: one.lagBytes,
-    lagMs: one.lagMs === undefined ? undefined : Math.round(one.lagMs),
-    member: one.member,
+  return partitions.map((info) => ({
+    topic: info.topic,
+    partition: info.partition,
+    committed: info.committed,
+    watermark: info.highWatermark,
+    lag: info.lagRecords,
+    lagBytes: info.lagBytes,
+    lagMs: info.lagMs === undefined ? undefined : Math.round(info.lagMs),
+    member: info.member,
   }));
 }
 
-function placeOf(input: CommandContext): ReadStart {
-  const word = input.option('to');
-  if (word === undefined) throw new UsageError('--to: say where the group is to go on');
-  if (word === 'earliest' || word === 'latest') return word;
-  if (/^\d{1,16}$/.test(word)) return { offset: BigInt(word) };
-  const [kind, rest] = [word.slice(0, word.indexOf(':')), word.slice(word.indexOf(':') + 1)];
+function parseResetPosition(context: CommandContext): ReadStart {
+  const text = context.option('to');
+  if (text === undefined)
+    throw new UsageError('--to is required: specify the position to reset the group to');
+  if (text === 'earliest' || text === 'latest') return text;
+  if (/^\d{1,16}$/.test(text)) return { offset: BigInt(text) };
+  const [kind, rest] = [text.slice(0, text.indexOf(':')), text.slice(text.indexOf(':') + 1)];
   if (kind === 'last' && /^\d{1,16}$/.test(rest)) return { last: Number(rest) };
-  const timestamp = /^\d{1,15}$/.test(rest) ? Number(rest) : typedTime(rest);
+  const timestamp = /^\d{1,15}$/.test(rest) ? Number(rest) : parseTimestamp(rest);
   if (kind === 'time' && timestamp !== undefined) return { timestamp };
   throw new UsageError(
-    `--to ${JSON.stringify(word)}: expected earliest, latest, an offset, last:COUNT or time:WHEN`,
+    `--to ${JSON.stringify(text)}: expected earliest, latest, an offset, last:COUNT or time:WHEN`,
   );
 }

@@ -1,4 +1,4 @@
-/** `highwater produce`: standard input to a topic, at the speed of a pipe. */
+/** `highwater produce`: writes each line of standard input to a topic. */
 import { isUtf8 } from 'node:buffer';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -7,18 +7,18 @@ import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import { raceAbort, sleep, untilAborted } from '../../waiting.ts';
+import { choiceOption, integerOption, parsePairs } from '../arguments.ts';
 import {
-  choiceOption,
-  clusterOptions,
-  integerOption,
-  parsePairs,
-  withClient,
-} from '../cluster-option.ts';
-import { type Command, type CommandContext, clockOf, exitCodes, UsageError } from '../command.ts';
-import { linesOf } from '../lines.ts';
-import { recordOfJson } from '../record-json.ts';
-import { standardInput } from '../standard-input.ts';
-import { interruptedMs, waitNotes } from '../waiting-records.ts';
+  type Command,
+  type CommandContext,
+  commandClock,
+  exitCodes,
+  UsageError,
+} from '../command.ts';
+import { clusterOptions, withClient } from '../connection.ts';
+import { createRetryReporter, interruptGraceMs } from '../progress.ts';
+import { parseRecordJson } from '../record-json.ts';
+import { readStdin, splitLines } from '../stdin.ts';
 
 const formats = ['lines', 'ndjson'] as const;
 const progressMs = 1_000;
@@ -30,37 +30,37 @@ export const produceCommand: Command = {
       name: 'format',
       value: 'FORMAT',
       description:
-        'lines: a value a line, all bytes before the newline; ndjson: {"key","value","headers","partition"} a line.',
+        'Input format: lines (each line is a value) or ndjson (each line is {"key","value","headers","partition"}).',
       default: 'lines',
     },
-    { name: 'key', value: 'KEY', description: 'Key of every record that names none.' },
+    { name: 'key', value: 'KEY', description: 'Key for records that have none.' },
     {
       name: 'key-separator',
       value: 'TEXT',
       description:
-        'Lines are KEY, this text, VALUE; one without it is refused, unless --key is given.',
+        'Split each line into key and value at this text. Lines without it are rejected unless --key is set.',
     },
     {
       name: 'headers',
       value: 'NAME=VALUE',
-      description: 'A header of every record that has none; may be given several times.',
+      description: 'Header for records that have no headers of their own. Repeatable.',
       repeated: true,
     },
     {
       name: 'partition',
       value: 'NUMBER',
-      description: 'Write to this partition, whatever a line says.',
+      description: 'Write all records to this partition, overriding the input.',
     },
     {
       name: 'acks',
       value: 'LEVEL',
-      description: `One of ${acksLevels.join(', ')}.`,
+      description: `Acknowledgement level: ${acksLevels.join(', ')}.`,
       default: 'all',
     },
     {
       name: 'compression',
       value: 'CODEC',
-      description: `One of ${compressionNames.join(', ')}.`,
+      description: `Compression codec: ${compressionNames.join(', ')}.`,
       default: 'none',
     },
     ...clusterOptions,
@@ -70,182 +70,200 @@ export const produceCommand: Command = {
     'highwater produce orders --key-separator : < pairs.txt',
     'highwater consume orders --json | highwater produce copy --format ndjson',
   ],
-  run: (input) =>
-    withClient(input, async (client) => {
-      const acks = choiceOption(input, 'acks', acksLevels) ?? 'all';
-      const compression = choiceOption(input, 'compression', compressionNames) ?? 'none';
-      const producer = client.producer({ acks, compression, onRetry: waitNotes(input) });
+  run: (context) =>
+    withClient(context, async (client) => {
+      const acks = choiceOption(context, 'acks', acksLevels) ?? 'all';
+      const compression = choiceOption(context, 'compression', compressionNames) ?? 'none';
+      const producer = client.producer({
+        acks,
+        compression,
+        onRetry: createRetryReporter(context),
+      });
       const writer = producer.writer();
       const firstLines = new Map<number, number>();
-      const allWritten = async (): Promise<void> => {
-        await writeAll(input, writer, firstLines);
-        await settled(producer, input.signal);
-        if (!input.signal.aborted) await writer.flush();
+      const writeAndFlush = async (): Promise<void> => {
+        await writeAll(context, writer, firstLines);
+        await awaitSends(producer, context.signal);
+        if (!context.signal.aborted) await writer.flush();
       };
-      await allWritten().catch(async (caught: unknown) => {
-        await settled(producer, input.signal);
-        // After an interrupt what was sent by then is told as ever.
-        if (input.signal.aborted) return;
-        input.output.note(writtenSoFar(writer));
-        throw withLine(caught, firstLines);
+      await writeAndFlush().catch(async (caught: unknown) => {
+        await awaitSends(producer, context.signal);
+        // After an interrupt, fall through to the normal summary.
+        if (context.signal.aborted) return;
+        // A count would only distract from a mistyped topic name.
+        const isUnknownTopic = caught instanceof HighwaterError && caught.code === 'UNKNOWN_TOPIC';
+        if (!isUnknownTopic || writer.writtenCount > 0)
+          context.output.note(describePartialWrite(writer));
+        throw addLineNumber(caught, firstLines);
       });
-      const [topic = ''] = input.positionals;
+      const [topic = ''] = context.positionals;
       const { writtenCount, failedCount } = writer;
-      if (input.signal.aborted && failedCount > 0) {
-        input.output.note(
-          `${writtenCount} records written to ${topic}, ${failedCount} not acknowledged: they may be written or not`,
+      if (context.signal.aborted && failedCount > 0) {
+        context.output.note(
+          `${writtenCount} records written to ${topic}; ${failedCount} were not acknowledged and may or may not have been written`,
         );
         return exitCodes.interrupted;
       }
       const { written, degraded } = await writer.flush();
-      // Nobody was asked about the topic yet: an empty file is to tell of a mistyped name as well.
-      if (written === 0) await client.admin.describeTopic(topic, { signal: input.signal });
-      const how = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
-      if (input.output.isJson) input.output.value({ topic, written, degraded });
-      else input.output.note(`${written} records ${how}${degradedNote(degraded)}`);
-      return input.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
+      // Empty input never looks up the topic, but a mistyped name should still fail.
+      if (written === 0) await client.admin.describeTopic(topic, { signal: context.signal });
+      const outcome = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
+      if (context.output.isJson) context.output.value({ topic, written, degraded });
+      else context.output.note(`${written} records ${outcome}${degradedNote(degraded)}`);
+      return context.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
     }),
 };
 
-/** Who asked for semi-sync would take these for as safe as the others. */
+/** Points out semi-sync writes that fell back to a leader-only acknowledgement. */
 function degradedNote(degraded: number): string {
   return degraded === 0 ? '' : `, ${degraded} of them acknowledged by the leader alone`;
 }
 
-/** Whoever mends the input has to know where to go on; lines behind a record that fails may be written. */
-function writtenSoFar({ writtenCount, failedCount }: BulkWriter): string {
+/** Helps the user resume after a failure. Lines after a failed record may have been written. */
+function describePartialWrite({ writtenCount, failedCount }: BulkWriter): string {
   return failedCount === 0
-    ? `${writtenCount} records were written before this:`
-    : `${writtenCount} records were written, not always the first ones, and ${failedCount} not acknowledged:`;
+    ? `${writtenCount} records were written before this error:`
+    : `${writtenCount} records were written${writtenCount > 0 ? ' (not necessarily the first ones)' : ''} and ${failedCount} were not acknowledged:`;
 }
 
-/** Resolves when everything sent has its outcome; after an interrupt what has none in time fails. */
-async function settled(producer: Producer, signal: AbortSignal): Promise<void> {
+/**
+ * Waits for all sends to complete. After an interrupt, fails those that outlast the grace period.
+ */
+async function awaitSends(producer: Producer, signal: AbortSignal): Promise<void> {
   await untilAborted(producer.flush(), signal);
-  if (signal.aborted) await producer.close({ timeoutMs: interruptedMs });
+  if (signal.aborted) await producer.close({ timeoutMs: interruptGraceMs });
 }
 
-/** `firstLines`: where each partition is named first. */
+/** Writes all input. Fills `firstLines` with the first line number that names each partition. */
 async function writeAll(
-  input: CommandContext,
+  context: CommandContext,
   writer: BulkWriter,
   firstLines: Map<number, number>,
 ): Promise<void> {
-  const toRecord = recordMaker(input);
-  let at = 0;
-  const skipsBlank = input.option('format') === 'ndjson';
-  let toldMs = performance.now();
-  if (input.stdin === undefined && process.stdin.isTTY)
-    input.output.note('Each line is a record; Ctrl-D ends.');
-  for await (const lines of linesUntilFailure(input, writer)) {
+  const toRecord = createLineParser(context);
+  let lineNumber = 0;
+  const skipsBlank = context.option('format') === 'ndjson';
+  let reportedAtMs = performance.now();
+  if (context.stdin === undefined && process.stdin.isTTY)
+    context.output.note('Enter one record per line. Press Ctrl-D to finish.');
+  for await (const lines of linesUntilFailure(context, writer)) {
     for (const line of lines) {
-      at++;
+      lineNumber++;
       if (skipsBlank && isBlank(line)) continue;
-      const record = toRecord(line, at);
+      const record = toRecord(line, lineNumber);
       if (record.partition !== undefined && !firstLines.has(record.partition))
-        firstLines.set(record.partition, at);
-      const room = writeLine(writer, record, at);
-      if (room !== undefined) await raceAbort(room, input.signal);
+        firstLines.set(record.partition, lineNumber);
+      const backpressure = writeLine(writer, record, lineNumber);
+      if (backpressure !== undefined) await raceAbort(backpressure, context.signal);
     }
-    if (input.signal.aborted) return;
-    if (performance.now() - toldMs < progressMs) continue;
-    toldMs = performance.now();
-    if (!input.output.isJson) input.output.note(`${writer.writtenCount} records written`);
+    if (context.signal.aborted) return;
+    if (performance.now() - reportedAtMs < progressMs) continue;
+    reportedAtMs = performance.now();
+    if (!context.output.isJson) context.output.note(`${writer.writtenCount} records written`);
   }
 }
 
-/** A failure is told by the next write, and behind `tail -f` the next line may be hours away. */
+/**
+ * Yields input lines until a send fails. The writer only throws on the next write, which may be
+ * hours away behind `tail -f`, so failures are polled for.
+ */
 async function* linesUntilFailure(
-  input: CommandContext,
+  context: CommandContext,
   writer: BulkWriter,
 ): AsyncGenerator<Buffer[]> {
-  const over = new AbortController();
-  const signal = AbortSignal.any([input.signal, over.signal]);
-  const failure = async (): Promise<void> => {
-    while (writer.failedCount === 0) await sleep(clockOf(input), progressMs, signal);
-    over.abort();
+  const stop = new AbortController();
+  const signal = AbortSignal.any([context.signal, stop.signal]);
+  const watchForFailure = async (): Promise<void> => {
+    while (writer.failedCount === 0) await sleep(commandClock(context), progressMs, signal);
+    stop.abort();
   };
-  failure().catch(() => undefined);
+  watchForFailure().catch(() => undefined);
   try {
-    yield* linesOf(standardInput({ ...input, signal }));
+    yield* splitLines(readStdin({ ...context, signal }));
   } catch (caught) {
-    // The writer's flush tells what has failed.
-    if (!over.signal.aborted) throw caught;
+    // The caller's `flush` throws the send failure.
+    if (!stop.signal.aborted) throw caught;
   } finally {
-    over.abort();
+    stop.abort();
   }
 }
 
-/** Nothing but what JSON takes for space, as the carriage return of a file from Windows. */
+/** Whitespace counts as blank, including the carriage return of a CRLF file. */
 function isBlank(line: Buffer): boolean {
   return !line.some((byte) => byte > 0x20);
 }
 
-/** What is wrong with the record is told with the number of its line. */
+/** Writes a record, adding the line number to validation errors. */
 function writeLine(
   writer: BulkWriter,
   record: ProducerRecord,
-  at: number,
+  lineNumber: number,
 ): Promise<void> | undefined {
   try {
     return writer.write(record);
   } catch (caught) {
     const { code, message, outcome, facts } = HighwaterError.from(caught);
-    // A failure that counts records is of earlier lines.
+    // An error with a `failed` count is about earlier lines.
     if (facts['failed'] !== undefined) throw caught;
-    throw new HighwaterError(code, `line ${at}: ${message}`, { cause: caught, outcome, facts });
+    throw new HighwaterError(code, `line ${lineNumber}: ${message}`, {
+      cause: caught,
+      outcome,
+      facts,
+    });
   }
 }
 
-/** Whether there is a partition is asked while the next lines are written. */
-function withLine(caught: unknown, firstLines: ReadonlyMap<number, number>): unknown {
+/**
+ * Adds the line number to UNKNOWN_PARTITION, which is detected only after later lines were read.
+ */
+function addLineNumber(caught: unknown, firstLines: ReadonlyMap<number, number>): unknown {
   const { code, message, outcome, facts } = HighwaterError.from(caught);
   const line = firstLines.get(Number(facts['partition']));
   if (code !== 'UNKNOWN_PARTITION' || line === undefined) return caught;
   return new HighwaterError(code, `line ${line}: ${message}`, { cause: caught, outcome, facts });
 }
 
-/** From a line to a record, as the options say. */
-function recordMaker(input: CommandContext): (line: Buffer, at: number) => ProducerRecord {
-  const [topic = ''] = input.positionals;
-  const format = choiceOption(input, 'format', formats) ?? 'lines';
-  const separator = input.option('key-separator');
-  const headers = parsePairs(input.options('headers'), '--headers');
-  const partition = integerOption(input, 'partition', 0);
-  const key = input.option('key');
-  const every = {
+function createLineParser(
+  context: CommandContext,
+): (line: Buffer, lineNumber: number) => ProducerRecord {
+  const [topic = ''] = context.positionals;
+  const format = choiceOption(context, 'format', formats) ?? 'lines';
+  const separator = context.option('key-separator');
+  const headers = parsePairs(context.options('headers'), '--headers');
+  const partition = integerOption(context, 'partition', 0);
+  const key = context.option('key');
+  const defaults = {
     topic,
     ...(key === undefined ? {} : { key }),
     ...(headers.length === 0 ? {} : { headers }),
     ...(partition === undefined ? {} : { partition }),
   };
-  if (separator === '')
-    throw new UsageError('--key-separator: expected some text between key and value');
+  if (separator === '') throw new UsageError('--key-separator must not be empty');
   if (format === 'ndjson' && separator !== undefined)
     throw new UsageError(
-      '--key-separator: a line of ndjson names its own key, as {"key":"k","value":"v"}',
+      '--key-separator cannot be used with --format ndjson; set the key in each line, as in {"key":"k","value":"v"}',
     );
   if (format === 'ndjson') {
-    return (line, at) => {
-      // Decoding would put U+FFFD in the place of each such byte.
+    return (line, lineNumber) => {
+      // Decoding would silently replace invalid bytes with U+FFFD.
       if (!isUtf8(line))
         throw new UsageError(
-          `line ${at}: this is not UTF-8; other bytes go into value64 and key64`,
+          `line ${lineNumber}: invalid UTF-8; use value64 and key64 for binary data`,
         );
-      const record = recordOfJson(line.toString(), topic, at);
-      const where = partition === undefined ? {} : { partition };
-      return { ...every, ...record, ...where, key: record.key ?? key };
+      const record = parseRecordJson(line.toString(), topic, lineNumber);
+      const override = partition === undefined ? {} : { partition };
+      return { ...defaults, ...record, ...override, key: record.key ?? key };
     };
   }
-  if (separator === undefined) return (line) => ({ ...every, value: line });
-  return (line, at) => {
-    const cut = line.indexOf(separator);
-    if (cut < 0 && key === undefined)
+  if (separator === undefined) return (line) => ({ ...defaults, value: line });
+  return (line, lineNumber) => {
+    const separatorIndex = line.indexOf(separator);
+    if (separatorIndex < 0 && key === undefined)
       throw new UsageError(
-        `line ${at}: expected ${JSON.stringify(`KEY${separator}VALUE`)}, but it has no ${JSON.stringify(separator)}; --key gives such lines a key`,
+        `line ${lineNumber}: expected ${JSON.stringify(`KEY${separator}VALUE`)}, but found no ${JSON.stringify(separator)}. Use --key to set a default key.`,
       );
-    if (cut < 0) return { ...every, value: line };
-    const value = line.subarray(cut + Buffer.byteLength(separator));
-    return { ...every, key: line.subarray(0, cut), value };
+    if (separatorIndex < 0) return { ...defaults, value: line };
+    const value = line.subarray(separatorIndex + Buffer.byteLength(separator));
+    return { ...defaults, key: line.subarray(0, separatorIndex), value };
   };
 }

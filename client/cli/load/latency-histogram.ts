@@ -1,4 +1,4 @@
-/** Latencies as an HdrHistogram keeps them: three figures, from a microsecond to a minute. */
+/** An HdrHistogram of latencies from 1 µs to 1 minute, with three significant figures. */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 
 export interface LatencySummary {
@@ -9,38 +9,38 @@ export interface LatencySummary {
   readonly max: number;
 }
 
-const microsecondsMax = 60_000_000;
+const maxMicroseconds = 60_000_000;
 
 export class LatencyHistogram {
   readonly #histogram: RecordableHistogram = createHistogram({
     lowest: 1,
-    highest: microsecondsMax,
+    highest: maxMicroseconds,
     figures: 3,
   });
 
   record(ms: number): void {
-    this.#histogram.record(Math.min(microsecondsMax, Math.max(1, Math.round(ms * 1000))));
+    this.#histogram.record(Math.min(maxMicroseconds, Math.max(1, Math.round(ms * 1000))));
   }
 
-  /** In milliseconds. */
+  /** Returns the percentiles in milliseconds. */
   summary(): LatencySummary {
     const histogram = this.#histogram;
-    const at = (percent: number): number => histogram.percentile(percent) / 1000;
+    const percentileMs = (percent: number): number => histogram.percentile(percent) / 1000;
     return {
       count: histogram.count,
-      p50: at(50),
-      p99: at(99),
-      p999: at(99.9),
+      p50: percentileMs(50),
+      p99: percentileMs(99),
+      p999: percentileMs(99.9),
       max: histogram.max / 1000,
     };
   }
 }
 
-const monotonicBefore = monotonicMs() - performance.now();
+const monotonicOriginMs = monotonicMs() - performance.now();
 
-/** A clock that all processes of the machine share. */
+/** Monotonic time in milliseconds that is comparable between processes on one machine. */
 export function sharedNow(): number {
-  return monotonicBefore + performance.now();
+  return monotonicOriginMs + performance.now();
 }
 
 function monotonicMs(): number {

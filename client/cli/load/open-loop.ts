@@ -1,47 +1,47 @@
 /**
- * Open loop: each record has a time at which it is to be sent, and its latency counts from there, also
- * where the sender or the cluster was late. So a pause is seen by all the records that fell into it.
+ * An open-loop load generator. Latency is measured from each record's scheduled send time, even if
+ * it was sent late, which avoids coordinated omission.
  */
 import { sharedNow } from './latency-histogram.ts';
 
 export interface OpenLoop {
   readonly count: number;
   readonly recordsPerSecond: number;
-  /** No more are sent once it is aborted. */
+  /** Stops further sends. */
   readonly signal?: AbortSignal;
-  /** Sends the record that was due at that time by the clock of `sharedNow`; calls `decided` with its outcome. */
-  readonly send: (index: number, dueMs: number, decided: () => void) => void;
+  /** Sends one record and calls `onSettled` when it succeeds or fails. `dueMs` is in `sharedNow` time. */
+  readonly send: (index: number, dueMs: number, onSettled: () => void) => void;
 }
 
 const tickMs = 1;
-const startInMs = 50;
-/** Who is late sends so many, and looks after what came back: else nothing comes back while it catches up. */
-const perTurnMax = 1000;
+const startDelayMs = 50;
+/** A generator that is behind schedule yields after this many sends, to let responses through. */
+const maxSendsPerTick = 1000;
 
-/** Resolves once every record that was sent has its outcome. */
+/** Resolves once every record that was sent has succeeded or failed. */
 export function runOpenLoop(loop: OpenLoop): Promise<void> {
   const { count, recordsPerSecond, signal, send } = loop;
-  const everyMs = 1000 / recordsPerSecond;
-  const began = sharedNow() + startInMs;
+  const intervalMs = 1000 / recordsPerSecond;
+  const startMs = sharedNow() + startDelayMs;
   let sent = 0;
-  let decided = 0;
+  let settled = 0;
   return new Promise((resolve) => {
-    const isLast = (): boolean => sent === count || signal?.aborted === true;
+    const isDoneSending = (): boolean => sent === count || signal?.aborted === true;
     const endIfDone = (): void => {
-      if (isLast() && decided === sent) resolve();
+      if (isDoneSending() && settled === sent) resolve();
     };
-    const decide = (): void => {
-      decided++;
+    const settle = (): void => {
+      settled++;
       endIfDone();
     };
     const tick = (): void => {
-      const due = Math.min(count, Math.floor((sharedNow() - began) / everyMs) + 1);
-      const end = signal?.aborted === true ? sent : Math.min(due, sent + perTurnMax);
-      for (; sent < end; sent++) send(sent, began + sent * everyMs, decide);
-      if (isLast()) endIfDone();
+      const due = Math.min(count, Math.floor((sharedNow() - startMs) / intervalMs) + 1);
+      const end = signal?.aborted === true ? sent : Math.min(due, sent + maxSendsPerTick);
+      for (; sent < end; sent++) send(sent, startMs + sent * intervalMs, settle);
+      if (isDoneSending()) endIfDone();
       else if (sent < due) setImmediate(tick);
       else setTimeout(tick, tickMs);
     };
-    setTimeout(tick, startInMs);
+    setTimeout(tick, startDelayMs);
   });
 }

@@ -1,18 +1,31 @@
 /**
- * A network with faults, made of proxies in front of real nodes: each node's peers reach it through a
- * proxy on its advertised peer address. Who dials is read from the hello, so that each direction
- * between two nodes can be held or slowed by itself. The clients of a node may get a proxy too; they
- * count as node 0.
+ * TCP proxies that inject network faults between real nodes, for demos and tests. Each node
+ * advertises its proxy's address. The proxy reads the caller's node ID from the hello, so each
+ * direction between two nodes can be held or slowed separately.
  *
- * A direction that is held carries nothing and loses nothing, like a cut cable: connections stay open
- * without a word, new ones are taken and hear no hello. Released, TCP would send again what was lost,
- * so what was held goes on. A direction that is slowed shares its rate among all its connections.
- *
- * Invariant: a proxy keeps at most one chunk of each direction in memory; beyond that it does not read.
+ * A held direction behaves like an unplugged cable: connections stay open but silent, and new ones
+ * never complete the handshake. On release the held data is delivered, as TCP would retransmit it.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
+import { nodeClock } from '../../runtime/node/node-clock.ts';
+import { TokenBucket } from '../../runtime/token-bucket.ts';
 import { readHello } from '../hello.ts';
-import { Flow, type Meter, Pace } from './flow.ts';
+
+/** Throttled data is forwarded in slices of about this duration, to avoid bursts. */
+const sliceMs = 20;
+const minSliceBytes = 64;
+
+/** A rate limit shared by all connections in one direction. */
+interface Throttle {
+  readonly bucket: TokenBucket;
+  readonly bytesPerSlice: number;
+}
+
+/** Counts the bytes forwarded by all connections in one direction. */
+interface Meter {
+  bytes: number;
+}
 
 /** One connection through a proxy. */
 interface Tunnel {
@@ -20,66 +33,68 @@ interface Tunnel {
   readonly to: number;
   readonly dialler: Socket;
   readonly target: Socket;
-  readonly there: Flow;
-  readonly back: Flow;
+  readonly upstream: Flow;
+  readonly downstream: Flow;
 }
 
-/** The number under which clients are known here. */
+/** The pseudo node ID that stands for all clients. */
 export const clientNodeId = 0;
 
 export class FaultProxy {
   readonly #servers: Server[] = [];
   readonly #tunnels = new Set<Tunnel>();
   readonly #held = new Set<string>();
-  readonly #paces = new Map<string, Pace>();
+  readonly #throttles = new Map<string, Throttle>();
   readonly #meters = new Map<string, Meter>();
 
-  /** A proxy that listens where the others find the node, and passes on to where it listens. */
+  /** Proxies the peer connections of `node` from port `listen` to port `target`. */
   proxyPeers(node: number, listen: number, target: number): Promise<void> {
     return this.#listen(listen, (dialler) => this.#accept(dialler, node, target));
   }
 
-  /** The same for the clients of a node. */
+  /** Proxies the client connections of `node` from port `listen` to port `target`. */
   proxyClients(node: number, listen: number, target: number): Promise<void> {
     return this.#listen(listen, (dialler) =>
-      this.#join({ from: clientNodeId, to: node, dialler, port: target }, Buffer.alloc(0)),
+      this.#openTunnel({ from: clientNodeId, to: node, dialler, port: target }, Buffer.alloc(0)),
     );
   }
 
-  /** Holds what one node sends to another. */
+  /** Stops forwarding in one direction. */
   hold(from: number, to: number): void {
-    this.#held.add(key(from, to));
+    this.#held.add(directionKey(from, to));
     this.#refresh();
   }
 
-  /** Lets one direction pass again, at full speed. */
+  /** Restores one direction to full speed. */
   release(from: number, to: number): void {
-    this.#held.delete(key(from, to));
-    this.#paces.delete(key(from, to));
+    this.#held.delete(directionKey(from, to));
+    this.#throttles.delete(directionKey(from, to));
     this.#refresh();
   }
 
-  /** Lets what one node sends to another pass at this rate only. */
+  /** Throttles one direction. */
   slow(from: number, to: number, bytesPerSecond: number): void {
-    this.#paces.set(key(from, to), new Pace(bytesPerSecond));
+    this.#throttles.set(directionKey(from, to), {
+      bucket: new TokenBucket(nodeClock, bytesPerSecond, 0),
+      bytesPerSlice: Math.max(minSliceBytes, Math.floor((bytesPerSecond / 1_000) * sliceMs)),
+    });
     this.#refresh();
   }
 
-  /** Holds everything between a node and these others, both ways. */
+  /** Holds both directions between `node` and each of `others`. */
   isolate(node: number, others: readonly number[]): void {
     for (const other of others) {
-      this.#held.add(key(node, other));
-      this.#held.add(key(other, node));
+      this.#held.add(directionKey(node, other));
+      this.#held.add(directionKey(other, node));
     }
     this.#refresh();
   }
 
-  /** Bytes that one node has sent to another so far. */
   bytesForwarded(from: number, to: number): number {
-    return this.#meterOf(from, to).bytes;
+    return this.#meter(from, to).bytes;
   }
 
-  /** What is under way from and to a node is lost, as it is with a machine that dies. */
+  /** Destroys the node's connections and discards in-flight data, as a machine crash would. */
   drop(node: number): void {
     for (const { from, to, dialler, target } of this.#tunnels) {
       if (from !== node && to !== node) continue;
@@ -88,10 +103,10 @@ export class FaultProxy {
     }
   }
 
-  /** Everything passes again. */
+  /** Removes all holds and throttles. */
   heal(): void {
     this.#held.clear();
-    this.#paces.clear();
+    this.#throttles.clear();
     this.#refresh();
   }
 
@@ -114,49 +129,49 @@ export class FaultProxy {
     });
   }
 
-  /** The first bytes say who dials; they are passed on as they came. */
+  /** Reads the hello to identify the caller, then forwards it unchanged. */
   #accept(dialler: Socket, to: number, port: number): void {
-    let first = Buffer.alloc(0);
+    let initialBytes = Buffer.alloc(0);
     dialler.on('error', () => dialler.destroy());
     const onData = (chunk: Buffer): void => {
-      first = Buffer.concat([first, chunk]);
-      const reading = readHello(first);
-      if (reading.kind === 'incomplete') return;
+      initialBytes = Buffer.concat([initialBytes, chunk]);
+      const result = readHello(initialBytes);
+      if (result.kind === 'incomplete') return;
       dialler.off('data', onData);
       dialler.pause();
-      const from = reading.kind === 'hello' ? reading.hello.identity.nodeId : clientNodeId;
-      this.#join({ from, to, dialler, port }, first);
+      const from = result.kind === 'hello' ? result.hello.identity.nodeId : clientNodeId;
+      this.#openTunnel({ from, to, dialler, port }, initialBytes);
     };
     dialler.on('data', onData);
   }
 
-  #join(
+  #openTunnel(
     ends: { readonly from: number; readonly to: number; readonly dialler: Socket; port: number },
-    first: Buffer,
+    initialBytes: Buffer,
   ): void {
     const { from, to, dialler, port } = ends;
     const target = connect(port, '127.0.0.1');
-    const there = new Flow(dialler, target, this.#meterOf(from, to));
-    const back = new Flow(target, dialler, this.#meterOf(to, from));
-    const tunnel = { from, to, dialler, target, there, back };
+    const upstream = new Flow(dialler, target, this.#meter(from, to));
+    const downstream = new Flow(target, dialler, this.#meter(to, from));
+    const tunnel = { from, to, dialler, target, upstream, downstream };
     this.#tunnels.add(tunnel);
     dialler.setNoDelay(true);
     target.setNoDelay(true);
     const end = (): void => {
       this.#tunnels.delete(tunnel);
-      there.close();
-      back.close();
+      upstream.close();
+      downstream.close();
       dialler.destroy();
       target.destroy();
     };
     for (const socket of [dialler, target]) socket.on('error', end).on('close', end);
     this.#apply(tunnel);
-    there.pass(first);
+    upstream.forward(initialBytes);
   }
 
-  #meterOf(from: number, to: number): Meter {
-    const meter = this.#meters.get(key(from, to)) ?? { bytes: 0 };
-    this.#meters.set(key(from, to), meter);
+  #meter(from: number, to: number): Meter {
+    const meter = this.#meters.get(directionKey(from, to)) ?? { bytes: 0 };
+    this.#meters.set(directionKey(from, to), meter);
     return meter;
   }
 
@@ -164,12 +179,89 @@ export class FaultProxy {
     for (const tunnel of this.#tunnels) this.#apply(tunnel);
   }
 
-  #apply({ from, to, there, back }: Tunnel): void {
-    there.set(this.#held.has(key(from, to)), this.#paces.get(key(from, to)));
-    back.set(this.#held.has(key(to, from)), this.#paces.get(key(to, from)));
+  #apply({ from, to, upstream, downstream }: Tunnel): void {
+    upstream.configure(
+      this.#held.has(directionKey(from, to)),
+      this.#throttles.get(directionKey(from, to)),
+    );
+    downstream.configure(
+      this.#held.has(directionKey(to, from)),
+      this.#throttles.get(directionKey(to, from)),
+    );
   }
 }
 
-function key(from: number, to: number): string {
+function directionKey(from: number, to: number): string {
   return `${from}>${to}`;
+}
+
+/** Forwards one direction of a connection. Pauses the source while a chunk is waiting. */
+export class Flow {
+  readonly #source: Readable;
+  readonly #sink: Writable;
+  readonly #meter: Meter;
+  #pending: Buffer = Buffer.alloc(0);
+  #isHeld = false;
+  #throttle: Throttle | undefined;
+  /** Set while waiting for the throttle. */
+  #timer: NodeJS.Timeout | undefined;
+  /** Set until the sink emits `drain`. */
+  #isFull = false;
+  #isClosed = false;
+
+  constructor(source: Readable, sink: Writable, meter: Meter) {
+    this.#source = source;
+    this.#sink = sink;
+    this.#meter = meter;
+    source.on('data', (chunk: Buffer) => this.forward(chunk));
+    sink.on('drain', () => {
+      this.#isFull = false;
+      this.#pump();
+    });
+  }
+
+  configure(isHeld: boolean, throttle: Throttle | undefined): void {
+    this.#isHeld = isHeld;
+    if (throttle !== this.#throttle) {
+      clearTimeout(this.#timer);
+      this.#timer = undefined;
+    }
+    this.#throttle = throttle;
+    this.#pump();
+  }
+
+  forward(chunk: Buffer): void {
+    this.#pending = this.#pending.length === 0 ? chunk : Buffer.concat([this.#pending, chunk]);
+    this.#pump();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #pump(): void {
+    while (this.#pending.length > 0 && this.#canWrite()) {
+      const slice = this.#pending.subarray(0, this.#throttle?.bytesPerSlice);
+      this.#pending = this.#pending.subarray(slice.length);
+      this.#isFull = !this.#sink.write(slice);
+      this.#meter.bytes += slice.length;
+      if (this.#throttle === undefined) continue;
+      this.#throttle.bucket.consume(slice.length);
+      this.#wait(this.#throttle.bucket.waitMs);
+    }
+    if (this.#pending.length === 0 && this.#canWrite()) this.#source.resume();
+    else this.#source.pause();
+  }
+
+  #canWrite(): boolean {
+    return !this.#isHeld && !this.#isFull && this.#timer === undefined && !this.#isClosed;
+  }
+
+  #wait(ms: number): void {
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined;
+      this.#pump();
+    }, ms);
+  }
 }

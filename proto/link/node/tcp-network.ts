@@ -1,11 +1,10 @@
 /**
- * Wires over TCP, or over TLS with certificates on both sides. With credentials every connection must
- * be TLS 1.2 or later and both ends must present a certificate of the cluster's own authority;
- * without them everything is plain.
+ * The TCP transport for peer links. With credentials it requires mutual TLS 1.2 or later, with
+ * certificates signed by the cluster's CA.
  *
- * The authority may have signed clients as well, and who speaks here may do everything. A node is dialled too,
- * so its certificate serves as a server's: one that says it is for clients only is refused, and where clients are
- * known to have such certificates, so is one that says nothing.
+ * Peers are fully trusted, but the same CA may also sign client certificates. Every node acts as a
+ * TLS server, so a certificate restricted to client use is rejected. If the CA is known to be
+ * shared with clients, so is a certificate without an extended key usage.
  */
 import net from 'node:net';
 import tls from 'node:tls';
@@ -25,13 +24,13 @@ import {
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 
-/** What a node shows and what it trusts, as PEM. */
+/** A node's TLS identity and trusted CA, in PEM format. */
 export interface LinkCredentials {
   readonly key: string | Buffer;
   readonly certificate: string | Buffer;
-  /** The authority that signs the nodes of the cluster. */
+  /** The CA that signs the certificates of the cluster's nodes. */
   readonly authority: string | Buffer;
-  /** The name that every node's certificate carries; without it the host that was dialled. */
+  /** The name to verify in peer certificates. Defaults to the dialled host. */
   readonly serverName?: string;
 }
 
@@ -39,21 +38,23 @@ export interface TcpNetworkOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly credentials?: LinkCredentials;
-  /** The authority signs clients as well: only a certificate that names a server's use is a node's. */
+  /**
+   * The CA also signs client certificates, so peer certificates must explicitly allow server use.
+   */
   readonly isSharedWithClients?: boolean;
-  /** Where they differ from proto/model/limits.ts. */
+  /** Overrides the defaults in proto/model/limits.ts. */
   readonly connectionLimits?: Pick<ConnectionLimits, 'maxConnections' | 'maxConnectionsPerAddress'>;
 }
 
 export interface TcpNetwork extends WireNetwork {
-  /** Connections made from here on use these; a plain network stays plain. */
+  /** Replaces the credentials for new connections. Does nothing on a plaintext network. */
   renew(credentials: LinkCredentials): void;
 }
 
-export function createTcpNetwork(given: TcpNetworkOptions): TcpNetwork {
-  let options = given;
+export function createTcpNetwork(initialOptions: TcpNetworkOptions): TcpNetwork {
+  let options = initialOptions;
   const servers = new Set<tls.Server>();
-  const lookup = lookupBy(new DnsResolver(given.clock, given.logger));
+  const lookup = createLookup(new DnsResolver(initialOptions.clock, initialOptions.logger));
   return {
     listen: (host, port, accept) => {
       const server = createServer(options, accept);
@@ -67,7 +68,7 @@ export function createTcpNetwork(given: TcpNetworkOptions): TcpNetwork {
     renew(credentials) {
       if (options.credentials === undefined) return;
       for (const server of servers) server.setSecureContext(secureOptions(credentials));
-      // Last: with what a server has refused the next dial would throw.
+      // Store them last. If a server rejects them above, later dials must not use them and throw.
       options = { ...options, credentials };
     },
   };
@@ -78,7 +79,7 @@ type Accept = (wire: Wire) => WireHandlers;
 function listen(
   server: net.Server,
   { clock, logger, connectionLimits: bounds }: TcpNetworkOptions,
-  at: { readonly host: string; readonly port: number },
+  target: { readonly host: string; readonly port: number },
 ): Promise<WireListener> {
   limitConnections(server, {
     maxConnections: limits.maxLinkConnections,
@@ -87,21 +88,21 @@ function listen(
     name: 'link',
     logger,
   });
-  const handshakes = unfinishedHandshakes(server);
+  const handshakes = trackHandshakes(server);
   return new Promise((resolve, reject) => {
     server.once('error', (error) => {
-      const text = `cannot listen on ${formatHostPort(at)}: ${error.message}`;
+      const text = `cannot listen on ${formatHostPort(target)}: ${error.message}`;
       reject(new HighwaterError('INVALID_CONFIG', text, { cause: error }));
     });
-    server.listen(at.port, at.host, () => {
+    server.listen(target.port, target.host, () => {
       server.removeAllListeners('error');
       server.on('error', (error) => {
-        logger.warn('link-accept-failed', 'A connection could not be accepted.', {
+        logger.warn('link-accept-failed', 'Failed to accept a peer connection.', {
           error: error.message,
         });
       });
       const address = server.address();
-      const port = typeof address === 'object' && address !== null ? address.port : at.port;
+      const port = typeof address === 'object' && address !== null ? address.port : target.port;
       const close = (): Promise<void> => {
         server.close();
         for (const socket of handshakes.values()) socket.destroy();
@@ -114,37 +115,40 @@ function listen(
   });
 }
 
-/** They are no wires yet, so nobody else would end them, and each keeps the process alive until its time is up. */
-function unfinishedHandshakes(server: net.Server): ReadonlyMap<string, net.Socket> {
+/**
+ * Tracks sockets during their TLS handshake, so that closing the listener can destroy them. They
+ * would otherwise keep the process alive until the handshake times out.
+ */
+function trackHandshakes(server: net.Server): ReadonlyMap<string, net.Socket> {
   const unfinished = new Map<string, net.Socket>();
   if (!(server instanceof tls.Server)) return unfinished;
-  // A secured socket is another object than the one that was accepted: only its ends are the same.
-  const endsOf = (socket: net.Socket): string =>
+  // The TLS socket is a different object from the accepted one, so match them by address.
+  const socketKey = (socket: net.Socket): string =>
     `${socket.localAddress} ${formatRemoteAddress(socket)}`;
   server.on('connection', (socket: net.Socket) => {
-    const ends = endsOf(socket);
-    unfinished.set(ends, socket);
+    const id = socketKey(socket);
+    unfinished.set(id, socket);
     socket.once('close', () => {
-      if (unfinished.get(ends) === socket) unfinished.delete(ends);
+      if (unfinished.get(id) === socket) unfinished.delete(id);
     });
   });
-  server.on('secureConnection', (socket) => unfinished.delete(endsOf(socket)));
+  server.on('secureConnection', (socket) => unfinished.delete(socketKey(socket)));
   return unfinished;
 }
 
 function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
   const { clock, credentials, isSharedWithClients = false } = options;
-  const take = (socket: net.Socket): TcpWire =>
+  const wrap = (socket: net.Socket): TcpWire =>
     new TcpWire(socket, clock, { remote: formatRemoteAddress(socket), isOpen: true });
   const onSocket = (socket: net.Socket): void => {
-    const wire = take(socket);
-    wire.handle(accept(wire));
+    const wire = wrap(socket);
+    wire.setHandlers(accept(wire));
     wire.readChunks();
   };
   if (credentials === undefined) return net.createServer({ noDelay: true }, onSocket);
-  const refuse = (socket: net.Socket, why: string): void => {
-    // It never became a wire; the endpoint is to know of it all the same.
-    accept(take(socket)).onClose('mismatch', why);
+  const reject = (socket: net.Socket, reason: string): void => {
+    // Pass the connection to the endpoint anyway, so that the rejection is logged.
+    accept(wrap(socket)).onClose('mismatch', reason);
     socket.destroy();
   };
   const server = tls.createServer(
@@ -155,24 +159,24 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
       handshakeTimeout: limits.maxLinkHelloMs,
     },
     (socket) => {
-      if (mayServe(socket.getPeerCertificate()) ?? !isSharedWithClients) onSocket(socket);
-      else refuse(socket, 'the certificate does not say that it is for servers too');
+      if (allowsServerAuth(socket.getPeerCertificate()) ?? !isSharedWithClients) onSocket(socket);
+      else reject(socket, 'the peer certificate lacks the serverAuth extended key usage');
     },
   );
   server.on('tlsClientError', (error, socket) => {
-    // What ended with the listener was not refused.
-    if (server.listening) refuse(socket, describeCertificateError(socket) ?? error.message);
+    // Handshakes aborted by closing the listener are not rejections.
+    if (server.listening) reject(socket, describeCertificateError(socket) ?? error.message);
     else socket.destroy();
   });
   return server;
 }
 
 /** `serverAuth` and `anyExtendedKeyUsage`. */
-const serverUses = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
+const serverAuthOids = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
 
-/** Undefined for a certificate that names no use. */
-function mayServe({ ext_key_usage: uses }: tls.PeerCertificate): boolean | undefined {
-  return uses?.some((use) => serverUses.includes(use));
+/** Returns undefined if the certificate has no extended key usage. */
+function allowsServerAuth({ ext_key_usage: uses }: tls.PeerCertificate): boolean | undefined {
+  return uses?.some((use) => serverAuthOids.includes(use));
 }
 
 function dial(
@@ -182,29 +186,29 @@ function dial(
   lookup: net.LookupFunction,
 ): Wire {
   const { clock, credentials } = options;
-  const at = { host: to.host, port: to.port, lookup, autoSelectFamily: true };
+  const target = { host: to.host, port: to.port, lookup, autoSelectFamily: true };
   const state = { remote: formatHostPort(to), isOpen: false };
   if (credentials === undefined) {
     let wire: TcpWire | undefined;
-    const socket = net.connect({ ...at, noDelay: true, onread: readDirectly(() => wire) });
+    const socket = net.connect({ ...target, noDelay: true, onread: readDirectly(() => wire) });
     const plain = new TcpWire(socket, clock, state);
     wire = plain;
-    plain.handle(handlers);
+    plain.setHandlers(handlers);
     socket.once('connect', () => plain.opened());
     return plain;
   }
-  const secured = { ...secureOptions(credentials), ...nameOf(credentials, to.host) };
-  const socket = tls.connect({ ...at, ...secured });
+  const secured = { ...secureOptions(credentials), ...sniOptions(credentials, to.host) };
+  const socket = tls.connect({ ...target, ...secured });
   socket.setNoDelay(true);
   const wire = new TcpWire(socket, clock, state);
-  wire.handle(handlers);
+  wire.setHandlers(handlers);
   wire.readChunks();
   socket.once('secureConnect', () => wire.opened());
   return wire;
 }
 
-/** For sockets that try every address of a name (`autoSelectFamily`). */
-function lookupBy(lookups: DnsResolver): net.LookupFunction {
+/** Returns all addresses of a host, as `autoSelectFamily` requires. */
+function createLookup(lookups: DnsResolver): net.LookupFunction {
   return (host, { hints }, callback) => {
     lookups.resolve(host, hints).then(
       (addresses) => callback(null, addresses),
@@ -220,8 +224,8 @@ function secureOptions(credentials: LinkCredentials): tls.SecureContextOptions &
   return { key, cert: certificate, ca: authority, ...tlsServerOptions, rejectUnauthorized: true };
 }
 
-/** Server name indication takes no addresses; the name in the certificate is checked either way. */
-function nameOf(credentials: LinkCredentials, host: string): { readonly servername?: string } {
+/** SNI does not allow IP addresses. The certificate's name is verified either way. */
+function sniOptions(credentials: LinkCredentials, host: string): { readonly servername?: string } {
   const name = credentials.serverName ?? host;
   return isIpAddress(name) ? {} : { servername: name };
 }

@@ -1,13 +1,13 @@
-/** A wire over a TCP or TLS socket. The only place that knows sockets' errors by name. */
+/** Adapts a TCP or TLS socket to `Wire` and maps socket errors to close reasons. */
 import type { OnReadOpts, Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Wire, WireCloseReason, WireHandlers } from '../wire.ts';
 
-/** Bytes of one read when there is no payload to be filled. */
+/** Read size when no large payload is being filled. */
 const scratchBytes = 64 * 1024;
-/** The same right after a large payload: another is likely, of which little is to be copied. */
-const scratchBytesBetween = 16 * 1024;
-/** How long a closing socket may take to send what was written. */
+/** Read size right after a large payload. Another is likely, so a small read minimizes copying. */
+const shortScratchBytes = 16 * 1024;
+/** How long a closing socket may take to flush its writes. */
 const lingerMs = 1_000;
 
 export class TcpWire implements Wire {
@@ -16,7 +16,7 @@ export class TcpWire implements Wire {
   readonly #clock: Clock;
   #handlers: WireHandlers | undefined;
   #isOpen: boolean;
-  /** One, or one for each address of a name that was dialled. */
+  /** A failed dial has one error for each address of the host. */
   #errors: readonly NodeJS.ErrnoException[] = [];
 
   constructor(
@@ -30,17 +30,16 @@ export class TcpWire implements Wire {
     this.#isOpen = state.isOpen;
   }
 
-  /** Sets who is told. */
-  handle(handlers: WireHandlers): void {
+  setHandlers(handlers: WireHandlers): void {
     this.#handlers = handlers;
     const socket = this.#socket;
     socket.on('error', (error) => {
       this.#errors = error instanceof AggregateError ? error.errors : [error];
     });
-    socket.on('close', () => this.#closed());
+    socket.on('close', () => this.#onSocketClosed());
   }
 
-  /** Begins to read by events: each read of the socket allocates a chunk. */
+  /** Starts reading through `data` events, which allocate a buffer per read. */
   readChunks(): void {
     this.#socket.on('data', (chunk: Buffer) => this.#handlers?.onBytes(chunk));
   }
@@ -53,11 +52,11 @@ export class TcpWire implements Wire {
     this.#handlers?.onFilled(count);
   }
 
-  lend(chunk: Buffer): void {
+  deliver(chunk: Buffer): void {
     this.#handlers?.onBytes(chunk);
   }
 
-  /** The dialled socket is connected, and secured if it is to be. */
+  /** Called once the outbound socket has connected and completed any TLS handshake. */
   opened(): void {
     this.#isOpen = true;
     this.#handlers?.onOpen();
@@ -89,53 +88,53 @@ export class TcpWire implements Wire {
     this.#socket.destroy();
   }
 
-  #closed(): void {
+  #onSocketClosed(): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;
     const detail = this.#errors.map(({ message }) => message).join('; ');
-    handlers?.onClose(this.#reason(), detail === '' ? undefined : detail);
+    handlers?.onClose(this.#closeReason(), detail === '' ? undefined : detail);
   }
 
-  #reason(): WireCloseReason {
+  #closeReason(): WireCloseReason {
     if (this.#isOpen) return 'closed';
-    const [reason = 'unreachable', ...others] = this.#errors.map(reasonOfDial);
-    // A refusal says that a process is gone: not while it may listen at an address that did not answer.
+    const [reason = 'unreachable', ...others] = this.#errors.map(classifyDialError);
+    // `refused` implies that the process is down, so report it only if all addresses agree.
     return others.every((other) => other === reason) ? reason : 'unreachable';
   }
 }
 
-function reasonOfDial({ code = '', syscall }: NodeJS.ErrnoException): WireCloseReason {
+function classifyDialError({ code = '', syscall }: NodeJS.ErrnoException): WireCloseReason {
   if (code === 'ECONNREFUSED') return 'refused';
   if (code === 'ECONNRESET') return 'closed';
   return syscall === 'getaddrinfo' || unreachableCodes.has(code) ? 'unreachable' : 'mismatch';
 }
 
 /**
- * Lets a socket read into one scratch buffer over and over, and the rest of a large payload straight
- * to where it belongs. Node offers this for plain sockets that are dialled, and only those: bulk is
- * best received by the side that dialled, as a follower does.
+ * Reads into a reused scratch buffer, or directly into a large payload's final buffer. Node
+ * supports this only for outbound plaintext sockets, so bulk data is best received by the dialling
+ * side, as followers do.
  */
-export function readDirectly(wireOf: () => TcpWire | undefined): OnReadOpts {
+export function readDirectly(getWire: () => TcpWire | undefined): OnReadOpts {
   const scratch = Buffer.allocUnsafeSlow(scratchBytes);
-  const between = scratch.subarray(0, scratchBytesBetween);
-  let lent = scratch;
+  const shortScratch = scratch.subarray(0, shortScratchBytes);
+  let current = scratch;
   let direct: Buffer | undefined;
   return {
     buffer: () => {
       const wasDirect = direct !== undefined;
-      direct = wireOf()?.space();
-      lent = wasDirect ? between : scratch;
-      return direct ?? lent;
+      direct = getWire()?.space();
+      current = wasDirect ? shortScratch : scratch;
+      return direct ?? current;
     },
     callback: (count) => {
-      if (direct === undefined) wireOf()?.lend(lent.subarray(0, count));
-      else wireOf()?.filled(count);
+      if (direct === undefined) getWire()?.deliver(current.subarray(0, count));
+      else getWire()?.filled(count);
       return true;
     },
   };
 }
 
-/** Failures before a connection was open in which nobody answered. Others are those of TLS. */
+/** Connect errors that mean the peer was not reached. Other errors are attributed to TLS. */
 const unreachableCodes = new Set([
   '',
   'ETIMEDOUT',

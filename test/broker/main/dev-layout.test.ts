@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../broker/testing/cluster.ts';
 import { devVerb } from '../../../broker/testing/dev/dev-command.ts';
 import { devLayout } from '../../../broker/testing/dev/layout.ts';
-import { runCommand } from '../../../client/cli/run-command.ts';
+import { runCommand } from '../../../client/cli/command-line.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { devVerb } from '../../../broker/testing/dev/dev-command.ts';
 import { devLayout } from '../../../broker/testing/dev/layout.ts';
-import { runCommand } from '../../../client/cli/run-command.ts';
+import { runCommand } from '../../../client/cli/command-line.ts';
 import { connect } from '../../../client/connect.ts';
 import { failDisk } from './failing-disk.ts';
 

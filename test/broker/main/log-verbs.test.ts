@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { logDumpVerb, logVerifyVerb } from '../../../broker/main/log-commands.ts';
 import type { Command } from '../../../client/cli/command.ts';
+import { runCommand } from '../../../client/cli/command-line.ts';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
-import { runCommand } from '../../../client/cli/run-command.ts';
 import { connect } from '../../../client/connect.ts';
 import { startLoneNode } from './lone-node.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { clusterRecoverVerb } from '../../../broker/main/recover-command.ts';
-import { runCommand } from '../../../client/cli/run-command.ts';
+import { runCommand } from '../../../client/cli/command-line.ts';
 import { startLoneNode } from './lone-node.ts';
 
 let data: string;

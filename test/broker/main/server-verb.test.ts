@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { serverVerb } from '../../../broker/main/server-command.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
-import { runCommand } from '../../../client/cli/run-command.ts';
+import { runCommand } from '../../../client/cli/command-line.ts';
 
 it('a node that is told to stop while it waits for the others has not failed', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-stop-'));

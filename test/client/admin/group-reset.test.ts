@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import type { GroupReset } from '../../../client/admin/group-reset.ts';
+import type { GroupReset } from '../../../client/admin/group-admin.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { keptReplicas, waitsFor } from '../../../client/admin/held-up.ts';
+import { fencedBlockers, findBlockedReplicas } from '../../../client/admin/blockers.ts';
 import { applyUpdate, emptyView } from '../../../client/metadata/cluster-view.ts';
 import type { Partition } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -21,7 +21,7 @@ function seen(change: Partial<Partition>, config: Record<string, string> = {}) {
   });
   const described = view.topicsByName.get('orders');
   if (described === undefined) throw new Error('there is a topic');
-  return { view, waitsFor: waitsFor(view, described, asWanted) };
+  return { view, waitsFor: fencedBlockers(view, described, asWanted) };
 }
 
 const nodes = (...ids: number[]) => ids.map(nodeId);
@@ -30,7 +30,7 @@ it('a move whose new replicas are in sync waits for the fenced ones that stay, w
   const dropping = { leader: nodeId(3), replicas: nodes(3, 2, 1), removing: nodes(1) };
   const move = { ...dropping, isr: nodes(1, 3) };
   expect(seen(move).waitsFor).toEqual([2]);
-  expect(keptReplicas(seen(move).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
+  expect(findBlockedReplicas(seen(move).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
   const one = { 'min.insync.replicas': '1' };
   // With the minimum it has ended, unless it takes k to settle a semi-sync member.
   expect(seen(move, one).waitsFor).toEqual([2]);
@@ -40,10 +40,10 @@ it('a move whose new replicas are in sync waits for the fenced ones that stay, w
 
 it('a replica is kept where its partition has no leader, and not where a node can take it', () => {
   const lost = { leader: undefined, replicas: nodes(1, 2), isr: [] };
-  expect(keptReplicas(seen(lost).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
+  expect(findBlockedReplicas(seen(lost).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
   const whole = { leader: nodeId(1), replicas: nodes(1, 2), isr: nodes(1) };
-  expect(keptReplicas(seen(whole).view, nodeId(1))).toEqual([]);
-  expect(keptReplicas(seen(whole).view, nodeId(3))).toEqual([]);
+  expect(findBlockedReplicas(seen(whole).view, nodeId(1))).toEqual([]);
+  expect(findBlockedReplicas(seen(whole).view, nodeId(3))).toEqual([]);
 });
 
 it('a topic has as many replicas as ever while one of them moves, and lacks none', async () => {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { verbs } from '../../../broker/main/commands.ts';
 import { loadCommand } from '../../../client/cli/command-line.ts';
-import { completionScript } from '../../../client/cli/completion.ts';
+import { completionScript } from '../../../client/cli/commands/completion.ts';
 
 const loaded = await Promise.all(verbs.map(loadCommand));
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
-import { clusterOptions, withClient } from '../../../client/cli/cluster-option.ts';
 import type { Command } from '../../../client/cli/command.ts';
+import { clusterOptions, withClient } from '../../../client/cli/connection.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { linesOf } from '../../../client/cli/lines.ts';
-import { jsonOfRecord, recordOfJson } from '../../../client/cli/record-json.ts';
+import { formatRecordJson, parseRecordJson } from '../../../client/cli/record-json.ts';
+import { splitLines } from '../../../client/cli/stdin.ts';
 import { ReadBatch } from '../../../client/reader/read-record.ts';
 import { topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
@@ -13,7 +13,7 @@ async function allLines(chunks: readonly Uint8Array[]): Promise<string[]> {
   async function* source() {
     yield* chunks;
   }
-  for await (const some of linesOf(source())) lines.push(...some.map((line) => line.toString()));
+  for await (const some of splitLines(source())) lines.push(...some.map((line) => line.toString()));
   return lines;
 }
 
@@ -51,7 +51,7 @@ describe('records as JSON', () => {
     const headers = fc.array(fc.tuple(fc.string({ maxLength: 3 }), bytes), { maxLength: 4 });
     fc.assert(
       fc.property(bytes, bytes, headers, (key, value, given) => {
-        const record = recordOfJson(jsonOfRecord(readBack(key, value, given)), 'copy', 1);
+        const record = parseRecordJson(formatRecordJson(readBack(key, value, given)), 'copy', 1);
         const again = (field: unknown) =>
           field === null || field === undefined ? null : Buffer.from(field as string | Buffer);
         expect(again(record.key)).toEqual(key);
@@ -64,13 +64,13 @@ describe('records as JSON', () => {
   });
 
   it('may hold JSON as their value', () => {
-    expect(recordOfJson('{"value":{"a":1}}', 't', 1).value).toBe('{"a":1}');
+    expect(parseRecordJson('{"value":{"a":1}}', 't', 1).value).toBe('{"a":1}');
   });
 
   it('keep JSON as it was written, numbers that no parser gives back among it', () => {
     const value = String.raw`{"value":1,"id":12345678901234567890,"price":1.10,"said":"\"}, \\"}`;
     const line = `{"key": 9007199254740993 , "headers":{"value":"x"},"value": ${value} }`;
-    expect(recordOfJson(line, 't', 1)).toMatchObject({ key: '9007199254740993', value });
+    expect(parseRecordJson(line, 't', 1)).toMatchObject({ key: '9007199254740993', value });
   });
 
   it('that are none name the line and what is wrong', () => {
@@ -81,8 +81,9 @@ describe('records as JSON', () => {
     wrong.push('{"value":"a","value64":"YQ=="}', '{"key":null,"key64":"YQ=="}');
     // What is no base64 would be other bytes.
     wrong.push('{"value64":"not so"}', '{"value64":"AAAAA"}', '{"headers":{"a":{"base64":"ü"}}}');
-    for (const line of wrong) expect(() => recordOfJson(line, 't', 12)).toThrowError(/^line 12: /);
-    const wrapped = recordOfJson(String.raw`{"value64":"aGln\naA==\n"}`, 't', 1);
+    for (const line of wrong)
+      expect(() => parseRecordJson(line, 't', 12)).toThrowError(/^line 12: /);
+    const wrapped = parseRecordJson(String.raw`{"value64":"aGln\naA==\n"}`, 't', 1);
     expect(wrapped.value).toEqual(Buffer.from('high'));
   });
 });

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
+import { runCommand } from '../../../client/cli/command-line.ts';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
-import { runCommand } from '../../../client/cli/run-command.ts';
 import { GrpcFixture } from '../../proto/rpc/grpc/grpc-fixture.ts';
 
 const path = (name: string): string =>

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
+import { parseTimestamp } from '../../../client/cli/arguments.ts';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { groupResetCommand } from '../../../client/cli/commands/group.ts';
-import { typedTime } from '../../../client/cli/typed-time.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { runTyped } from '../support/run-typed.ts';
 
@@ -14,7 +14,7 @@ it.each([
   ['2026-01-31T12:00+0200', Date.UTC(2026, 0, 31, 10)],
   ['2026-01-31', Date.UTC(2026, 0, 31)],
 ])('%s is a time', (text, ms) => {
-  expect(typedTime(text)).toBe(ms);
+  expect(parseTimestamp(text)).toBe(ms);
 });
 
 it.each([
@@ -27,7 +27,7 @@ it.each([
   '',
   '1969-01-01',
 ])('%s is none, though something could be made of it', (text) => {
-  expect(typedTime(text)).toBeUndefined();
+  expect(parseTimestamp(text)).toBeUndefined();
 });
 
 it('a place that is mistyped is told, and not taken for a day of 2001', async () => {

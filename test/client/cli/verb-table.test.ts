@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { verbs } from '../../../broker/main/commands.ts';
 import { parseArguments } from '../../../client/cli/arguments.ts';
-import { loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
-import { commandHelp } from '../../../client/cli/help.ts';
+import { commandHelp, loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
 
 // Here, where no test's time runs: the code of all verbs is most of the product.
 const loadedVerbs = await Promise.all(verbs.map(loadCommand));

@@ -1,5 +1,5 @@
 import type { Command } from '../../../client/cli/command.ts';
-import { type CommandHost, runCommand } from '../../../client/cli/run-command.ts';
+import { type CommandHost, runCommand } from '../../../client/cli/command-line.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /** What a verb has printed, and how it ended. */

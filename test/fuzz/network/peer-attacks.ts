@@ -103,7 +103,7 @@ function helloOf(
       featureMin: 1,
       featureMax: 1,
     },
-    meantFor: nodeId(field.nodeId),
+    recipient: nodeId(field.nodeId),
     streamCreditBytes: oneOf(random, [0, 65_536, 2 ** 32 - 1]),
   });
 }

@@ -9,7 +9,7 @@ export const helloTarget: FuzzTarget = {
   name: 'hello',
   async seeds() {
     const identity = testIdentity(3);
-    const hello = encodeHello({ identity, meantFor: nodeId(2), streamCreditBytes: 65_536 });
+    const hello = encodeHello({ identity, recipient: nodeId(2), streamCreditBytes: 65_536 });
     const longer = Buffer.concat([hello, Buffer.alloc(8, 1)]);
     longer.writeUInt16BE(longer.length - 8, 6);
     return [hello, longer];

@@ -4,13 +4,13 @@ import {
   encodeCredit,
   encodeFrameHead,
   encodeOpen,
+  FrameDecoder,
   frameType,
   heartbeatFrame,
   readClose,
   readCredit,
   readOpen,
 } from '../../../proto/link/frame.ts';
-import { FrameDecoder } from '../../../proto/link/frame-decoder.ts';
 import { seededRandom } from '../random.ts';
 import type { FuzzTarget } from '../target.ts';
 

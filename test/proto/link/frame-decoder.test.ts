@@ -1,7 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeFrameHead, frameHeadBytes, frameType } from '../../../proto/link/frame.ts';
-import { FrameDecoder } from '../../../proto/link/frame-decoder.ts';
+import {
+  encodeFrameHead,
+  FrameDecoder,
+  frameHeadBytes,
+  frameType,
+} from '../../../proto/link/frame.ts';
 import { limits } from '../../../proto/model/limits.ts';
 
 interface Frame {

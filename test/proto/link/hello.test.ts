@@ -6,7 +6,7 @@ import { testIdentity } from './link-world.ts';
 
 const hello: Hello = {
   identity: testIdentity(7, { featureMin: 2, featureMax: 9 }),
-  meantFor: nodeId(Number.MAX_SAFE_INTEGER),
+  recipient: nodeId(Number.MAX_SAFE_INTEGER),
   streamCreditBytes: 12_345,
 };
 

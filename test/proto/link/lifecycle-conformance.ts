@@ -83,7 +83,7 @@ export function describeLifecycle(
       const address = { ...b.address, nodeId: nodeId(meant) };
       a.endpoint.open(address, 'control', seen).send(Buffer.from('secret'));
       await world.until(() => seen.closed.length === 1);
-      await world.until(() => b.lines.some((line) => line.event === 'link-refused'));
+      await world.until(() => b.lines.some((line) => line.event === 'link-rejected'));
       expect(seen.closed).toEqual(['mismatch']);
       expect(accepted).toEqual([]);
       const failed = a.lines.find((line) => line.event === 'link-failed');

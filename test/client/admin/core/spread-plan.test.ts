@@ -1,7 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DescribedCluster, DescribedPartition } from '../../../../client/admin/core/layout.ts';
-import { isCopy, type PlannedMove, planSpread } from '../../../../client/admin/core/spread-plan.ts';
+import {
+  copiesData,
+  type PlannedMove,
+  planSpread,
+} from '../../../../client/admin/core/spread-plan.ts';
 import { type NodeId, nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
 
 interface Place {
@@ -151,7 +155,7 @@ describe('a plan to spread', () => {
   it('copies to a new broker its share of each topic, to no other, and lets it lead as much as they do', () => {
     const four = { racks: ['', '', '', ''], topics: [[...turns, ...turns], turns, turns] };
     const { moves, brokers } = planSpread(clusterOf(four));
-    const copies = moves.filter(isCopy);
+    const copies = moves.filter(copiesData);
     expect(copies).toHaveLength(9);
     for (const { from, to } of copies)
       expect(to.filter((node) => !from.includes(node))).toEqual([4]);

@@ -1,5 +1,5 @@
 import type { Command } from '../../../../client/cli/command.ts';
-import { runCommand } from '../../../../client/cli/run-command.ts';
+import { runCommand } from '../../../../client/cli/command-line.ts';
 
 /** Runs a verb against a cluster as a program does: its exit code, and what it wrote. */
 export function runOn(brokers: readonly string[], verb: Command, ...words: readonly string[]) {

@@ -18,7 +18,7 @@ import { createTcpWorld, until } from '../tcp-world.ts';
 const none = new Uint8Array(0);
 const hello = encodeHello({
   identity: testIdentity(66),
-  meantFor: nodeId(2),
+  recipient: nodeId(2),
   streamCreditBytes: limits.linkStreamCreditBytes,
 });
 const data = (streamId: number, header: Uint8Array, payloadBytes: number): Buffer =>
@@ -172,7 +172,7 @@ describe('bad input on the peer port', () => {
     await Promise.all(
       Array.from({ length: 100 }, () => attack([Buffer.from('GET / HTTP/1.1\r\n')])),
     );
-    expect(target.lines.filter((line) => line.event === 'link-refused').length).toBe(1);
+    expect(target.lines.filter((line) => line.event === 'link-rejected').length).toBe(1);
     await expectUnharmed();
   });
 });

@@ -3,8 +3,7 @@ import { PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePorts } from '../../../../broker/testing/free-ports.ts';
-import { clientNodeId, FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
-import { Flow, Pace } from '../../../../proto/link/node/flow.ts';
+import { clientNodeId, FaultProxy, Flow } from '../../../../proto/link/node/fault-proxy.ts';
 
 const node = 1;
 
@@ -83,20 +82,11 @@ describe('a flow', () => {
   it('reads nothing while its sink is full, and passes on the rest when there is room', async () => {
     const [source, sink] = [new PassThrough(), new PassThrough({ highWaterMark: 1 })];
     const meter = { bytes: 0 };
-    new Flow(source, sink, meter).pass(Buffer.from('first'));
+    new Flow(source, sink, meter).forward(Buffer.from('first'));
     source.on('end', () => sink.end());
     source.end(' second');
     await new Promise(setImmediate);
     expect([meter.bytes, source.isPaused()]).toEqual([5, true]);
     expect((await buffer(sink)).toString()).toBe('first second');
-  });
-});
-
-describe('a pace', () => {
-  it('is shared: bytes taken by one connection make the next one wait', () => {
-    const pace = new Pace(1_000);
-    expect(pace.take(500, 0)).toBe(500);
-    expect(pace.take(500, 0)).toBe(1_000);
-    expect(pace.take(100, 5_000)).toBe(100);
   });
 });

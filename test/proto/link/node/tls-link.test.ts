@@ -43,7 +43,7 @@ describe('mutual TLS keeps strangers out', () => {
     const seen = recorder();
     stranger.endpoint.open(target.address, 'control', seen).send(Buffer.from('x'));
     await until(() => seen.closed.length === 1);
-    const refusals = () => target.lines.filter((line) => line.event === 'link-refused');
+    const refusals = () => target.lines.filter((line) => line.event === 'link-rejected');
     await until(() => refusals().length > 0);
     // In TLS 1.3 the dialler believes itself secured before the other side has judged it.
     expect([seen.closed, seen.opened]).toEqual([['closed'], []]);
@@ -62,7 +62,7 @@ describe('mutual TLS keeps strangers out', () => {
     const seen = recorder();
     client.endpoint.open(target.address, 'control', seen).send(Buffer.from('x'));
     await until(() => seen.closed.length === 1);
-    await until(() => target.lines.some(({ event }) => event === 'link-refused'));
+    await until(() => target.lines.some(({ event }) => event === 'link-rejected'));
     expect([seen.opened, accepted]).toEqual([[], []]);
   });
 
@@ -119,7 +119,7 @@ describe('mutual TLS keeps strangers out', () => {
       socket.on('close', () => resolve());
     });
     expect(got).toEqual([]);
-    await until(() => target.lines.some((line) => line.event === 'link-refused'));
+    await until(() => target.lines.some((line) => line.event === 'link-rejected'));
   });
 
   test('renewed credentials are shown to whoever connects from then on', async () => {

@@ -35,7 +35,7 @@ peer.endpoint.accept('replication', () => ({
 const bomb = gzipSync(Buffer.alloc(32 * 1024 * 1024));
 const hello = encodeHello({
   identity: testIdentity(66),
-  meantFor: nodeId(2),
+  recipient: nodeId(2),
   streamCreditBytes: 1024 * 1024,
 });
 const piece = Buffer.alloc(1024 * 1024);

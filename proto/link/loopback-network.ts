@@ -1,41 +1,44 @@
 /**
- * The wire from a node to itself: two roles of one process talk over it as they would to another
- * node. Bytes arrive in a later turn, in order, copied.
+ * An in-process network that lets the broker and controller of one node use the same protocol as
+ * remote peers. Bytes are copied and delivered in order on a later event-loop tick.
  */
 
 import { HighwaterError } from '../model/errors.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type { Wire, WireHandlers, WireNetwork } from './wire.ts';
 
-export function createLoopNetwork(clock: Clock, accept: (wire: Wire) => WireHandlers): WireNetwork {
+export function createLoopbackNetwork(
+  clock: Clock,
+  accept: (wire: Wire) => WireHandlers,
+): WireNetwork {
   return {
     listen() {
-      throw new HighwaterError('INTERNAL', 'the loop inside a process needs no listener');
+      throw new HighwaterError('INTERNAL', 'the loopback network does not support listen()');
     },
     dial(_to, handlers) {
-      const near = new LoopEnd(clock);
-      const far = new LoopEnd(clock);
-      near.join(far, handlers);
+      const client = new LoopbackWire(clock);
+      const server = new LoopbackWire(clock);
+      client.attach(server, handlers);
       clock.soon(() => {
-        far.join(near, accept(far));
-        near.opened();
+        server.attach(client, accept(server));
+        client.opened();
       });
-      return near;
+      return client;
     },
   };
 }
 
-class LoopEnd implements Wire {
+class LoopbackWire implements Wire {
   readonly remote = 'this process';
   readonly #clock: Clock;
-  #other: LoopEnd | undefined;
+  #other: LoopbackWire | undefined;
   #handlers: WireHandlers | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  join(other: LoopEnd, handlers: WireHandlers): void {
+  attach(other: LoopbackWire, handlers: WireHandlers): void {
     this.#other = other;
     this.#handlers = handlers;
   }
@@ -43,7 +46,7 @@ class LoopEnd implements Wire {
   write(parts: readonly Uint8Array[], written: () => void): void {
     const bytes = Buffer.concat(parts);
     this.#clock.soon(() => {
-      this.#other?.arrived(bytes);
+      this.#other?.deliver(bytes);
       if (this.#handlers !== undefined) written();
     });
   }
@@ -54,19 +57,19 @@ class LoopEnd implements Wire {
 
   destroy(): void {
     this.#handlers = undefined;
-    this.#clock.soon(() => this.#other?.closedByOther());
+    this.#clock.soon(() => this.#other?.onPeerClosed());
   }
 
-  /** Not told where it was closed meanwhile: its link would wait for a hello again. */
+  /** Does nothing after a close, or the ended session would start waiting for a hello. */
   opened(): void {
     this.#handlers?.onOpen();
   }
 
-  arrived(bytes: Buffer): void {
+  deliver(bytes: Buffer): void {
     this.#handlers?.onBytes(bytes);
   }
 
-  closedByOther(): void {
+  onPeerClosed(): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;
     handlers?.onClose('closed');

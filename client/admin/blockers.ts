@@ -1,0 +1,174 @@
+/**
+ * Explains why a reassignment, drain or removal is blocked, by applying the controller's rules to
+ * the client's metadata.
+ */
+import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
+import { mayKeepLead, stayingReplicas } from '../../proto/metadata/eligibility.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import {
+  effectiveMinIsr,
+  effectiveSemiSyncReplicas,
+  readTopicSettings,
+} from '../../proto/model/topic-settings.ts';
+import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
+
+/** A replica that cannot currently be moved off a broker that is being removed. */
+export interface KeptReplica {
+  /** Topic name. */
+  readonly topic: string;
+  /** Partition number. */
+  readonly partition: number;
+  /** The partition's current replicas. */
+  readonly replicas: readonly number[];
+  /**
+   * Fenced nodes whose return would unblock the reassignment. If this is empty and there is no
+   * `hindrance`, the cluster has too few brokers.
+   */
+  readonly waitsFor: readonly number[];
+  /** A human-readable description of any other blocker. */
+  readonly hindrance?: string | undefined;
+}
+
+/** A partition whose leadership cannot currently be transferred off a draining broker. */
+export interface HeldLeadership {
+  /** Topic name. */
+  readonly topic: string;
+  /** Partition number. */
+  readonly partition: number;
+  /** The partition's current replicas. */
+  readonly replicas: readonly number[];
+  /** The in-sync replicas. */
+  readonly isr: readonly number[];
+}
+
+export function isReassigning({ adding, removing }: Partition): boolean {
+  return adding.length + removing.length > 0;
+}
+
+/** Returns the fenced nodes that block the partition's reassignment. */
+export function fencedBlockers(
+  { brokers }: ClusterView,
+  topic: TopicView,
+  partition: Partition,
+): readonly NodeId[] {
+  return awaitedReplicas(topic, partition).filter((node) => brokers.get(node)?.fenced !== false);
+}
+
+/** Returns the nodes among `fullNodes` that block the partition's reassignment. */
+export function fullDiskBlockers(
+  topic: TopicView,
+  partition: Partition,
+  fullNodes: readonly NodeId[],
+): readonly NodeId[] {
+  return awaitedReplicas(topic, partition).filter((node) => fullNodes.includes(node));
+}
+
+/**
+ * Returns the replicas that a reassignment is waiting for:
+ * - Without a leader, all replicas, since any of them might be needed for the election.
+ * - While replicas are being added, those not yet in the ISR.
+ * - After that, the lagging target replicas if too few are in sync to drop the old ones.
+ */
+export function awaitedReplicas({ config }: TopicView, partition: Partition): readonly NodeId[] {
+  const { leader, replicas, adding, removing, isr } = partition;
+  if (leader === undefined) return replicas;
+  const behind = (nodes: readonly NodeId[]) => nodes.filter((node) => !isr.includes(node));
+  if (adding.length > 0) return behind(adding);
+  const staying = stayingReplicas(partition);
+  const inSync = staying.length - behind(staying).length;
+  const settings = readTopicSettings(config);
+  // The metadata does not show whether semi-sync is in use. Assume that it is: otherwise a
+  // reassignment that keeps its leader would have completed on reaching min ISR.
+  const isDroppingFollowers = removing.length > 0 && !removing.includes(leader);
+  const semiSyncReplicas = isDroppingFollowers
+    ? effectiveSemiSyncReplicas(settings, staying.length)
+    : 0;
+  const isEnough = inSync >= Math.max(effectiveMinIsr(settings, staying.length), semiSyncReplicas);
+  return isEnough ? [] : behind(staying);
+}
+
+/** Describes a blocker other than a fenced node, as a phrase that follows the partition's name. */
+export function describeBlocker(
+  { brokers }: ClusterView,
+  topic: TopicView,
+  partition: Partition,
+  fullNodes: readonly NodeId[],
+): string | undefined {
+  const { leader, adding, removing } = partition;
+  if (leader === undefined)
+    return `has no leader; run "highwater cluster elect ${topic.name}/${partition.partition} --dry-run" to inspect its replicas`;
+  if (!isReassigning(partition)) return undefined;
+  const outOfSpace = fullDiskBlockers(topic, partition, fullNodes);
+  if (outOfSpace.length > 0) return `is waiting for disk space on node ${outOfSpace.join(', ')}`;
+  if (adding.length > 0 || !removing.includes(leader)) return undefined;
+  const successors = stayingReplicas(partition).filter(
+    (node) => brokers.get(node)?.fenced === false,
+  );
+  const areDrained =
+    successors.length > 0 && successors.every((node) => brokers.get(node)?.draining);
+  return areDrained
+    ? `is waiting to transfer leadership to node ${successors.join(', ')}, which is drained`
+    : undefined;
+}
+
+/** Lists the replicas that cannot leave `node`. Empty if the metadata lacks reassignment state. */
+export function findBlockedReplicas(
+  view: ClusterView,
+  node: NodeId,
+  fullNodes: readonly NodeId[] = [],
+): KeptReplica[] {
+  if (!view.reportsReassignments) return [];
+  return [...view.topicsById.values()].flatMap((topic) =>
+    topic.partitions
+      .filter(({ replicas }) => replicas.includes(node))
+      .flatMap((partition) => {
+        const blockers = removalBlockers(view, topic, partition);
+        const hindrance = describeBlocker(view, topic, partition, fullNodes);
+        if (blockers === undefined && hindrance === undefined) return [];
+        const { partition: number, replicas } = partition;
+        return [
+          { topic: topic.name, partition: number, replicas, waitsFor: blockers ?? [], hindrance },
+        ];
+      }),
+  );
+}
+
+/** Returns the fenced nodes that block a removal, or undefined if it can proceed. */
+function removalBlockers(
+  view: ClusterView,
+  topic: TopicView,
+  partition: Partition,
+): readonly NodeId[] | undefined {
+  if (partition.leader === undefined) return fencedBlockers(view, topic, partition);
+  if (isReassigning(partition)) {
+    const blockers = fencedBlockers(view, topic, partition);
+    return blockers.length === 0 ? undefined : blockers;
+  }
+  const others = [...view.brokers.values()].filter(
+    ({ nodeId, draining }) => !draining && !partition.replicas.includes(nodeId),
+  );
+  return others.some(({ fenced }) => !fenced) ? undefined : others.map(({ nodeId }) => nodeId);
+}
+
+/**
+ * Lists the partitions that `node` leads or may regain, and that no other replica can take over.
+ */
+export function findBlockedLeaderships(
+  { topicsById, brokers }: ClusterView,
+  node: NodeId,
+): HeldLeadership[] {
+  const mayLead = ({ adding, removing }: Partition, other: NodeId): boolean => {
+    const broker = brokers.get(other);
+    const isDropped = adding.length === 0 && removing.includes(other);
+    return other !== node && broker?.fenced === false && !broker.draining && !isDropped;
+  };
+  return [...topicsById.values()].flatMap(({ name, partitions }) =>
+    partitions
+      .filter((state) => mayKeepLead(state, node, brokers.get(node)?.fenced !== false))
+      // Count leaderless partitions too: their election may wait forever for a dead broker.
+      .filter(
+        (state) => state.leader === undefined || !state.isr.some((other) => mayLead(state, other)),
+      )
+      .map(({ partition, replicas, isr }) => ({ topic: name, partition, replicas, isr })),
+  );
+}

@@ -1,0 +1,154 @@
+/** The connection options of the CLI, and the client that is created from them. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
+import { type Client, openClient } from '../client.ts';
+import { connect } from '../connect.ts';
+import { isHostPort } from '../validation.ts';
+import { integerOption } from './arguments.ts';
+import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';
+import { reportOutages } from './progress.ts';
+
+/** Options accepted by every command that connects to a cluster. */
+export const clusterOptions: readonly CommandOption[] = [
+  {
+    name: 'brokers',
+    value: 'HOST:PORT,…',
+    description: 'Bootstrap brokers (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
+  },
+  {
+    name: 'token',
+    value: 'TOKEN',
+    description: 'Bearer token. Prefer $HIGHWATER_TOKEN: options are visible in the process list.',
+  },
+  {
+    name: 'timeout',
+    value: 'MS',
+    description: 'Timeout for the initial connection to a broker.',
+    default: '5000',
+  },
+  {
+    name: 'tls-ca',
+    value: 'FILE',
+    description:
+      'CA certificate (PEM) for verifying brokers. Enables TLS (default $HIGHWATER_CLIENT_TLS_CA).',
+  },
+  {
+    name: 'tls-cert',
+    value: 'FILE',
+    description: 'Client certificate (PEM) for mutual TLS (default $HIGHWATER_CLIENT_TLS_CERT).',
+  },
+  {
+    name: 'tls-key',
+    value: 'FILE',
+    description: 'Private key (PEM) for --tls-cert (default $HIGHWATER_CLIENT_TLS_KEY).',
+  },
+];
+
+/** Longer than a controller failover, so that an ordinary failover causes no warning. */
+const quorumCheckDelayMs = 4_000;
+
+/** Connects a client, calls `run` with it, and always closes it afterwards. */
+export async function withClient<Result>(
+  context: CommandContext,
+  run: (client: Client) => Promise<Result>,
+): Promise<Result> {
+  const { environment } = context;
+  const list = context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? '127.0.0.1:9092';
+  const brokers = list
+    .split(',')
+    .map((address) => address.trim())
+    .filter((address) => address !== '');
+  const invalid = brokers.find((address) => !isHostPort(address));
+  if (invalid !== undefined || brokers.length === 0)
+    throw new UsageError(`--brokers ${JSON.stringify(invalid ?? list)}: expected host:port`);
+  const token = context.option('token') ?? environment['HIGHWATER_TOKEN'];
+  const tls = loadTls(context);
+  const options = {
+    brokers,
+    signal: context.signal,
+    clientId: 'highwater-cli',
+    connectTimeoutMs: integerOption(context, 'timeout', 1) ?? 5_000,
+    ...(token === undefined ? {} : { token }),
+  };
+  const client = await (context.machine === undefined
+    ? connect({ ...options, ...(tls === undefined ? {} : { tls }) })
+    : openClient(context.machine, options));
+  const clock = commandClock(context);
+  const quorumCheck = clock.after(
+    quorumCheckDelayMs,
+    () => void warnIfNoController(client, context),
+  );
+  try {
+    using _outages = reportOutages(context, client);
+    return await run(client);
+  } finally {
+    quorumCheck.cancel();
+    await client.close();
+  }
+}
+
+/** Calls are retried for 30 s. If the quorum is lost, this explains the silence early. */
+async function warnIfNoController(
+  { admin }: Client,
+  { output, signal }: CommandContext,
+): Promise<void> {
+  // Errors are ignored here because the command's own calls report them.
+  const cluster = await admin.describeCluster({ signal }).catch(() => undefined);
+  if (cluster !== undefined && cluster.controller === undefined)
+    output.note(
+      'No controller is active. Metadata changes and leader elections are blocked until a majority of the voters is up.',
+    );
+}
+
+function loadTls(context: CommandContext): ClientTls | undefined {
+  // Container templates set unused variables to "", so treat those as unset, as the server does.
+  const variable = (name: string): string | undefined =>
+    context.environment[name] === '' ? undefined : context.environment[name];
+  const authority = context.option('tls-ca') ?? context.environment['HIGHWATER_CLIENT_TLS_CA'];
+  // The CA is the exception: a template mistake must not disable TLS and expose the token.
+  if (authority === '')
+    throw new UsageError(
+      '--tls-ca or HIGHWATER_CLIENT_TLS_CA is empty. Set it to a file, or unset it to connect without TLS.',
+    );
+  const certificate = context.option('tls-cert') ?? variable('HIGHWATER_CLIENT_TLS_CERT');
+  const key = context.option('tls-key') ?? variable('HIGHWATER_CLIENT_TLS_KEY');
+  if ((certificate === undefined) !== (key === undefined))
+    throw new UsageError('--tls-cert and --tls-key must be used together');
+  if (authority === undefined && certificate === undefined) return undefined;
+  return {
+    ...(authority === undefined ? {} : { authority: readPem('tls-ca', authority) }),
+    ...(certificate === undefined || key === undefined
+      ? {}
+      : loadClientCertificate(certificate, key)),
+  };
+}
+
+function loadClientCertificate(
+  certificatePath: string,
+  keyPath: string,
+): Pick<ClientTls, 'certificate' | 'key'> {
+  const certificate = readPem('tls-cert', certificatePath);
+  const key = readPem('tls-key', keyPath);
+  if (isMatchingKey(key, certificate)) return { certificate, key };
+  throw new UsageError(
+    '--tls-cert and --tls-key: expected a PEM certificate and its matching private key',
+  );
+}
+
+function isMatchingKey(key: Buffer, certificate: Buffer): boolean {
+  try {
+    return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
+}
+
+function readPem(option: string, path: string): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (caught) {
+    const reason = caught instanceof Error ? caught.message : String(caught);
+    throw new UsageError(`--${option}: cannot read the file: ${reason}`);
+  }
+}
