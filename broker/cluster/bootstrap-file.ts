@@ -1,4 +1,7 @@
-/** The small file `formation`: how a directory came to its cluster, and whether its controller has votes. */
+/**
+ * The `formation` file in the data directory. It holds the storage ID before the directory is
+ * formatted, the bootstrap proposal, and whether the controller has ever stored Raft state.
+ */
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { clusterId, nodeId, type StorageId, storageId } from '../../proto/model/ids.ts';
@@ -6,32 +9,34 @@ import type { Random } from '../../proto/runtime/random.ts';
 import { readCheckedFile, writeCheckedFile } from '../storage/checked-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 
-/** The storage id of an empty directory: made once, kept from before it is shown to anybody. */
+/** Returns the directory's storage ID. A new one is made durable before any peer can see it. */
 export async function ensureStorageId(
   directory: DataDirectory,
   random: Random,
 ): Promise<StorageId> {
   if (directory.identity !== undefined) return directory.identity.storageId;
-  const kept = await readCheckedFile(directory.fs, `${directory.path}/formation`);
-  const text = kept?.['storageId'];
+  const stored = await readCheckedFile(directory.fs, `${directory.path}/formation`);
+  const text = stored?.['storageId'];
   if (typeof text === 'string') return storageId(text);
-  const made = storageId(random.uuid());
+  const created = storageId(random.uuid());
   await writeCheckedFile(
     directory.fs,
     { directory: directory.path, name: 'formation' },
-    { storageId: made },
+    { storageId: created },
   );
-  return made;
+  return created;
 }
 
 /**
- * The voters that this node founded its cluster with; undefined for one that joined later. They are
- * the quorum's first configuration.
+ * Reads the bootstrap proposal: the cluster ID and the initial voter set. Undefined for a node that
+ * joined an existing cluster.
  */
-export async function readFormation(directory: DataDirectory): Promise<Formation | undefined> {
-  const kept = await readCheckedFile(directory.fs, `${directory.path}/formation`);
-  const cluster = kept?.['clusterId'];
-  const voters = kept?.['voters'];
+export async function readBootstrapProposal(
+  directory: DataDirectory,
+): Promise<Formation | undefined> {
+  const stored = await readCheckedFile(directory.fs, `${directory.path}/formation`);
+  const cluster = stored?.['clusterId'];
+  const voters = stored?.['voters'];
   if (typeof cluster !== 'string' || !Array.isArray(voters)) return undefined;
   return {
     clusterId: clusterId(cluster),
@@ -42,36 +47,39 @@ export async function readFormation(directory: DataDirectory): Promise<Formation
   };
 }
 
-export async function writeFormation(
+export async function writeBootstrapProposal(
   directory: DataDirectory,
-  own: StorageId,
-  formation: Formation,
+  localStorageId: StorageId,
+  proposal: Formation,
 ): Promise<void> {
   const content = {
-    storageId: own,
-    clusterId: formation.clusterId,
-    voters: formation.voters.map((voter) => ({ ...voter })),
+    storageId: localStorageId,
+    clusterId: proposal.clusterId,
+    voters: proposal.voters.map((voter) => ({ ...voter })),
   };
   await writeCheckedFile(directory.fs, { directory: directory.path, name: 'formation' }, content);
 }
 
-/** Whether the votes of this directory's controller were stored: a store without any has lost them. */
-export async function hasVotes({ fs, path }: Pick<DataDirectory, 'fs' | 'path'>): Promise<boolean> {
+/** Whether the controller has ever stored Raft state. If so, an empty store means it was lost. */
+export async function hadRaftState({
+  fs,
+  path,
+}: Pick<DataDirectory, 'fs' | 'path'>): Promise<boolean> {
   return (await readCheckedFile(fs, `${path}/formation`))?.['hasVotes'] === true;
 }
 
-export function votesLost(path: string): HighwaterError {
+export function raftStateLostError(path: string): HighwaterError {
   return new HighwaterError(
     'DAMAGED_LOG',
-    `${path}/meta has lost the votes of this controller and the records of its logs: put it back, or keep ` +
-      'this directory aside, start with an empty one and add the node to the quorum as another voter',
+    `${path}/meta has lost this controller's Raft state and the metadata of its logs. Restore it, ` +
+      'or move the data directory away, start with an empty one and add the node as a new voter',
   );
 }
 
-/** Notes beside the store that it has votes. Durable when it resolves. */
-export async function noteVotes(directory: DataDirectory): Promise<void> {
-  if (await hasVotes(directory)) return;
+/** Durably records, outside the meta store, that the store holds Raft state. */
+export async function markRaftStateStored(directory: DataDirectory): Promise<void> {
+  if (await hadRaftState(directory)) return;
   const { fs, path } = directory;
-  const kept = await readCheckedFile(fs, `${path}/formation`);
-  await writeCheckedFile(fs, { directory: path, name: 'formation' }, { ...kept, hasVotes: true });
+  const stored = await readCheckedFile(fs, `${path}/formation`);
+  await writeCheckedFile(fs, { directory: path, name: 'formation' }, { ...stored, hasVotes: true });
 }

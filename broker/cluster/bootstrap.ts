@@ -1,11 +1,14 @@
 /**
- * How a directory without a cluster gets one. Voters of `--quorum` that all meet empty form a cluster:
- * the one with the lowest id proposes the cluster id and the voters' storages, every other one formats
- * its directory and says so, then the proposer formats its own. Whoever meets a formatted node joins
- * that cluster and never forms another.
+ * Formats an empty data directory by joining a cluster or bootstrapping a new one.
  *
- * Each step is durable before it is told: an empty node keeps the storage id that it has shown, and the
- * proposer keeps its proposal, so a crash anywhere ends in the same cluster.
+ * A node that reaches any formatted voter of `--quorum` joins its cluster. If all voters are
+ * reachable and empty, they bootstrap:
+ * 1. The voter with the lowest ID proposes a cluster ID and the voters' storage IDs.
+ * 2. Every other voter formats its directory and confirms.
+ * 3. The proposer formats its own directory.
+ *
+ * Storage IDs and the proposal are durable before they are sent, so a crash at any point leads to
+ * the same cluster.
  */
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { callControl, controlHandler, controlMethods } from '../../proto/link/control-methods.ts';
@@ -18,9 +21,9 @@ import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
-import { readFormation, writeFormation } from './bootstrap-file.ts';
+import { readBootstrapProposal, writeBootstrapProposal } from './bootstrap-file.ts';
 
-export interface FormationOptions {
+export interface BootstrapOptions {
   readonly nodeId: NodeId;
   readonly isVoter: boolean;
   readonly quorum: readonly PeerAddress[];
@@ -33,106 +36,115 @@ export interface FormationOptions {
   readonly signal: AbortSignal;
 }
 
-/** As long as a dial, which takes a round trip too: whoever can be reached has the time to answer. */
-const askMs = defaultLinkTimings.dialMs;
+/** A dial also takes a round trip, so any peer that can be dialled can respond within this time. */
+const requestTimeoutMs = defaultLinkTimings.dialMs;
 const retryMs = 50;
-/** Time for an answer to leave before its link is closed. */
-const answeredMs = 5;
+/** Time for the last response to be sent before its link is closed. */
+const lingerMs = 5;
 
-/** Resolves once the directory is formatted. */
-export async function joinOrForm(options: FormationOptions): Promise<void> {
+/** Resolves once the directory is formatted or the signal aborts. */
+export async function joinOrBootstrap(options: BootstrapOptions): Promise<void> {
   const { directory, endpoint, clock, logger, nodeId, signal } = options;
-  const meeting = new Meeting(options);
+  const bootstrap = new Bootstrap(options);
   acceptRequests(
     endpoint,
     'control',
     () => ({
       calls: new Map([
-        controlHandler(controlMethods.meet, (request) => meeting.answer(request)),
-        controlHandler(controlMethods.register, refuseBroker),
+        controlHandler(controlMethods.meet, (request) => bootstrap.handleMeet(request)),
+        controlHandler(controlMethods.register, rejectRegistration),
       ]),
     }),
     { clock, logger },
   );
   logger.info(
     'cluster-awaited',
-    'The directory is empty: looking for a cluster, or for the voters to form one.',
+    'The data directory is empty; looking for a cluster to join or for the voters to bootstrap one.',
     { nodeId },
   );
   while (directory.identity === undefined && !signal.aborted) {
-    await meeting.round();
-    if (directory.identity === undefined) await meeting.pause();
+    await bootstrap.attempt();
+    if (directory.identity === undefined) await bootstrap.waitBeforeRetry();
   }
-  // Whoever told this node of the cluster waits to hear that it has formatted its directory.
-  await new Promise<void>((resolve) => void clock.after(answeredMs, resolve));
-  meeting.close();
+  // The proposer may still be waiting for this node's confirmation.
+  await new Promise<void>((resolve) => void clock.after(lingerMs, resolve));
+  bootstrap.close();
 }
 
-/** A node with a cluster asks wherever it may find a controller: it is to ask on, not to doubt its version. */
-function refuseBroker(): Promise<never> {
-  return Promise.reject(new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'no cluster here yet'));
+/**
+ * Brokers try to register with every configured voter. A retriable error keeps them trying, whereas
+ * an unknown method would look like a version mismatch.
+ */
+function rejectRegistration(): Promise<never> {
+  return Promise.reject(
+    new HighwaterError('CONTROLLER_NOT_AVAILABLE', 'this node has not joined a cluster yet'),
+  );
 }
 
-class Meeting {
-  readonly #options: FormationOptions;
+class Bootstrap {
+  readonly #options: BootstrapOptions;
   readonly #requests = new Map<NodeId, LinkRequests>();
-  /** Voters that were met empty, with the storage they showed. */
-  readonly #met = new Map<NodeId, StorageId>();
-  #toldAbsent = '';
-  /** The one attempt to format: a node may be told of the cluster and find it at the same moment. */
+  /** The storage IDs of the voters that responded and are still unformatted. */
+  readonly #emptyVoters = new Map<NodeId, StorageId>();
+  #lastLoggedAbsent = '';
+  /** Ensures a single format: a node can receive a proposal and discover the cluster at once. */
   #formatting: Promise<void> | undefined;
-  /** A voter has come up, or this node belongs to a cluster. */
-  #onNews: () => void = () => undefined;
+  /** Ends the retry delay early when a voter appears or the directory has been formatted. */
+  #wake: () => void = () => undefined;
 
-  constructor(options: FormationOptions) {
+  constructor(options: BootstrapOptions) {
     this.#options = options;
   }
 
-  /** What this node says of itself; a formation that names its storage formats it first. */
-  async answer(request: {
+  /** Reports this node's storage and cluster IDs, after accepting any proposal that includes it. */
+  async handleMeet(request: {
     readonly nodeId: NodeId;
     readonly formation?: Formation | undefined;
   }): Promise<{ storageId: StorageId; clusterId?: string }> {
-    const { directory, storageId: own } = this.#options;
-    if (!this.#met.has(request.nodeId)) this.#onNews();
+    const { directory, storageId: localStorageId } = this.#options;
+    if (!this.#emptyVoters.has(request.nodeId)) this.#wake();
     if (directory.identity === undefined && request.formation !== undefined)
-      await this.#take(request.formation);
-    // Whoever is about to belong to a cluster does not say that it is empty.
+      await this.#accept(request.formation);
+    // A node that is being formatted must not report itself as empty.
     await this.#formatting;
     const cluster = directory.identity?.clusterId;
-    return cluster === undefined ? { storageId: own } : { storageId: own, clusterId: cluster };
+    return cluster === undefined
+      ? { storageId: localStorageId }
+      : { storageId: localStorageId, clusterId: cluster };
   }
 
-  /** Asks everybody once; joins, or proposes when all voters are there. */
-  async round(): Promise<void> {
+  /** Contacts every voter once, then joins their cluster or proposes one if all are empty. */
+  async attempt(): Promise<void> {
     const { quorum, nodeId, directory, isVoter } = this.#options;
-    // What failed in an answer was told to the caller alone: it ends this start.
+    // If formatting failed in `handleMeet`, only the peer saw the error. Fail start-up as well.
     await this.#formatting;
     const others = quorum.filter((voter) => voter.nodeId !== nodeId);
     const found = await Promise.all(others.map((voter) => this.#meet(voter, undefined)));
-    const cluster = found.find((one) => one !== undefined);
+    const cluster = found.find((id) => id !== undefined);
     if (directory.identity !== undefined) return;
     if (cluster !== undefined) return this.#format(cluster);
-    if (isVoter) this.#tellAbsent(others);
+    if (isVoter) this.#logAbsent(others);
     const lowest = Math.min(...quorum.map((voter) => voter.nodeId));
-    if (!isVoter || nodeId !== lowest || this.#met.size < others.length) return;
-    await this.#propose(await this.#proposal(others), others);
+    if (!isVoter || nodeId !== lowest || this.#emptyVoters.size < others.length) return;
+    await this.#propose(await this.#prepareProposal(others), others);
   }
 
-  #tellAbsent(others: readonly PeerAddress[]): void {
-    const absent = others.map((voter) => voter.nodeId).filter((voter) => !this.#met.has(voter));
-    if (absent.length === 0 || absent.join() === this.#toldAbsent) return;
-    this.#toldAbsent = absent.join();
-    const said = 'A new cluster is formed once all voters have met; these have not answered yet.';
-    this.#options.logger.info('voters-awaited', said, { absent });
+  #logAbsent(others: readonly PeerAddress[]): void {
+    const absent = others
+      .map((voter) => voter.nodeId)
+      .filter((voter) => !this.#emptyVoters.has(voter));
+    if (absent.length === 0 || absent.join() === this.#lastLoggedAbsent) return;
+    this.#lastLoggedAbsent = absent.join();
+    const message =
+      'Waiting for unreachable voters; all voters are needed to bootstrap a new cluster.';
+    this.#options.logger.info('voters-awaited', message, { absent });
   }
 
-  /** Before the next round: no longer than until there is news. */
-  pause(): Promise<void> {
+  waitBeforeRetry(): Promise<void> {
     const { clock } = this.#options;
     return new Promise((resolve) => {
       const timer = clock.after(retryMs, resolve);
-      this.#onNews = () => {
+      this.#wake = () => {
         timer.cancel();
         resolve();
       };
@@ -144,38 +156,39 @@ class Meeting {
   }
 
   /**
-   * The proposal, durable before it is told: after a crash the same one is made again. One that names others
-   * than those who are there now, all of them empty, was taken by nobody who is left: it would never be again.
+   * Returns a durable proposal, so that the same one is made again after a crash. A stored proposal
+   * with different storage IDs is replaced: all current voters are empty, so none of them accepted
+   * it, and it can never be accepted in full.
    */
-  async #proposal(others: readonly PeerAddress[]): Promise<Formation> {
-    const { directory, random, nodeId: self, storageId: own } = this.#options;
-    const met = others.map((voter) => ({
+  async #prepareProposal(others: readonly PeerAddress[]): Promise<Formation> {
+    const { directory, random, nodeId: self, storageId: localStorageId } = this.#options;
+    const peers = others.map((voter) => ({
       nodeId: voter.nodeId,
-      storageId: this.#met.get(voter.nodeId) ?? own,
+      storageId: this.#emptyVoters.get(voter.nodeId) ?? localStorageId,
     }));
-    const voters = [{ nodeId: self, storageId: own }, ...met];
-    const kept = await readFormation(directory);
-    const storages = new Set(kept?.voters.map((voter) => voter.storageId));
-    const isOfThese = voters.every((voter) => storages.has(voter.storageId));
-    if (kept !== undefined && isOfThese && storages.size === voters.length) return kept;
-    const made = { clusterId: clusterId(random.uuid()), voters };
-    await writeFormation(directory, own, made);
-    return made;
+    const voters = [{ nodeId: self, storageId: localStorageId }, ...peers];
+    const stored = await readBootstrapProposal(directory);
+    const storages = new Set(stored?.voters.map((voter) => voter.storageId));
+    const includesAll = voters.every((voter) => storages.has(voter.storageId));
+    if (stored !== undefined && includesAll && storages.size === voters.length) return stored;
+    const proposal = { clusterId: clusterId(random.uuid()), voters };
+    await writeBootstrapProposal(directory, localStorageId, proposal);
+    return proposal;
   }
 
   async #propose(formation: Formation, others: readonly PeerAddress[]): Promise<void> {
-    const answers = await Promise.all(others.map((voter) => this.#meet(voter, formation)));
-    if (answers.every((cluster) => cluster === formation.clusterId))
+    const clusterIds = await Promise.all(others.map((voter) => this.#meet(voter, formation)));
+    if (clusterIds.every((cluster) => cluster === formation.clusterId))
       await this.#format(formation.clusterId);
   }
 
-  async #take(formation: Formation): Promise<void> {
-    const { nodeId, storageId: own, directory } = this.#options;
-    const isNamed = formation.voters.some(
-      (voter) => voter.nodeId === nodeId && voter.storageId === own,
+  async #accept(formation: Formation): Promise<void> {
+    const { nodeId, storageId: localStorageId, directory } = this.#options;
+    const isIncluded = formation.voters.some(
+      (voter) => voter.nodeId === nodeId && voter.storageId === localStorageId,
     );
-    if (!isNamed) return;
-    this.#formatting ??= writeFormation(directory, own, formation).then(() =>
+    if (!isIncluded) return;
+    this.#formatting ??= writeBootstrapProposal(directory, localStorageId, formation).then(() =>
       this.#formatAs(formation.clusterId),
     );
     await this.#formatting;
@@ -187,29 +200,29 @@ class Meeting {
   }
 
   async #formatAs(cluster: ClusterId): Promise<void> {
-    const { directory, nodeId, storageId: own, logger } = this.#options;
-    await directory.format({ clusterId: cluster, nodeId, storageId: own });
-    logger.info('directory-formatted', 'The directory belongs to a cluster from here on.', {
+    const { directory, nodeId, storageId: localStorageId, logger } = this.#options;
+    await directory.format({ clusterId: cluster, nodeId, storageId: localStorageId });
+    logger.info('directory-formatted', 'Formatted the data directory.', {
       clusterId: cluster,
       nodeId,
     });
-    this.#onNews();
+    this.#wake();
   }
 
-  /** The cluster of a peer, if it has one. */
+  /** Returns the voter's cluster ID, or undefined if it is unformatted or unreachable. */
   async #meet(
     voter: PeerAddress,
     formation: Formation | undefined,
   ): Promise<ClusterId | undefined> {
-    const { nodeId, storageId: own } = this.#options;
+    const { nodeId, storageId: localStorageId } = this.#options;
     try {
       const requests = this.#requestsTo(voter);
-      const shown = { nodeId, storageId: own, formation };
-      const answer = await callControl(requests, controlMethods.meet, shown, askMs);
-      if (answer.clusterId !== undefined) return clusterId(answer.clusterId);
-      this.#met.set(voter.nodeId, answer.storageId);
+      const request = { nodeId, storageId: localStorageId, formation };
+      const response = await callControl(requests, controlMethods.meet, request, requestTimeoutMs);
+      if (response.clusterId !== undefined) return clusterId(response.clusterId);
+      this.#emptyVoters.set(voter.nodeId, response.storageId);
     } catch {
-      this.#met.delete(voter.nodeId);
+      this.#emptyVoters.delete(voter.nodeId);
     }
     return undefined;
   }

@@ -3,7 +3,7 @@
  * is closed with the stage, so that a lesson that is interrupted leaves nothing behind.
  */
 
-import { startFront } from '../testing/dev/console-proxy.ts';
+import { startConsoleProxy } from '../testing/dev/console-proxy.ts';
 import { ProcessControl } from '../testing/dev/process-control.ts';
 import { ProcessCluster, type ProcessClusterOptions } from '../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
@@ -59,7 +59,7 @@ export class Stage implements AsyncDisposable {
     this.keep(() => cluster.close());
     const name = called ?? 'cluster';
     const network = options.hasProxies === true ? processes.network : undefined;
-    const front = await startFront(new ProcessControl(processes.nodes, network), 0);
+    const front = await startConsoleProxy(new ProcessControl(processes.nodes, network), 0);
     this.keep(() => front.close());
     this.story.look(`The ${name} is up; its dashboard, with buttons: ${front.address}`);
     const journal = followJournal(cluster.client, (text) =>

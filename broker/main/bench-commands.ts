@@ -1,6 +1,6 @@
 /**
- * `highwater bench failover|compare`: benches that start clusters and peers of their own. They live in the
- * repository and not in the package; from a clone they run, elsewhere they say where they are.
+ * `highwater bench failover` and `highwater bench compare`. These benchmarks start their own
+ * clusters and are not shipped in the package, so they only run from a clone of the repository.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,32 +13,32 @@ import {
 } from '../../client/cli/command.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 
-export const benchFailoverVerb: Command = repositoryBench('failover');
-export const benchCompareVerb: Command = repositoryBench('compare');
+export const benchFailoverCommand: Command = repositoryBench('failover');
+export const benchCompareCommand: Command = repositoryBench('compare');
 
 function repositoryBench(name: 'failover' | 'compare'): Command {
   return {
     options: [
-      { name: 'quick', description: 'Fewer samples, the same figures.' },
-      { name: 'data', value: 'DIR', description: 'Where the data goes: a real disk.' },
+      { name: 'quick', description: 'Take fewer samples of each measurement.' },
+      { name: 'data', value: 'DIR', description: 'Directory for benchmark data. Use a real disk.' },
     ],
     examples: [`highwater bench ${name} --quick`],
-    run: (input) => runBench(name, input),
+    run: (context) => runBench(name, context),
   };
 }
 
-async function runBench(name: string, input: CommandContext): Promise<number> {
+async function runBench(name: string, context: CommandContext): Promise<number> {
   if (!existsSync(packagePath('bench/main.ts')))
     throw new UsageError(
-      `bench ${name} is part of the repository and not of the package: clone it, then npm ci && npm run bench -- ${name}`,
+      `bench ${name} is not included in the package. Clone the repository and run "npm ci && npm run bench -- ${name}".`,
     );
   if (!existsSync(packagePath('node_modules/tsx/package.json')))
-    throw new UsageError(`bench ${name} needs what the repository is developed with: npm ci`);
-  const data = input.option('data');
+    throw new UsageError(`bench ${name} needs the development dependencies. Run "npm ci".`);
+  const data = context.option('data');
   const argv = [
     ...['--import', 'tsx', 'bench/main.ts', name],
-    ...(input.has('quick') ? ['--quick'] : []),
-    ...(input.output.isJson ? ['--json'] : []),
+    ...(context.has('quick') ? ['--quick'] : []),
+    ...(context.output.isJson ? ['--json'] : []),
     ...(data === undefined ? [] : ['--data', data]),
   ];
   const child = spawn(process.execPath, argv, { cwd: packagePath('.'), stdio: 'inherit' });

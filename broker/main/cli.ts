@@ -1,52 +1,53 @@
 /**
- * The `highwater` command: finds the verb, loads it, runs it. Nothing else is loaded before, so that an
- * old Node is told what it lacks instead of failing at what it does not know.
+ * Runs the `highwater` CLI: installs signal handlers, then loads and runs the requested command.
+ * Almost everything is imported lazily, so that an unsupported Node version gets a clear error.
  */
 
 import { packageVersion } from '../../proto/runtime/node/package-files.ts';
-import { verbs } from './commands.ts';
-import { refusalOf } from './node-version.ts';
+import { commands } from './commands.ts';
+import { checkNodeVersion } from './node-version.ts';
 
-const refusal = refusalOf(process.versions.node);
-if (refusal !== undefined) {
-  process.stderr.write(`highwater: ${refusal}\n`);
+const versionError = checkNodeVersion(process.versions.node);
+if (versionError !== undefined) {
+  process.stderr.write(`highwater: ${versionError}\n`);
   process.exit(1);
 }
 
-// What a library calls that Node would rather not have called is nothing that a user could change.
+// Users can do nothing about deprecation warnings caused by dependencies.
 process.noDeprecation = true;
 
-/** A terminal, and npm between, may give one Ctrl-C twice. */
-const againAfterMs = 500;
-const interrupted = 130;
-/** After an interrupt, whoever reads the output has this long to take what is left of it. */
-const unreadMs = 1_000;
+/** One Ctrl-C can arrive twice within this time: from the terminal, and forwarded by npm. */
+const duplicateSignalMs = 500;
+const interruptedExitCode = 130;
+/** How long buffered output may take to drain after an interrupt. */
+const drainTimeoutMs = 1_000;
 
 const { runCommandLine } = await import('../../client/cli/command-line.ts');
 const stop = new AbortController();
-let stopMs: number | undefined;
+let firstSignalMs: number | undefined;
 for (const name of ['SIGINT', 'SIGTERM'] as const)
   process.on(name, () => {
     const nowMs = performance.now();
-    stopMs ??= nowMs;
-    // Whoever asks twice does not want to wait for an orderly end.
-    if (nowMs - stopMs > againAfterMs) process.exit(interrupted);
+    firstSignalMs ??= nowMs;
+    // A second signal skips the clean shutdown.
+    if (nowMs - firstSignalMs > duplicateSignalMs) process.exit(interruptedExitCode);
     stop.abort(name);
   });
-// A terminal that closes ends what runs in it, in order too; a server has another use for the signal. Told by the
-// word, since the signal may come before the verb is loaded.
+// Closing the terminal stops a command cleanly, except `server`, which reloads its files on SIGHUP.
+// Check argv, because the signal may arrive before the command has loaded.
 process.on('SIGHUP', () => {
   if (process.argv[2] !== 'server') stop.abort('SIGHUP');
 });
-// Other servers reopen their logs at this one. Node would open its debugger, to every user of the machine.
+// SIGUSR1 is commonly sent for log rotation. By default Node would open its debugger to every local
+// user.
 process.on('SIGUSR1', () => undefined);
-// A node that another process runs goes with it, also where that one was killed and could not say so.
+// A node spawned with an IPC channel stops when its parent exits, even if the parent was killed.
 process.once('disconnect', () => stop.abort('disconnect'));
 process.channel?.unref();
-// A reader that has left is an error event, which would end the process if nobody listened.
+// A closed pipe emits an error event, which would crash the process if it were unhandled.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
-process.exitCode = await runCommandLine(process.argv.slice(2), verbs, {
+process.exitCode = await runCommandLine(process.argv.slice(2), commands, {
   out: process.stdout,
   err: process.stderr,
   signal: stop.signal,
@@ -54,13 +55,13 @@ process.exitCode = await runCommandLine(process.argv.slice(2), verbs, {
   version: () => `${packageVersion()}, Node ${process.version}`,
 });
 
-// Output that nobody reads would keep the process, also where the signal comes after the verb has ended.
-if (stop.signal.aborted) leaveUnread();
-else stop.signal.addEventListener('abort', leaveUnread);
+// Unread output keeps the process alive, so also handle a signal that comes after the command.
+if (stop.signal.aborted) exitIfOutputIsBlocked();
+else stop.signal.addEventListener('abort', exitIfOutputIsBlocked);
 
-function leaveUnread(): void {
+function exitIfOutputIsBlocked(): void {
   setTimeout(() => {
     if (process.stdout.writableLength + process.stderr.writableLength > 0)
-      process.exit(interrupted);
-  }, unreadMs).unref();
+      process.exit(interruptedExitCode);
+  }, drainTimeoutMs).unref();
 }

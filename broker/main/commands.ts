@@ -1,22 +1,22 @@
-/** Every verb of the command line, in the order of the help. */
+/** The CLI's commands, in help order. Each one is loaded only when it runs. */
+import v8 from 'node:v8';
 import type { LazyCommand } from '../../client/cli/command-line.ts';
-import { compiledAhead } from './compiled-ahead.ts';
 
-export const verbs: readonly LazyCommand[] = [
+export const commands: readonly LazyCommand[] = [
   {
     name: 'dev',
-    summary: 'Run a whole cluster on this machine, with its dashboard.',
+    summary: 'Run a local cluster with its web console.',
     load: async () => (await import('../testing/dev/dev-command.ts')).devVerb,
   },
   {
     name: 'demo',
-    summary: 'Show how replication behaves when things fail, with a verdict.',
+    summary: 'Run a lesson that demonstrates replication under failures.',
     load: async () => (await import('../demo/demo-command.ts')).demoVerb,
   },
   {
     name: 'server',
     summary: 'Run one node of a cluster.',
-    load: async () => (await compiledAhead(() => import('./server-command.ts'))).serverVerb,
+    load: async () => (await compileEagerly(() => import('./server-command.ts'))).serverCommand,
   },
   {
     name: 'topic create',
@@ -35,7 +35,7 @@ export const verbs: readonly LazyCommand[] = [
   },
   {
     name: 'topic alter',
-    summary: 'Change the settings of a topic, or give it more partitions.',
+    summary: 'Change the settings of a topic, or add partitions.',
     load: async () => (await import('../../client/cli/commands/topic.ts')).topicAlterCommand,
   },
   {
@@ -60,17 +60,17 @@ export const verbs: readonly LazyCommand[] = [
   },
   {
     name: 'group describe',
-    summary: 'Show the members of a group and how far behind it is.',
+    summary: 'Show the members, offsets and lag of a group.',
     load: async () => (await import('../../client/cli/commands/group.ts')).groupDescribeCommand,
   },
   {
     name: 'group reset',
-    summary: 'Move the committed offsets of a group that has no members.',
+    summary: 'Reset the committed offsets of an empty group.',
     load: async () => (await import('../../client/cli/commands/group.ts')).groupResetCommand,
   },
   {
     name: 'group delete',
-    summary: 'Delete a group that has no members, with its committed offsets.',
+    summary: 'Delete an empty group and its committed offsets.',
     load: async () => (await import('../../client/cli/commands/group.ts')).groupDeleteCommand,
   },
   {
@@ -80,94 +80,108 @@ export const verbs: readonly LazyCommand[] = [
   },
   {
     name: 'cluster events',
-    summary: 'Tell what happened in the cluster and why.',
+    summary: 'Show cluster events, such as elections and ISR changes.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterEventsCommand,
   },
   {
     name: 'cluster drain',
-    summary: 'Move leaderships away from a broker, before it is stopped.',
+    summary: 'Transfer partition leadership away from a broker before stopping it.',
     load: async () =>
       (await import('../../client/cli/commands/cluster-drain.ts')).clusterDrainCommand,
   },
   {
     name: 'cluster remove',
-    summary: 'Move all replicas away from a broker and unregister it.',
+    summary: 'Reassign all replicas away from a broker and unregister it.',
     load: async () =>
       (await import('../../client/cli/commands/cluster-remove.ts')).clusterRemoveCommand,
   },
   {
     name: 'cluster elect',
-    summary: 'Elect another leader of a partition, or of all that have none.',
+    summary: 'Elect a new leader for one partition, or for all offline partitions.',
     load: async () =>
       (await import('../../client/cli/commands/cluster-elect.ts')).clusterElectCommand,
   },
   {
     name: 'cluster reassign',
-    summary: 'Place the replicas of a partition on other brokers.',
+    summary: 'Reassign the replicas of a partition to other brokers.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterReassignCommand,
   },
   {
     name: 'cluster spread',
-    summary: 'Move replicas until each broker holds its share, as after one has joined.',
+    summary: 'Balance replicas across brokers, for example after adding one.',
     load: async () =>
       (await import('../../client/cli/commands/cluster-spread.ts')).clusterSpreadCommand,
   },
   {
     name: 'cluster voters',
-    summary: 'List the voters of the controllers, add or remove one, or move the active part.',
+    summary: 'List, add or remove controller voters, or transfer quorum leadership.',
     load: async () =>
       (await import('../../client/cli/commands/cluster-voters.ts')).clusterVotersCommand,
   },
   {
     name: 'cluster recover',
-    summary: 'After a majority of the controllers was lost: go on with one stopped survivor alone.',
-    load: async () => (await import('./recover-command.ts')).clusterRecoverVerb,
+    summary: 'Rebuild the quorum from one stopped controller after losing a majority.',
+    load: async () => (await import('./recover-command.ts')).clusterRecoverCommand,
   },
   {
     name: 'cluster features',
-    summary: 'Show the feature level in use, or take a higher one into use.',
+    summary: 'Show or upgrade the feature level.',
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterFeaturesCommand,
   },
   {
     name: 'log dump',
     summary: 'Print the batches or records of one log of a stopped node.',
-    load: async () => (await import('./log-commands.ts')).logDumpVerb,
+    load: async () => (await import('./log-commands.ts')).logDumpCommand,
   },
   {
     name: 'log verify',
-    summary: 'Check the logs of a stopped node.',
-    load: async () => (await import('./log-commands.ts')).logVerifyVerb,
+    summary: 'Check the logs of a stopped node for corruption.',
+    load: async () => (await import('./log-commands.ts')).logVerifyCommand,
   },
   {
     name: 'bench produce',
-    summary: 'Write random records as fast as they are acknowledged.',
+    summary: 'Measure produce throughput with random records.',
     load: async () => (await import('../../client/cli/commands/bench.ts')).benchProduceCommand,
   },
   {
     name: 'bench consume',
-    summary: 'Read a topic from its start, as fast as it comes.',
+    summary: 'Measure consume throughput from the start of a topic.',
     load: async () => (await import('../../client/cli/commands/bench.ts')).benchConsumeCommand,
   },
   {
     name: 'bench latency',
-    summary: 'Write at a steady rate; percentiles from the intended send to the acknowledgement.',
+    summary: 'Measure produce latency percentiles at a fixed rate.',
     load: async () => (await import('../../client/cli/commands/bench.ts')).benchLatencyCommand,
   },
   {
     name: 'bench failover',
-    summary: 'Kill, stop and move leaders under load; the longest gaps between acknowledgements.',
-    load: async () => (await import('./bench-commands.ts')).benchFailoverVerb,
+    summary: 'Measure write stalls while leaders are killed, stopped and transferred.',
+    load: async () => (await import('./bench-commands.ts')).benchFailoverCommand,
   },
   {
     name: 'bench compare',
-    summary:
-      'The same loads on Highwater, Kafka and NATS JetStream; npm run peers brings the peers.',
-    load: async () => (await import('./bench-commands.ts')).benchCompareVerb,
+    summary: 'Compare with Kafka and NATS JetStream (install them with "npm run peers").',
+    load: async () => (await import('./bench-commands.ts')).benchCompareCommand,
   },
   {
     name: 'completion',
-    summary: 'Print a script that completes verbs and options in a shell.',
+    summary: 'Print a shell completion script.',
     load: async () =>
-      (await import('../../client/cli/commands/completion.ts')).completionCommand(verbs),
+      (await import('../../client/cli/commands/completion.ts')).completionCommand(commands),
   },
 ];
+
+/**
+ * Compiles every function in the modules that `load` imports, and keeps all bytecode from then on.
+ * By default V8 compiles on first call and discards unused code. Failover code runs rarely, so
+ * compiling it took almost a third of the nodes' time while producers waited.
+ */
+async function compileEagerly<Module>(load: () => Promise<Module>): Promise<Module> {
+  v8.setFlagsFromString('--no-flush-bytecode');
+  v8.setFlagsFromString('--no-lazy');
+  try {
+    return await load();
+  } finally {
+    v8.setFlagsFromString('--lazy');
+  }
+}

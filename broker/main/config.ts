@@ -1,61 +1,60 @@
 /**
- * Where a node's settings come from, weakest first: defaults, highwater.json, HIGHWATER_* variables,
- * flags. All of them are read by the same rows, and whatever is unknown or impossible stops the start.
+ * Loads a node's config. From lowest to highest precedence: defaults, highwater.json, HIGHWATER_*
+ * environment variables, flags. An unknown or invalid setting from any source prevents start-up.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type CommandContext, UsageError } from '../../client/cli/command.ts';
-import { isWildcardAddress } from '../../proto/model/host-port.ts';
-import {
-  type NodeSettings,
-  nodeSettings,
-  readNodeSettings,
-} from '../../proto/model/node-settings.ts';
-import { hostAndPort } from './addresses.ts';
+import { formatHostPort, isWildcardAddress } from '../../proto/model/host-port.ts';
+import { type NodeConfig, nodeSettings, parseNodeConfig } from '../../proto/model/node-settings.ts';
 
 const prefix = 'HIGHWATER_';
-/** Variables that belong to the command line's client side or to tests, not to a node. */
-const foreign = new Set([
+/** Variables that configure the CLI and are not node settings. */
+const cliVariables = new Set([
   'HIGHWATER_BROKERS',
   'HIGHWATER_CLIENT_TLS_CA',
   'HIGHWATER_CLIENT_TLS_CERT',
   'HIGHWATER_CLIENT_TLS_KEY',
   'HIGHWATER_CONFIG',
   'HIGHWATER_TOKEN',
-  'HIGHWATER_TEST_DISK',
 ]);
 /**
- * What Kubernetes tells every container of a service named `highwater` or `highwater-…`: HIGHWATER_SERVICE_HOST,
- * HIGHWATER_PORT_9092_TCP_ADDR and the like. HIGHWATER_PORT is its word only with an address.
+ * Matches the variables that Kubernetes injects for a service named `highwater` or `highwater-*`,
+ * such as HIGHWATER_SERVICE_HOST and HIGHWATER_PORT_9092_TCP_ADDR. HIGHWATER_PORT matches only if
+ * its value is a URL.
  */
 const serviceVariable =
   /_SERVICE_(HOST|PORT(_\w+)?)=|_PORT_\d+_[A-Z]+_(PROTO|PORT|ADDR)=|_PORT(_\d+_[A-Z]+)?=[a-z]+:\/\//;
 
-/** Reads all sources or throws a UsageError that lists everything wrong at once. */
-export function readConfiguration(input: CommandContext): NodeSettings {
-  const given = new Map<string, string>();
-  const file = input.option('config') ?? input.environment['HIGHWATER_CONFIG'];
-  if (file !== undefined) overlay(given, fromFile(file));
-  else if (existsSync('highwater.json')) overlay(given, fromFile('highwater.json'));
-  overlay(given, fromEnvironment(input.environment));
-  for (const row of nodeSettings) {
-    const value = input.option(row.name);
-    if (value !== undefined) given.set(row.name, value);
+/** Throws a UsageError that lists all invalid settings. */
+export function loadConfig(context: CommandContext): NodeConfig {
+  const values = new Map<string, string>();
+  const file = context.option('config') ?? context.environment['HIGHWATER_CONFIG'];
+  if (file !== undefined) overlay(values, fromFile(file));
+  else if (existsSync('highwater.json')) overlay(values, fromFile('highwater.json'));
+  overlay(values, fromEnvironment(context.environment));
+  for (const setting of nodeSettings) {
+    const value = context.option(setting.name);
+    if (value !== undefined) values.set(setting.name, value);
   }
-  const read = readNodeSettings(given);
-  const refusals = 'refusals' in read ? read.refusals : untold(read.settings);
-  if ('refusals' in read || refusals.length > 0) throw new UsageError(refusals.join('\n'));
-  return read.settings;
+  const parsed = parseNodeConfig(values);
+  const errors = 'errors' in parsed ? parsed.errors : checkAdvertisedAddresses(parsed.config);
+  if ('errors' in parsed || errors.length > 0) throw new UsageError(errors.join('\n'));
+  return parsed.config;
 }
 
-/** Clients and nodes of other machines that are told of every address come to themselves. */
-function untold(settings: NodeSettings): readonly string[] {
-  if (settings.get('roles') === 'controller') return [];
-  return ['listen', 'peer-listen'].flatMap((name) => {
-    const [at = '', given = ''] = [settings.get(name), settings.get(`advertised-${name}`)];
-    const told = given === '' ? at : given;
-    if (!isWildcardAddress(hostAndPort(told).host)) return [];
-    return `setting advertised-${name}: give the address where others find this broker, ${told} is none`;
-  });
+/** A remote client or node that is given a wildcard address would connect to its own machine. */
+function checkAdvertisedAddresses(config: NodeConfig): readonly string[] {
+  if (!config.roles.includes('broker')) return [];
+  const advertised = {
+    'advertised-listen': config.advertisedListen ?? config.listen,
+    'advertised-peer-listen': config.advertisedPeerListen ?? config.peerListen,
+  };
+  return Object.entries(advertised)
+    .filter(([, { host }]) => isWildcardAddress(host))
+    .map(
+      ([name, address]) =>
+        `${name}: cannot advertise the wildcard address ${formatHostPort(address)}; set an address at which this broker can be reached`,
+    );
 }
 
 function overlay(target: Map<string, string>, source: ReadonlyMap<string, string>): void {
@@ -65,14 +64,14 @@ function overlay(target: Map<string, string>, source: ReadonlyMap<string, string
 function fromFile(path: string): ReadonlyMap<string, string> {
   let parsed: unknown;
   try {
-    // Some editors begin with a byte order mark, which nobody would see in the refusal.
+    // Strip the byte order mark that some editors write. It would be invisible in the error.
     parsed = JSON.parse(readFileSync(path, 'utf8').replace(/^\uFEFF/, ''));
   } catch (caught) {
-    const why = caught instanceof Error ? caught.message : String(caught);
-    throw new UsageError(`cannot read the configuration ${path}: ${why}`);
+    const reason = caught instanceof Error ? caught.message : String(caught);
+    throw new UsageError(`cannot read the configuration ${path}: ${reason}`);
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-    throw new UsageError(`the configuration ${path} must be one JSON object of settings`);
+    throw new UsageError(`the configuration ${path} must be a JSON object of settings`);
   }
   return new Map(
     Object.entries(parsed).map(([name, value]) => [name, scalarText(path, name, value)]),
@@ -82,13 +81,15 @@ function fromFile(path: string): ReadonlyMap<string, string> {
 function scalarText(path: string, name: string, value: unknown): string {
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean')
     return String(value);
-  throw new UsageError(`setting ${name} in ${path}: expected a text, a number or a boolean`);
+  throw new UsageError(
+    `invalid setting ${name} in ${path}: expected a string, a number or a boolean`,
+  );
 }
 
 function fromEnvironment(environment: CommandContext['environment']): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   for (const [key, value] of Object.entries(environment)) {
-    if (value === undefined || !key.startsWith(prefix) || foreign.has(key)) continue;
+    if (value === undefined || !key.startsWith(prefix) || cliVariables.has(key)) continue;
     if (serviceVariable.test(`${key}=${value}`)) continue;
     found.set(key.slice(prefix.length).toLowerCase().replaceAll('_', '-'), value);
   }

@@ -15,6 +15,7 @@ import { MetadataStateMachine } from '../../controller/metadata-machine.ts';
 import { recordControllerElections } from '../../controller/own-election.ts';
 import { isVoterIn, type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { Quorum } from '../../controller/raft/driver.ts';
+import { countUnresponsiveVoters } from '../../controller/raft/status.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
@@ -31,7 +32,12 @@ import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
-import { hasVotes, noteVotes, readFormation, votesLost } from '../cluster/bootstrap-file.ts';
+import {
+  hadRaftState,
+  markRaftStateStored,
+  raftStateLostError,
+  readBootstrapProposal,
+} from '../cluster/bootstrap-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import { tellOtherVoters, tellQuorumDamaged } from './incident-log.ts';
 import type { Machine } from './machine.ts';
@@ -104,6 +110,10 @@ export class ControllerRole {
   /** One that was removed hears nothing more, and never finds out that its last leader is gone. */
   get isInTouch(): boolean {
     return this.#isVoter && this.quorum.status.leader !== undefined;
+  }
+
+  unresponsiveVoters(forMs: number): number {
+    return countUnresponsiveVoters(this.quorum.status, forMs);
   }
 
   get #isVoter(): boolean {
@@ -234,14 +244,14 @@ async function openFounded(
   const { directory, clusterId, quorum } = options;
   const opened = await openQuorumStore(store);
   if (opened.recovery.isEmpty) {
-    if (await hasVotes(directory)) throw votesLost(directory.path);
-    const formation = await readFormation(directory);
+    if (await hadRaftState(directory)) throw raftStateLostError(directory.path);
+    const formation = await readBootstrapProposal(directory);
     // An offer that came to nothing says nothing about the cluster that was joined instead.
     if (formation?.clusterId === clusterId)
       await bootstrapCluster(opened, clusterId, foundersOf(formation, quorum));
     else await opened.persist([{ kind: 'persist-hard-state', hard: opened.loaded.hard }]);
   }
-  await noteVotes(directory);
+  await markRaftStateStored(directory);
   return openQuorumStore(store);
 }
 

@@ -38,7 +38,7 @@ export function tellOtherVoters(
 export function tellStopAtStart(logger: Logger, signal: AbortSignal): Disposable {
   const tell = (): void =>
     logger.info(
-      'node-stop-asked',
+      'node-stop-requested',
       'Told to stop while starting; logs that need it are recovered first.',
     );
   if (signal.aborted) tell();

@@ -1,4 +1,4 @@
-/** `highwater log dump` and `highwater log verify`: the files of a stopped node, read and checked. */
+/** `highwater log dump` and `highwater log verify`: inspect the logs of a stopped node. */
 import { resolve } from 'node:path';
 import {
   type Command,
@@ -27,50 +27,51 @@ const dataOption = {
   default: './data',
 };
 
-export const logVerifyVerb: Command = {
+export const logVerifyCommand: Command = {
   positionals: ['[log...]'],
   options: [dataOption],
   examples: [
     'highwater log verify --data ./data/node-1',
     'highwater log verify --data ./data/node-1 --json',
   ],
-  run: (input) =>
-    open(input, async (directory) => {
-      const { signal } = input;
-      const named = await Promise.all(input.positionals.map((name) => keyIn(directory, name)));
+  run: (context) =>
+    withDataDirectory(context, async (directory) => {
+      const { signal } = context;
+      const selected = await Promise.all(
+        context.positionals.map((name) => resolveLogKey(directory, name)),
+      );
       const { logs, batches, bytes, torn, faults } = await verifyLogs(directory, {
-        ...(named.length === 0 ? {} : { keys: named }),
-        onProgress: tellProgress(input),
+        ...(selected.length === 0 ? {} : { keys: selected }),
+        onProgress: progressReporter(context),
         signal,
       });
       if (faults.length > 0)
-        input.output.rows(
+        context.output.rows(
           ['log', 'file', 'position', 'reason'],
           faults.map((fault) => ({ ...fault })),
         );
-      input.output.value({ logs, batches, bytes, torn, faults: faults.length });
+      context.output.value({ logs, batches, bytes, torn, faults: faults.length });
       if (signal.aborted) return exitCodes.interrupted;
       return faults.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
     }),
 };
 
-/** Between two lines of progress. */
-const progressMs = 1_000;
+const progressIntervalMs = 1_000;
 
-function tellProgress({ output }: CommandContext): (sofar: VerifyReport) => void {
-  let toldMs = performance.now();
+function progressReporter({ output }: CommandContext): (progress: VerifyReport) => void {
+  let lastReportMs = performance.now();
   return ({ logs, batches, bytes, faults }) => {
     const nowMs = performance.now();
-    if (nowMs - toldMs < progressMs) return;
-    toldMs = nowMs;
+    if (nowMs - lastReportMs < progressIntervalMs) return;
+    lastReportMs = nowMs;
     const megabytes = Math.floor(bytes / 1e6);
     output.note(
-      `${logs} logs, ${batches} batches, ${megabytes} MB, ${faults.length} faults so far`,
+      `verified ${logs} logs, ${batches} batches, ${megabytes} MB; ${faults.length} problems so far`,
     );
   };
 }
 
-export const logDumpVerb: Command = {
+export const logDumpCommand: Command = {
   positionals: ['[log]'],
   options: [
     dataOption,
@@ -82,77 +83,81 @@ export const logDumpVerb: Command = {
     'highwater log dump --data ./data/node-1',
     'highwater log dump <topic id>-0 --records --data ./data/node-1 --json',
   ],
-  run: (input) =>
-    open(input, async (directory) => {
-      const [name] = input.positionals;
+  run: (context) =>
+    withDataDirectory(context, async (directory) => {
+      const [name] = context.positionals;
       if (name === undefined) {
         const keys = [...directory.store.keys(), ...(await strayLogs(directory))];
-        input.output.rows(
+        context.output.rows(
           ['log'],
           keys.map((key) => ({ log: logName(key) })),
         );
         return exitCodes.ok;
       }
-      const to = input.option('to');
+      const to = context.option('to');
       const request = {
-        key: await keyIn(directory, name),
-        from: offsetOf('from', input.option('from') ?? '0'),
-        to: to === undefined ? Number.MAX_SAFE_INTEGER : offsetOf('to', to),
-        what: input.has('records') ? ('records' as const) : ('batches' as const),
-        whenRead: () => input.output.write(''),
+        key: await resolveLogKey(directory, name),
+        from: parseOffset('from', context.option('from') ?? '0'),
+        to: to === undefined ? Number.MAX_SAFE_INTEGER : parseOffset('to', to),
+        what: context.has('records') ? ('records' as const) : ('batches' as const),
+        whenRead: () => context.output.write(''),
       };
       if (request.from > request.to)
-        throw new UsageError(`--from ${request.from} is behind --to ${request.to}`);
+        throw new UsageError(`--from ${request.from} is greater than --to ${request.to}`);
       let code: number = exitCodes.ok;
       await dumpLog(directory, request, (line) => {
-        input.signal.throwIfAborted();
+        context.signal.throwIfAborted();
         if ('bad' in line) code = exitCodes.checkFailed;
-        // What a record lacks is left out: any word for it could be its value.
+        // Omit null fields, since any placeholder could be mistaken for a real value.
         const fields = Object.entries(line).flatMap(([key, value]) =>
           value === null ? [] : [[key, value] as const],
         );
-        if (input.output.isJson) input.output.value(Object.fromEntries(fields));
+        if (context.output.isJson) context.output.value(Object.fromEntries(fields));
         else
-          input.output.print(
-            fields.map(([key, value]) => `${key}=${printable(String(value))}`).join(' '),
+          context.output.print(
+            fields
+              .map(([key, value]) => `${key}=${escapeControlCharacters(String(value))}`)
+              .join(' '),
           );
       });
       return code;
     }),
 };
 
-/** Whoever produced a record would otherwise command the terminal, and forge lines of the dump. */
-function printable(text: string): string {
+/** Stops record contents from sending terminal escape sequences or forging lines of the dump. */
+function escapeControlCharacters(text: string): string {
   return text.replaceAll(
     /\p{Cc}/gu,
-    (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }
 
-function open(
-  input: CommandContext,
+function withDataDirectory(
+  context: CommandContext,
   work: (directory: OfflineDirectory) => Promise<number>,
 ): Promise<number> {
   const fs = nodeFileSystem({});
-  const isThere = async (path: string) => (await fs.stat(`${path}/${dataFile}`)) !== undefined;
-  const stores = existingStores(lmdbKeyValueOpener({ clock: nodeClock }), isThere);
+  const storeExists = async (path: string) => (await fs.stat(`${path}/${dataFile}`)) !== undefined;
+  const stores = existingStores(lmdbKeyValueOpener({ clock: nodeClock }), storeExists);
   const ports = { fs, stores, clock: nodeClock };
-  return withOfflineDirectory(ports, resolve(input.option('data') ?? './data'), work);
+  return withOfflineDirectory(ports, resolve(context.option('data') ?? './data'), work);
 }
 
-/** The log of that name, with a record, with files, or with both. */
-async function keyIn({ fs, path, store }: OfflineDirectory, name: string): Promise<LogKey> {
+/** Resolves a log name. The log must have an entry in the meta store, a directory, or both. */
+async function resolveLogKey({ fs, path, store }: OfflineDirectory, name: string): Promise<LogKey> {
   const key = parseLogName(name);
   if (key === undefined)
     throw new UsageError(
-      `${JSON.stringify(name)} names no log: expected <topic id>-<partition>; log dump without a name lists them`,
+      `invalid log name ${JSON.stringify(name)}: expected <topic id>-<partition>. Run "highwater log dump" without a name to list the logs.`,
     );
   if (store.metadata(key) === undefined && (await fs.stat(`${path}/logs/${name}`)) === undefined)
-    throw new UsageError(`${path} has no log ${name}; log dump without a name lists them`);
+    throw new UsageError(
+      `log ${name} does not exist in ${path}. Run "highwater log dump" without a name to list the logs.`,
+    );
   return key;
 }
 
-function offsetOf(name: string, text: string): number {
+function parseOffset(name: string, text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new UsageError(`--${name} ${text}: expected an offset`);
   return Number(text);
 }

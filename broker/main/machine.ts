@@ -1,6 +1,6 @@
 /**
- * The machine that a node runs on: the ports with their Node implementations, and what of them the
- * settings decide. Tests and the simulator hand a node another machine.
+ * `Machine` is everything that a node needs from its environment: clock, disk, network and logging.
+ * `createNodeMachine` builds the real one; tests and the simulator substitute their own.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -13,33 +13,32 @@ import {
   type TcpNetworkOptions,
 } from '../../proto/link/node/tcp-network.ts';
 import type { WireNetwork } from '../../proto/link/wire.ts';
-import type { NodeSettings } from '../../proto/model/node-settings.ts';
+import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { SchemaFiles } from '../../proto/rpc/grpc/descriptor-index.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.ts';
-import type { ReloadableTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
+import type { ReloadableTls } from '../../proto/rpc/grpc/server-credentials.ts';
 import type { AuthenticateCall } from '../../proto/rpc/grpc/strangers.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { LossyFileSystem } from '../../proto/runtime/lossy/lossy-file-system.ts';
-import { lossyKeyValueOpener } from '../../proto/runtime/lossy/lossy-key-value.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
-import { type LogLevel, pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
+import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
 import type { Rules as ReplicaRules } from '../replication/core/rules.ts';
-import { asksClients, isSharedWithClients } from '../security/certificate-check.ts';
+import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
   type Certificates,
+  listenerTls,
   type NodeCertificates,
   openCertificates,
-  speaksHttps,
+  usesHttps,
 } from '../security/certificates.ts';
 import type { LogLimits } from '../storage/log-config.ts';
 import { shareOpenFiles } from './resource-limits.ts';
@@ -58,93 +57,91 @@ export interface Machine {
   readonly keyValue: KeyValueOpener;
   readonly logger: Logger;
   readonly network: WireNetwork;
-  /** `isReady`: what it tells those who ask for its health, which is all that strangers may ask. */
-  createRpcServer(isReady: () => boolean, identify?: AuthenticateCall): RpcServer;
+  /** `isReady` backs the health service, the only one open to unauthenticated clients. */
+  createRpcServer(isReady: () => boolean, authenticate?: AuthenticateCall): RpcServer;
   createHttpServer(): HttpServer;
-  /** Identity of the running kernel: another one means that the page cache is gone. */
+  /** The kernel's boot ID. If it has changed, unflushed data in the page cache was lost. */
   readonly bootId: string;
-  /** What the node shows and trusts; absent without TLS. */
+  /** Absent if TLS is off. */
   readonly certificates?: NodeCertificates | undefined;
-  /** A path as the operator wrote it, made absolute. */
+  /** Resolves a path from the config. */
   absolutePath(path: string): string;
-  /** Text of a file that the operator named. */
+  /** Reads a file named in the config. */
   readText(path: string): string;
-  /** Calls back whenever such files may have changed. */
-  onRenewal(look: () => void): void;
+  /** Registers a listener to call whenever such files may have changed. */
+  onReload(listener: () => void): void;
   /** Every rule holds, unless a simulation breaks one. */
   readonly rules?: NodeRules;
-  /** Bounds of the logs that depend on the machine, or that a simulation makes so small that they are reached. */
+  /** Overrides log limits, to fit the machine or so that a simulation reaches them. */
   readonly logLimits?: Partial<LogLimits>;
-  /** What the logs draw from, where a simulation keeps that apart so that its seeds keep their meaning. */
+  /** A separate random source for the logs, which keeps recorded simulation seeds stable. */
   readonly logRandom?: Random;
-  /** Of the controllers' metadata, where a simulation makes them so small that they are reached. */
+  /** Overrides the metadata snapshot sizes. Simulations lower this limit and the next three. */
   readonly snapshots?: SnapshotSizes;
-  /** Of changes that a controller keeps for brokers, where a simulation makes them so few that snapshots are sent. */
+  /** Bytes of metadata changes that a controller retains. Brokers further behind get a snapshot. */
   readonly metadataHistoryBytes?: number | undefined;
-  /** Beyond which a log of groups is busy, where a simulation makes it so small that it is reached. */
+  /** Bytes above which a group coordinator's log counts as busy. */
   readonly groupBusyBytes?: number | undefined;
-  /** Of one step of a broker's fence or return, where a simulation makes them so few that there are several. */
+  /** Partitions processed per step when a broker is fenced or returns. */
   readonly partitionsAtOnce?: number | undefined;
-  /** Writes out what was logged. */
+  /** Flushes buffered log messages. */
   flushLog(): void;
 }
 
-/** The machine of a real process: its gRPC server can refuse connections, its certificates and tokens change. */
+/** The machine of a real process. */
 export interface NodeMachine extends Machine {
-  createRpcServer(isReady: () => boolean, identify?: AuthenticateCall): GrpcServer;
-  /** Looks whether the files of certificates and tokens are others, and uses them from here on. */
-  renew(): void;
+  createRpcServer(isReady: () => boolean, authenticate?: AuthenticateCall): GrpcServer;
+  /** Reloads the certificates and the tokens file if they have changed. */
+  reload(): void;
 }
 
-/** The machine of a real process. With `HIGHWATER_TEST_DISK=lossy` a killed one loses what was not flushed. */
 export function createNodeMachine(
-  settings: NodeSettings,
+  config: NodeConfig,
   environment: Readonly<Record<string, string | undefined>> = {},
   clock: Clock = nodeClock,
 ): NodeMachine {
-  const { logger, flush } = pinoLogger(logLevel(settings));
-  const node = logger.with({ node: Number(settings.get('node-id')) });
+  const { logger: rootLogger, flush } = pinoLogger(config.logLevel);
+  const logger = rootLogger.with({ node: config.nodeId });
   const threads = environment['UV_THREADPOOL_SIZE'];
   const files = nodeFileSystem({
-    // What is no number gives libuv one thread.
+    // libuv uses one thread if the value is not a number.
     threadPoolSize: threads === undefined ? undefined : Number.parseInt(threads, 10) || 1,
-    maxInlineBytes: Number(settings.get('inline-write-bytes')),
+    maxInlineBytes: config.inlineWriteBytes,
   });
-  // A commit that hangs ends the node when any other flush would.
-  const flushMsMax = 2 * Number(settings.get('disk-stall-ms'));
-  const stores = lmdbKeyValueOpener({ clock, flushTimeoutMs: flushMsMax });
-  const isLossy = environment['HIGHWATER_TEST_DISK'] === 'lossy';
-  const certificates = openCertificates(settings, node);
-  const looks = [() => certificates?.renew()];
-  const tls = certificates === undefined ? undefined : tlsForClients(certificates, settings);
-  const shares = shareOpenFiles(kernelText('/proc/self/limits'));
+  // A stalled commit stops the node after the same time as a stalled log flush.
+  const flushTimeoutMs = 2 * config.diskStallMs;
+  const stores = lmdbKeyValueOpener({ clock, flushTimeoutMs });
+  const certificates = openCertificates(config, { logger, clock, readFile: readFileSync });
+  const reloadListeners = [() => certificates?.reload()];
+  const tls = certificates === undefined ? undefined : listenerTls(certificates, config);
+  const shares = shareOpenFiles(readProcFile('/proc/self/limits'));
   return {
     clock,
     random: nodeRandom,
-    fileSystem: isLossy ? new LossyFileSystem(files) : files,
-    keyValue: isLossy ? lossyKeyValueOpener(stores) : stores,
-    logger: node,
+    fileSystem: files,
+    keyValue: stores,
+    logger,
     network: createNetwork(certificates, {
-      logger: node,
+      logger,
       clock,
-      isSharedWithClients: isSharedWithClients(settings),
+      isSharedWithClients: isSharedWithClients(config),
       connectionLimits: shares.link,
     }),
-    createRpcServer: (isReady, identify) =>
-      createServer(tls, {
-        logger: node,
+    createRpcServer: (isReady, authenticate) =>
+      createGrpcServer(tls, {
+        logger,
         clock,
         isReady,
-        authenticate: identify,
+        authenticate,
         limits: shares.rpc,
       }),
     certificates,
-    onRenewal: (look) => looks.push(look),
-    renew() {
-      for (const look of looks) look();
+    onReload: (listener) => reloadListeners.push(listener),
+    reload() {
+      for (const listener of reloadListeners) listener();
     },
     createHttpServer: () =>
-      createHttpServer(node, shares.http, speaksHttps(settings) ? tls : undefined),
+      createHttpServer(logger, shares.http, usesHttps(config) ? tls : undefined),
     bootId: bootId(),
     logLimits: shares.logs,
     absolutePath: (path) => resolve(path),
@@ -153,33 +150,11 @@ export function createNodeMachine(
   };
 }
 
-function logLevel(settings: NodeSettings): LogLevel {
-  const level = settings.get('log-level');
-  return level === 'debug' || level === 'warn' || level === 'error' || level === 'silent'
-    ? level
-    : 'info';
-}
-
-/** What clients are shown, on either address, and whose certificates they are asked for. */
-function tlsForClients(certificates: NodeCertificates, settings: NodeSettings): ReloadableTls {
-  const tlsOf = ({ certificate, key, authority }: Certificates): ServerTls => ({
-    certificate,
-    key,
-    ...(authority === undefined || !asksClients(settings) ? {} : { clientAuthority: authority }),
-  });
-  return {
-    get current() {
-      return tlsOf(certificates.current);
-    },
-    onReload: (renewed) => certificates.use((found) => renewed(tlsOf(found))),
-  };
-}
-
-function createServer(tls: ReloadableTls | undefined, environment: GrpcServerOptions): GrpcServer {
-  const common = { ...environment, schema: publicSchema() };
+function createGrpcServer(tls: ReloadableTls | undefined, options: GrpcServerOptions): GrpcServer {
+  const common = { ...options, schema: publicSchema() };
   if (tls === undefined) return new GrpcServer(common);
   const server = new GrpcServer({ ...common, tls: tls.current });
-  tls.onReload((renewed) => server.reloadTls(renewed));
+  tls.onReload((reloaded) => server.reloadTls(reloaded));
   return server;
 }
 
@@ -190,7 +165,7 @@ function publicSchema(): SchemaFiles {
   return { files, readText: (file) => readFileSync(join(directory, file), 'utf8') };
 }
 
-/** Nodes prove themselves to each other; without an authority they could not, and speak plainly. */
+/** Peer links use mutual TLS if a CA is configured, and plaintext otherwise. */
 function createNetwork(
   certificates: NodeCertificates | undefined,
   options: TcpNetworkOptions,
@@ -198,8 +173,8 @@ function createNetwork(
   const credentials = linkCredentials(certificates?.current);
   if (credentials === undefined) return createTcpNetwork(options);
   const network = createTcpNetwork({ ...options, credentials });
-  certificates?.use((renewed) => {
-    const next = linkCredentials(renewed);
+  certificates?.onChange((reloaded) => {
+    const next = linkCredentials(reloaded);
     if (next !== undefined) network.renew(next);
   });
   return network;
@@ -211,13 +186,13 @@ function linkCredentials(certificates: Certificates | undefined): LinkCredential
   return { certificate, key, authority };
 }
 
-/** Without one a power loss cannot be told from a crash: every unclean stop counts as one. */
+/** Empty if unavailable, in which case every unclean shutdown is treated as a power loss. */
 function bootId(): string {
-  return kernelText('/proc/sys/kernel/random/boot_id').trim();
+  return readProcFile('/proc/sys/kernel/random/boot_id').trim();
 }
 
-/** What Linux tells in a file; nothing elsewhere, or where it may not be read. */
-function kernelText(path: string): string {
+/** Returns an empty string if the file is unreadable, as on systems other than Linux. */
+function readProcFile(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

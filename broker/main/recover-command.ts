@@ -1,4 +1,6 @@
-/** `highwater cluster recover`: goes on with one surviving controller after a majority was lost. */
+/**
+ * `highwater cluster recover`: rebuilds the quorum from one controller after a majority is lost.
+ */
 import { resolve } from 'node:path';
 import {
   type Command,
@@ -15,53 +17,58 @@ import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../controller/raft/store-load.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { parseAddress } from '../../proto/model/node-settings.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
-import { hasVotes, votesLost } from '../cluster/bootstrap-file.ts';
+import { hadRaftState, raftStateLostError } from '../cluster/bootstrap-file.ts';
 import { type DirectoryIdentity, readIdentity } from '../storage/data-directory.ts';
 import { logTables } from '../storage/log-store.ts';
-import { hostAndPort } from './addresses.ts';
 
-export const clusterRecoverVerb: Command = {
+export const clusterRecoverCommand: Command = {
   options: [
     {
       name: 'data',
       value: 'DIR',
-      description: 'Data directory of the survivor.',
+      description: 'Data directory of the surviving controller.',
       default: './data',
     },
     {
       name: 'address',
       value: 'HOST:PORT',
-      description: 'Where it listens for its peers, if that is not where it did.',
+      description: 'Peer address of the surviving controller, if it has changed.',
     },
-    { name: 'accept-loss', description: 'Do it; without this only what may be lost is printed.' },
+    {
+      name: 'accept-loss',
+      description: 'Perform the recovery. Without this flag, only report what may be lost.',
+    },
   ],
   examples: [
     'highwater cluster recover --data ./data/node-1',
     'highwater cluster recover --data ./data/node-1 --accept-loss',
   ],
-  run: (input) =>
-    withStore(resolve(input.option('data') ?? './data'), async (store, identity) => {
+  run: (context) =>
+    withStore(resolve(context.option('data') ?? './data'), async (store, identity) => {
       const survey = inspectControllerStore(store);
-      tell(input, survey, identity);
-      const self = survivor(survey, identity, input.option('address'));
-      if (!input.has('accept-loss')) {
-        input.output.print('\nNothing was changed. To go on in spite of it: --accept-loss');
+      printReport(context, survey, identity);
+      const self = survivingVoter(survey, identity, context.option('address'));
+      if (!context.has('accept-loss')) {
+        context.output.print(
+          '\nNothing was changed. Run again with --accept-loss to perform the recovery.',
+        );
         return exitCodes.ok;
       }
       await recoverAsSoleVoter(store, self);
-      input.output.print(
-        `\nNode ${identity.nodeId} is the only voter from here on. Start it, empty the directories of all other\n` +
-          'controllers before they are started, and add them with: highwater cluster voters add',
+      context.output.print(
+        `\nNode ${identity.nodeId} is now the only voter. Start it. Empty the data directories of all other\n` +
+          'controllers before starting them, then add each with "highwater cluster voters add".',
       );
       return exitCodes.ok;
     }),
 };
 
-function tell(
+function printReport(
   { output }: CommandContext,
   survey: ControllerStoreSummary,
   { nodeId, clusterId }: DirectoryIdentity,
@@ -80,30 +87,30 @@ function tell(
     partitions: image.partitionCount,
   });
   output.print(`
-Use this only if a majority of the voters ${voters.map((voter) => voter.nodeId).join(', ')} lost their storage for good.
-While they can be started, start them instead: nothing is lost then.
+Use this only if a majority of the voters (${voters.map((voter) => voter.nodeId).join(', ')}) have permanently lost their storage.
+If they can still be started, start them instead: that loses nothing.
 
-What may be lost: every change of the metadata that was acknowledged after entry ${lastIndex} of this log.
-  - topics created, deleted or changed, partitions added and moved since then
-  - who was in sync and who led: every partition holds an election, in which its replicas say what they have.
-    Records acknowledged by replicas that do not come back may be missing, as after an unclean election.
-If several controllers survived, run this on each without --accept-loss, and go on with the one that has the
-greatest lastTerm, then the greatest lastIndex.`);
+Recovery may lose every metadata change committed after entry ${lastIndex} of this controller's log:
+  - Topics created, deleted or altered, and partitions added or reassigned.
+  - Leader and ISR changes. Every partition elects a leader based on its replicas' logs. Records
+    acknowledged by replicas that never return may be lost, as in an unclean election.
+If several controllers survived, run this on each without --accept-loss. Recover the one with the
+highest lastTerm, breaking ties by the highest lastIndex.`);
 }
 
-/** The voter that it was, perhaps at another address. */
-function survivor(
+/** Returns this node's voter entry, with a new address if one is given. */
+function survivingVoter(
   { voters }: ControllerStoreSummary,
   { nodeId, storageId }: DirectoryIdentity,
   address: string | undefined,
 ): Voter {
   const id = voterId(nodeId, storageId);
-  const before = voters.find((voter) => voter.id === id);
+  const existing = voters.find((voter) => voter.id === id);
   if (address === undefined) {
-    if (before !== undefined) return before;
-    throw new UsageError(`node ${nodeId} was no voter: say where it listens, with --address`);
+    if (existing !== undefined) return existing;
+    throw new UsageError(`node ${nodeId} was not a voter; pass its peer address with --address`);
   }
-  const { host, port } = hostAndPort(address);
+  const { host, port } = parseAddress(address);
   return { id, nodeId, storageId, host, port };
 }
 
@@ -123,7 +130,8 @@ async function withStore(
     tables: [...logTables, ...quorumTables],
   });
   try {
-    if (loadQuorum(store).recovery.isEmpty && (await hasVotes({ fs, path }))) throw votesLost(path);
+    if (loadQuorum(store).recovery.isEmpty && (await hadRaftState({ fs, path })))
+      throw raftStateLostError(path);
     return await work(store, identity);
   } finally {
     await store.close();

@@ -1,27 +1,27 @@
-/** `highwater server`: one node, until it is told to stop. */
+/** `highwater server`: runs one node until it is stopped. */
 import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
-import { type NodeSettings, nodeSettings } from '../../proto/model/node-settings.ts';
-import { readConfiguration } from './config.ts';
-import { allowGarbage } from './gc-tuning.ts';
+import { type NodeConfig, nodeSettings } from '../../proto/model/node-settings.ts';
+import { loadConfig } from './config.ts';
+import { tuneGarbageCollector } from './gc-tuning.ts';
 import { createNodeMachine, type Machine, type NodeMachine } from './machine.ts';
-import { sharesOf } from './memory-shares.ts';
 import { startNode } from './node.ts';
+import { shareMemory } from './resource-limits.ts';
 
-export const serverVerb: Command = {
+export const serverCommand: Command = {
   isService: true,
   options: [
     {
       name: 'config',
       value: 'FILE',
-      description: 'Settings as one JSON object (default highwater.json if it exists).',
+      description: 'JSON file of settings (default: highwater.json, if it exists).',
     },
-    ...nodeSettings.map((row) =>
-      row.type.kind === 'boolean'
-        ? { name: row.name, description: row.description }
+    ...nodeSettings.map((setting) =>
+      setting.type.kind === 'boolean'
+        ? { name: setting.name, description: setting.description }
         : {
-            name: row.name,
+            name: setting.name,
             value: 'VALUE',
-            description: `${row.description}${row.default === undefined || row.default === '' ? '' : ` [${row.default}]`}`,
+            description: `${setting.description}${setting.default === undefined || setting.default === '' ? '' : ` [${setting.default}]`}`,
           },
     ),
   ],
@@ -30,57 +30,57 @@ export const serverVerb: Command = {
     'highwater server --config /etc/highwater/highwater.json',
     'highwater server --node-id 2 --quorum 1@a:9093,2@b:9093,3@c:9093 --listen b:9092 --peer-listen b:9093 --tls-cert b.pem --tls-key b.key --tls-ca ca.pem --tokens-file tokens',
   ],
-  async run(input) {
-    const settings = readConfiguration(input);
-    const machine = createNodeMachine(settings, input.environment);
-    const stop = followFiles(machine);
-    return serve(settings, machine, input).finally(stop);
+  async run(context) {
+    const config = loadConfig(context);
+    const machine = createNodeMachine(config, context.environment);
+    const stopReloading = scheduleReloads(machine);
+    return serve(config, machine, context).finally(stopReloading);
   },
 };
 
-/** Beside the signal: whoever renews certificates or tokens need not know of this process. */
-const filesCheckMs = 60_000;
+/** Polling lets a tool rotate certificates or tokens without signalling this process. */
+const reloadIntervalMs = 60_000;
 
-/** The signal is taken without TLS as well: whoever sends it to all nodes ends none of them. */
-function followFiles(machine: NodeMachine): () => void {
-  const renew = (): void => machine.renew();
-  process.on('SIGHUP', renew);
-  const timer = setInterval(renew, filesCheckMs).unref();
+/** Handles SIGHUP even without TLS, so that signalling every node never terminates one. */
+function scheduleReloads(machine: NodeMachine): () => void {
+  const reload = (): void => machine.reload();
+  process.on('SIGHUP', reload);
+  const timer = setInterval(reload, reloadIntervalMs).unref();
   return () => {
     clearInterval(timer);
-    process.off('SIGHUP', renew);
+    process.off('SIGHUP', reload);
   };
 }
 
-/** Runs a node on this machine until it is told to stop, or fails; resolves to the exit code. */
+/** Runs a node until the signal aborts and returns the exit code. Exits if the node fails. */
 export async function serve(
-  settings: NodeSettings,
+  config: NodeConfig,
   machine: Machine,
   {
     signal,
     output,
   }: Pick<CommandContext, 'signal'> & { readonly output: Pick<CommandContext['output'], 'value'> },
 ): Promise<number> {
-  allowGarbage(sharesOf(Number(settings.get('memory-bytes'))).garbageBytes);
-  const node = await startNode(settings, machine, signal);
+  tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
+  const node = await startNode(config, machine, signal);
   const { grpc, peer, http } = node.addresses;
   output.value({ node: node.nodeId, grpc, peer, http });
-  // A stop that meets a failure may never end, and one that fails itself has not let go of its ports.
-  const stopped = aborted(signal).then(() => node.stop());
+  // A failure can make shutdown hang, and a failed shutdown leaves ports open.
+  const stopped = whenAborted(signal).then(() => node.stop());
   const failure = await Promise.race([node.failed, stopped.catch((caught: unknown) => caught)]);
   if (failure !== undefined) {
-    machine.logger.error('node-failed', 'The node ends: what it relies on has failed.', {
+    machine.logger.error('node-failed', 'Fatal error; the node is exiting.', {
       error: failure,
     });
     machine.flushLog();
-    // What failed may keep the process alive; recovery is the ordinary start.
+    // The failed component may keep the event loop alive. The next start recovers as after a crash.
     process.exit(exitCodes.failed);
   }
   machine.flushLog();
   return exitCodes.ok;
 }
 
-function aborted(signal: AbortSignal): Promise<void> {
+function whenAborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });

@@ -1,9 +1,9 @@
-/** The stores of a node's directory: what must be transactional, what can be rebuilt, and the logs. */
+/** Opens a node's storage: the durable meta store, the rebuildable index store and the logs. */
 import { quorumTables } from '../../controller/raft/store-rows.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
-import type { NodeSettings } from '../../proto/model/node-settings.ts';
+import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { topicLogConfig } from '../replication/partition-metadata.ts';
@@ -12,14 +12,14 @@ import { openIndexStore } from '../storage/index-store.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
 import { logTables } from '../storage/log-store.ts';
 import type { Machine } from './machine.ts';
-import { sharesOf } from './memory-shares.ts';
+import { shareMemory } from './resource-limits.ts';
 
 export interface StoresOptions {
   readonly directory: DataDirectory;
   readonly machine: Machine;
   readonly time: ClusterTime;
-  readonly settings: NodeSettings;
-  readonly topicOf: (topicId: TopicId) => TopicImage | undefined;
+  readonly config: NodeConfig;
+  readonly findTopic: (topicId: TopicId) => TopicImage | undefined;
   onFatal(caught: unknown): void;
 }
 
@@ -29,19 +29,17 @@ export interface Stores {
   readonly logs: LogDirectory;
 }
 
-/** Opens and recovers. Indexes are made anew after a stop that was not clean. */
+/** Opens the stores and recovers the logs. Indexes are rebuilt after an unclean shutdown. */
 export async function openStores(options: StoresOptions): Promise<Stores> {
-  const { directory, machine, settings, topicOf } = options;
-  const { tailCacheBytes, maxUnstoredBytes, maxUnstoredBytesPerLog } = sharesOf(
-    Number(settings.get('memory-bytes')),
-  );
+  const { directory, machine, config, findTopic } = options;
+  const memory = shareMemory(config.memoryBytes);
   const { keyValue, clock, logger } = machine;
-  // A process that did not stop in order has left it; on a full disk this start needs it more.
+  // A crash leaves the space reservation behind. On a full disk, recovery needs that space.
   await directory.releaseShutdownSpace();
   const meta = await openMeta(keyValue, directory.path);
   if (directory.cleanShutdown === undefined) await keyValue.wipe(`${directory.path}/index`);
   const index = await openIndexStore(keyValue, `${directory.path}/index`);
-  // A store that cannot be opened leaves a stop in order as it was.
+  // Do this after opening the stores, so that failing to open one keeps the clean shutdown marker.
   await directory.clearCleanShutdown();
   const logs = await LogDirectory.open({
     directory,
@@ -52,27 +50,27 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
     meta,
     index,
     limits: {
-      reserveBytes: Number(settings.get('disk-reserve-bytes')),
-      stalledMs: Number(settings.get('disk-stall-ms')),
-      retentionCheckMs: Number(settings.get('retention-check-ms')),
-      compactionCheckMs: Number(settings.get('cleaner-check-ms')),
-      compactionBytesPerSecond: Number(settings.get('cleaner-bytes-per-second')),
-      maxCompactionMapBytes: Number(settings.get('cleaner-memory-bytes')),
-      scrubBytesPerSecond: Number(settings.get('scrub-bytes-per-second')),
-      tailCacheBytes,
-      maxUnstoredBytes,
-      maxUnstoredBytesPerLog: maxUnstoredBytesPerLog,
+      reserveBytes: config.diskReserveBytes,
+      stalledMs: config.diskStallMs,
+      retentionCheckMs: config.retentionCheckMs,
+      compactionCheckMs: config.cleanerCheckMs,
+      compactionBytesPerSecond: config.cleanerBytesPerSecond,
+      maxCompactionMapBytes: config.cleanerMemoryBytes,
+      scrubBytesPerSecond: config.scrubBytesPerSecond,
+      tailCacheBytes: memory.tailCacheBytes,
+      maxUnstoredBytes: memory.maxUnstoredBytes,
+      maxUnstoredBytesPerLog: memory.maxUnstoredBytesPerLog,
       ...machine.logLimits,
     },
-    configOf: (key) => topicLogConfig(topicOf(key.topicId)),
+    configOf: (key) => topicLogConfig(findTopic(key.topicId)),
     onFatal: (caught) => options.onFatal(caught),
   });
-  // Without it the node runs as well.
+  // Best effort: the node also runs without the reservation.
   await directory.reserveShutdownSpace().catch(() => undefined);
   return { meta, index, logs };
 }
 
-/** What it held cannot be made anew here: whoever sees it fail has to be told where it comes from. */
+/** The meta store cannot be rebuilt locally, so a corruption error explains how to recover. */
 async function openMeta(keyValue: KeyValueOpener, path: string): Promise<KeyValueStore> {
   const tables = [...logTables, ...quorumTables];
   try {
@@ -80,7 +78,7 @@ async function openMeta(keyValue: KeyValueOpener, path: string): Promise<KeyValu
   } catch (caught) {
     const error = HighwaterError.from(caught);
     if (error.code !== 'DAMAGED_LOG') throw caught;
-    const advice = `Keep a copy of ${path}, and go on as after a disk was replaced (docs/operations.md).`;
+    const advice = `Back up ${path}, then follow the procedure for replacing a disk (docs/operations.md).`;
     throw new HighwaterError('DAMAGED_LOG', `${error.message}. ${advice}`, { cause: caught });
   }
 }

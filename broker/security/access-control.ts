@@ -1,60 +1,134 @@
-/** Who may do what on this node, as its settings say. Beyond loopback, nothing is open by accident. */
+/** Builds a node's authorizer from its config and keeps it in sync with the tokens file. */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeSettings } from '../../proto/model/node-settings.ts';
-import { hostAndPort } from '../main/addresses.ts';
-import type { Machine } from '../main/machine.ts';
-import { type Authorizer, allowAllAuthorizer } from './authorizer.ts';
-import { asksClients } from './certificate-check.ts';
-import { ChangingAuthorizer } from './changing-authorizer.ts';
-import { renewable } from './reloadable.ts';
+import { isLoopback } from '../../proto/model/host-port.ts';
+import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import {
+  type Authorizer,
+  allowAllAuthorizer,
+  type Credentials,
+  type Operation,
+  type Principal,
+  permissionsKey,
+  type Resource,
+} from './authorizer.ts';
+import { reloadable } from './reloadable.ts';
 import { hasCertificateEntries, tokenAuthorizer } from './token-authorizer.ts';
 
-type AccessMachine = Pick<Machine, 'logger' | 'readText' | 'onRenewal'>;
-
-/** Throws INVALID_CONFIG if the node would listen to strangers without asking who they are. */
-export function chooseAuthorizer(settings: NodeSettings, machine: AccessMachine): Authorizer {
-  const text = (name: string): string => settings.get(name) ?? '';
-  const file = text('tokens-file');
-  const isSecured = file !== '' && text('tls-cert') !== '';
-  const open = ['listen', 'peer-listen', 'http-listen'].filter(
-    (name) => !hostAndPort(text(name)).isLoopback,
-  );
-  if (open.length > 0 && !isSecured && text('insecure-listen') !== 'true') {
-    throw new HighwaterError(
-      'INVALID_CONFIG',
-      `${open.join(', ')} listens beyond loopback: give tls-cert, tls-key and tokens-file, or say insecure-listen`,
-    );
-  }
-  if (file === '') return allowAllAuthorizer;
-  return followTokens(file, asksClients(settings), machine);
+interface AuthorizerDependencies {
+  readonly logger: Logger;
+  readText(path: string): string;
+  /** Registers a listener to call whenever the tokens file may have changed. */
+  onReload(listener: () => void): void;
 }
 
-/** Decides by the tokens file as it was read last. */
-function followTokens(file: string, asksCertificates: boolean, machine: AccessMachine): Authorizer {
-  const { logger } = machine;
-  const warnOfCertificates = (text: string): void => {
-    if (!asksCertificates && hasCertificateEntries(text))
-      logger.warn(
-        'certificates-not-asked',
-        'The "cert:" lines of the tokens file have no effect: clients are asked for a certificate only with tls-ca, and not with tls-client-auth none.',
-      );
+/** Throws INVALID_CONFIG if the config would expose an unprotected listener by accident. */
+export function createAuthorizer(
+  config: NodeConfig,
+  dependencies: AuthorizerDependencies,
+): Authorizer {
+  checkListenersAreProtected(config);
+  const { tokensFile, requiresClientCertificates } = config;
+  if (tokensFile === undefined) return allowAllAuthorizer;
+
+  const { logger } = dependencies;
+  const warnIfCertificatesIgnored = (text: string): void => {
+    if (requiresClientCertificates || !hasCertificateEntries(text)) return;
+    logger.warn(
+      'certificate-entries-ignored',
+      'The "cert:" entries in the tokens file have no effect. Set tls-ca and tls-client-auth=required to request client certificates.',
+    );
   };
-  const tokens = renewable({
-    read: () => machine.readText(file),
-    isSame: (one, other) => one === other,
-    onRenewed(text) {
-      warnOfCertificates(text);
-      logger.info('tokens-renewed', 'The changed tokens file holds, also for open streams.');
+  const tokens = reloadable({
+    read: () => dependencies.readText(tokensFile),
+    equals: (a, b) => a === b,
+    onReloaded(text) {
+      warnIfCertificatesIgnored(text);
+      logger.info('tokens-reloaded', 'Reloaded the tokens file; it also applies to open streams.');
     },
-    onRefused(message) {
-      const said =
-        'The tokens that are in use stay, also those that were to be revoked: the file cannot be used.';
-      logger.warn('tokens-refused', said, { message });
+    onError(message) {
+      logger.warn(
+        'tokens-reload-failed',
+        'Could not reload the tokens file. The previous tokens remain valid, including any that were removed from the file.',
+        { message },
+      );
     },
   });
-  warnOfCertificates(tokens.current);
-  const authorizer = new ChangingAuthorizer(tokenAuthorizer(tokens.current, asksCertificates));
-  tokens.use((text) => authorizer.replace(tokenAuthorizer(text, asksCertificates)));
-  machine.onRenewal(() => tokens.renew());
+  warnIfCertificatesIgnored(tokens.current);
+  const parse = (text: string) => tokenAuthorizer(text, requiresClientCertificates);
+  const authorizer = new ReplaceableAuthorizer(parse(tokens.current));
+  tokens.onChange((text) => authorizer.replace(parse(text)));
+  dependencies.onReload(() => tokens.reload());
   return authorizer;
+}
+
+function checkListenersAreProtected(config: NodeConfig): void {
+  const isProtected = config.tokensFile !== undefined && config.tlsCert !== undefined;
+  if (isProtected || config.insecureListen) return;
+  const listeners = {
+    listen: config.listen,
+    'peer-listen': config.peerListen,
+    'http-listen': config.httpListen,
+  };
+  const exposed = Object.entries(listeners)
+    .filter(([, { host }]) => !isLoopback(host))
+    .map(([name]) => name);
+  if (exposed.length === 0) return;
+  throw new HighwaterError(
+    'INVALID_CONFIG',
+    `${exposed.join(', ')}: a non-loopback address requires TLS and authentication; set tls-cert, tls-key and tokens-file, or set insecure-listen`,
+  );
+}
+
+interface Watch {
+  readonly credentials: Credentials;
+  readonly permissions: string | undefined;
+  readonly onChanged: () => void;
+}
+
+/**
+ * Delegates to an authorizer that can be swapped at runtime. Streams authenticate once and are
+ * re-checked only on a swap, so supporting revocation costs nothing per message.
+ */
+class ReplaceableAuthorizer implements Authorizer {
+  readonly #watches = new Set<Watch>();
+  #current: Authorizer;
+
+  constructor(initial: Authorizer) {
+    this.#current = initial;
+  }
+
+  authenticate(credentials: Credentials): Principal {
+    return this.#current.authenticate(credentials);
+  }
+
+  authorize(principal: Principal, operation: Operation, resource: Resource): void {
+    this.#current.authorize(principal, operation, resource);
+  }
+
+  watch(credentials: Credentials, onChanged: () => void): () => void {
+    const watch = { credentials, permissions: this.#lookUpPermissions(credentials), onChanged };
+    this.#watches.add(watch);
+    return () => this.#watches.delete(watch);
+  }
+
+  /** Switches to `next` and notifies the watchers whose principal or roles changed. */
+  replace(next: Authorizer): void {
+    this.#current = next;
+    for (const watch of this.#watches) {
+      if (this.#lookUpPermissions(watch.credentials) === watch.permissions) continue;
+      this.#watches.delete(watch);
+      watch.onChanged();
+    }
+  }
+
+  /** Undefined if the credentials do not authenticate. */
+  #lookUpPermissions(credentials: Credentials): string | undefined {
+    try {
+      return permissionsKey(this.authenticate(credentials));
+    } catch {
+      return undefined;
+    }
+  }
 }

@@ -1,23 +1,22 @@
 /**
- * Who may do what: one question asked by every RPC and by the HTTP side. A stranger is not told whether
- * there is a topic (row F24); from whoever has a role no name is hidden.
+ * The authentication and authorization interface used by every listener. Unauthenticated clients
+ * cannot learn whether a topic exists (row F24). A principal with any role can see all names.
  */
 import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
 
-/** What is done. `read` is metadata and offsets; `consume` also joins groups and commits. */
+/** `read` covers metadata and offsets. `consume` covers fetching, joining groups and committing. */
 export type Operation = 'admin' | 'produce' | 'consume' | 'read';
 
-/** What it is done to. */
 export type Resource =
   | { readonly kind: 'cluster' }
   | { readonly kind: 'topic'; readonly name: string }
   | { readonly kind: 'group'; readonly name: string };
 
 export interface Role {
-  /** As it stands in the tokens file. */
+  /** The role as written in the tokens file. */
   readonly text: string;
   readonly operations: readonly Operation[];
-  /** The only topics or groups that it holds for. */
+  /** Restricts the role to matching topics or groups. */
   readonly scope?: {
     readonly kind: 'topic' | 'group';
     readonly name: string;
@@ -30,27 +29,28 @@ export interface Principal {
   readonly roles: readonly Role[];
 }
 
-/** What a caller shows of itself. */
+/** The request headers and the verified certificate subject that a client presented. */
 export type Credentials = Pick<RpcCallContext, 'headers' | 'certificateSubject'>;
 
 export interface Authorizer {
-  /** Who calls; throws UNAUTHENTICATED if that is not known and has to be. */
-  authenticate(context: Credentials): Principal;
-  /** Throws PERMISSION_DENIED unless the principal may do this. */
+  /** Identifies the client. Throws UNAUTHENTICATED if required credentials are missing or unknown. */
+  authenticate(credentials: Credentials): Principal;
+  /** Throws PERMISSION_DENIED unless the principal may perform the operation. */
   authorize(principal: Principal, operation: Operation, resource: Resource): void;
   /**
-   * For what stays open: calls back once, when the caller is no longer who it is now, or has other roles. Returns
-   * what ends the watch. Absent where rights never change.
+   * Calls `onChanged` once if the credentials are revoked or their principal or roles change, so
+   * that long-lived streams can be closed. Returns a function that stops watching. Absent if
+   * permissions never change.
    */
-  watch?(caller: Credentials, onChanged: () => void): () => void;
+  watch?(credentials: Credentials, onChanged: () => void): () => void;
 }
 
-/** Equal for principals that are the same in name and roles. */
+/** A key that is equal for principals with the same name and set of roles. */
 export function permissionsKey({ name, roles }: Principal): string {
   return [name, ...new Set(roles.map(({ text }) => text).sort())].join(' ');
 }
 
-/** No credentials are asked for: a node that listens on loopback only, or was told so. */
+/** Used when no tokens file is configured. */
 export const allowAllAuthorizer: Authorizer = {
   authenticate: ({ certificateSubject }) => ({
     name: certificateSubject ?? 'anonymous',

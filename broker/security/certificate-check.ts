@@ -1,112 +1,101 @@
 /**
- * What others would refuse this node for, found before they do: a node whose followers cannot reach it
- * still reaches the controllers, is given partitions to lead, and holds them up.
+ * Detects certificate problems before other nodes or clients do. Otherwise a broker that its
+ * followers reject could still reach the controllers, be elected leader and stall its partitions.
+ *
+ * Each check returns a description of the problem, or undefined if there is none.
  */
 import { X509Certificate } from 'node:crypto';
 import { isCertifiedFor } from '../../proto/link/node/certificate-checks.ts';
-import { isLoopback, isWildcardAddress } from '../../proto/model/host-port.ts';
-import type { NodeSettings } from '../../proto/model/node-settings.ts';
-import { hostAndPort, parseQuorum } from '../main/addresses.ts';
+import { type Address, isLoopback, isWildcardAddress } from '../../proto/model/host-port.ts';
+import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import { type CertificatePath, isValidAt } from './certificate-path.ts';
 
-/** A setting that says where this node is found, and the host in it. */
-type Place = readonly [setting: string, host: string];
+/** A host name that the certificate must cover, and the setting that it comes from. */
+type RequiredHost = readonly [setting: string, host: string];
 
-/** Why no other node would accept this one; undefined: they would. */
-export function certificateFault(
-  certificate: Buffer,
+/** The OIDs of `serverAuth` and `clientAuth`. */
+const nodeKeyUsages = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+
+/** Checks that other nodes would accept this node's certificate. */
+export function checkNodeCertificate(
+  pem: Buffer,
   path: CertificatePath,
-  settings: NodeSettings,
+  config: NodeConfig,
   nowMs: number,
 ): string | undefined {
+  const hosts = peerHosts(config);
   return (
-    dateFault(path, nowMs) ??
-    nameFault(certificate, peerPlaces(settings)) ??
-    linkFault(certificate, path, settings)
+    checkValidity(path, nowMs) ??
+    checkHosts(pem, hosts) ??
+    (hosts.length === 0 ? undefined : checkTrustAndUsage(pem, path, config))
   );
 }
 
-function dateFault({ certificates }: CertificatePath, nowMs: number): string | undefined {
-  const wrong = certificates.find((one) => !isValidAt(one, nowMs));
-  if (wrong === undefined) return undefined;
-  const { subject, validFrom, validTo } = wrong;
-  const what =
-    wrong === certificates[0]
+/** Checks that the certificate covers the address that is advertised to clients. */
+export function checkClientHost(pem: Buffer, config: NodeConfig): string | undefined {
+  if (!config.roles.includes('broker')) return undefined;
+  return checkHosts(pem, [advertisedHost('listen', config.listen, config.advertisedListen)]);
+}
+
+/** True if clients with restricted roles hold certificates from the same CA as the nodes. */
+export function isSharedWithClients(config: NodeConfig): boolean {
+  return config.tokensFile !== undefined && config.requiresClientCertificates;
+}
+
+function checkValidity({ certificates }: CertificatePath, nowMs: number): string | undefined {
+  const invalid = certificates.find((certificate) => !isValidAt(certificate, nowMs));
+  if (invalid === undefined) return undefined;
+  const { subject, validFrom, validTo } = invalid;
+  const culprit =
+    invalid === certificates[0]
       ? 'tls-cert'
       : `tls-cert depends on ${subject.replaceAll('\n', ',')}, which`;
-  const when =
-    nowMs > Date.parse(validTo) ? `expired on ${validTo}` : `is valid from ${validFrom} on`;
-  return `${what} ${when}; it is ${new Date(nowMs).toISOString()} here`;
+  const problem =
+    nowMs > Date.parse(validTo) ? `expired on ${validTo}` : `is not valid before ${validFrom}`;
+  return `${culprit} ${problem}; the current time is ${new Date(nowMs).toISOString()}`;
 }
 
-/** Why no link with this node would come about, whatever its name; undefined: one would. */
-function linkFault(
-  certificate: Buffer,
+function checkTrustAndUsage(
+  pem: Buffer,
   { isTrusted }: CertificatePath,
-  settings: NodeSettings,
+  config: NodeConfig,
 ): string | undefined {
-  if (peerPlaces(settings).length === 0) return undefined;
-  const own = new X509Certificate(certificate);
+  const leaf = new X509Certificate(pem);
   if (!isTrusted)
-    return `no authority in tls-ca has signed the chain in tls-cert, whose issuer is ${own.issuer}; an intermediate in tls-ca counts only with its root there`;
-  const uses = own.toLegacyObject().ext_key_usage;
-  if (uses === undefined && isSharedWithClients(settings))
-    return 'clients have certificates of tls-ca too, and only its uses tell that of a node from theirs: tls-cert has to say extendedKeyUsage=serverAuth,clientAuth';
-  const isForBoth = uses === undefined || nodeUses.every((use) => uses.includes(use));
-  return isForBoth
-    ? undefined
-    : 'a node accepts and dials: tls-cert has to say extendedKeyUsage=serverAuth,clientAuth';
+    return `tls-cert (issuer ${leaf.issuer}) is not signed by any CA in tls-ca; if tls-ca holds an intermediate, add its root too`;
+  const usages = leaf.toLegacyObject().ext_key_usage;
+  const fix = 'tls-cert must have extendedKeyUsage=serverAuth,clientAuth';
+  if (usages === undefined && isSharedWithClients(config))
+    return `${fix} to distinguish it from client certificates signed by the same CA`;
+  if (usages === undefined || nodeKeyUsages.every((usage) => usages.includes(usage)))
+    return undefined;
+  return `${fix} because nodes both accept and open peer connections`;
 }
 
-/** Clients that may not do everything show certificates of the authority that signs the nodes. */
-export function isSharedWithClients(settings: NodeSettings): boolean {
-  return settingText(settings, 'tokens-file') !== '' && asksClients(settings);
+function checkHosts(pem: Buffer, hosts: readonly RequiredHost[]): string | undefined {
+  const leaf = new X509Certificate(pem);
+  const missing = hosts.find(([, host]) => !isWildcardAddress(host) && !isCertifiedFor(leaf, host));
+  if (missing === undefined) return undefined;
+  const [setting, host] = missing;
+  const names = leaf.subjectAltName ?? 'none';
+  return `tls-cert is not valid for ${host} (from ${setting}); its subject alternative names are: ${names}`;
 }
 
-/** `serverAuth` and `clientAuth`. */
-const nodeUses = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
-
-/** Why clients may refuse this node. No more than a warning: what they dial may have a certificate of its own. */
-export function clientNameFault(certificate: Buffer, settings: NodeSettings): string | undefined {
-  const isBroker = settingText(settings, 'roles').includes('broker');
-  return isBroker ? nameFault(certificate, [placeOf(settings, 'listen')]) : undefined;
+/** The hosts at which other nodes connect to this one over TLS. */
+function peerHosts(config: NodeConfig): readonly RequiredHost[] {
+  // Without a CA, peer links are plaintext.
+  if (config.tlsCa === undefined) return [];
+  const voter = config.quorum.find(({ nodeId }) => nodeId === config.nodeId);
+  // Only brokers advertise an address. A controller is reached at its quorum address.
+  if (!config.roles.includes('broker')) return voter ? [['quorum', voter.host]] : [];
+  const advertised = advertisedHost('peer-listen', config.peerListen, config.advertisedPeerListen);
+  if (voter === undefined) return [advertised];
+  // A single node on loopback has no peers. Its CA is only there to verify clients.
+  const isStandalone =
+    config.quorum.length === 1 && isLoopback(advertised[1]) && isLoopback(voter.host);
+  return isStandalone ? [] : [advertised, ['quorum', voter.host]];
 }
 
-function nameFault(certificate: Buffer, places: readonly Place[]): string | undefined {
-  const chain = new X509Certificate(certificate);
-  const wrong = places.find(([, host]) => !isWildcardAddress(host) && !isCertifiedFor(chain, host));
-  if (wrong === undefined) return undefined;
-  const [setting, host] = wrong;
-  const names = chain.subjectAltName ?? 'no name';
-  return `tls-cert is not for ${host}, where ${setting} says that this node is found: it names ${names}`;
-}
-
-/** Where other nodes look for this one; without an authority their links have no TLS. */
-function peerPlaces(settings: NodeSettings): readonly Place[] {
-  if (settingText(settings, 'tls-ca') === '') return [];
-  const voters = parseQuorum(settingText(settings, 'quorum'));
-  const own = voters.find((one) => one.nodeId === Number(settingText(settings, 'node-id')));
-  const told = placeOf(settings, 'peer-listen');
-  // Only a broker tells the others where it is: a controller is found where the quorum names it.
-  if (!settingText(settings, 'roles').includes('broker')) return own ? [['quorum', own.host]] : [];
-  if (own === undefined) return [told];
-  // One that keeps to itself has an authority for its clients, and nobody looks for it.
-  const isAlone = voters.length === 1 && isLoopback(told[1]) && isLoopback(own.host);
-  return isAlone ? [] : [told, ['quorum', own.host]];
-}
-
-/** The advertised address if one is given. */
-function placeOf(settings: NodeSettings, name: 'listen' | 'peer-listen'): Place {
-  const setting = settingText(settings, `advertised-${name}`) === '' ? name : `advertised-${name}`;
-  return [setting, hostAndPort(settingText(settings, setting)).host];
-}
-
-/** Whether a client has to show a certificate that the authority of `tls-ca` has signed. */
-export function asksClients(settings: NodeSettings): boolean {
-  return settingText(settings, 'tls-ca') !== '' && settings.get('tls-client-auth') !== 'none';
-}
-
-/** Nothing if it is not given. */
-export function settingText(settings: NodeSettings, name: string): string {
-  return settings.get(name) ?? '';
+function advertisedHost(setting: string, bound: Address, advertised?: Address): RequiredHost {
+  return advertised ? [`advertised-${setting}`, advertised.host] : [setting, bound.host];
 }

@@ -1,37 +1,44 @@
 /**
- * Which certificates of a node's files count: those on a path from its own to an authority. The rest
- * of a file may be in any order, expired or of nobody's concern, as it may for TLS.
+ * Finds the certification path from a node's certificate to a root CA. As in TLS itself, only the
+ * certificates on that path matter: the PEM files may be in any order and may also contain expired
+ * or unrelated certificates.
  */
 import { X509Certificate } from 'node:crypto';
 
 export interface CertificatePath {
-  /** The node's own first, then each one's signer. */
+  /** The leaf first, each certificate followed by its issuer. */
   readonly certificates: readonly X509Certificate[];
-  /** It ends at a root in `tls-ca`. */
+  /** Whether the path ends at a root in `tls-ca`. */
   readonly isTrusted: boolean;
 }
 
 type Path = readonly X509Certificate[];
 
-/** Of those that are valid now the one that lasts longest; if none is, the one that ends last. */
-export function pathInUse(
+/** Picks the currently valid path that expires last or, if none is valid, the last to expire. */
+export function findCertificatePath(
   chain: Buffer,
   authority: Buffer | undefined,
   nowMs: number,
 ): CertificatePath {
-  const own = new X509Certificate(chain);
-  const shown = certificatesIn(chain).filter(({ ca }) => ca);
-  const trusted = pathsOn([own], shown, authority === undefined ? [] : certificatesIn(authority));
-  // Whom clients trust is not known then: they may have a root for any signer but the first.
-  const guessed = signersOf([own], shown).filter((signer) => !isSignedBy(signer, signer));
-  const paths = trusted.length > 0 ? trusted : guessed.map((signer) => [own, signer]);
-  const ranked = paths.toSorted((one, other) => endMsOf(other) - endMsOf(one));
-  const valid = ranked.find((path) => path.every((one) => isValidAt(one, nowMs)));
-  return { certificates: valid ?? ranked[0] ?? [own], isTrusted: trusted.length > 0 };
+  const leaf = new X509Certificate(chain);
+  const intermediates = parsePem(chain).filter(({ ca }) => ca);
+  const trusted = trustedPaths(
+    [leaf],
+    intermediates,
+    authority === undefined ? [] : parsePem(authority),
+  );
+  // Without a trusted path, we do not know which roots clients have. They may trust any issuer
+  // above the leaf's own, so only the leaf and its direct issuer count.
+  const directIssuers = findIssuers([leaf], intermediates).filter(
+    (issuer) => !isSignedBy(issuer, issuer),
+  );
+  const paths = trusted.length > 0 ? trusted : directIssuers.map((issuer) => [leaf, issuer]);
+  const ranked = paths.toSorted((a, b) => earliestExpiryMs(b) - earliestExpiryMs(a));
+  const valid = ranked.find((path) => path.every((certificate) => isValidAt(certificate, nowMs)));
+  return { certificates: valid ?? ranked[0] ?? [leaf], isTrusted: trusted.length > 0 };
 }
 
-/** When the first of them expires. */
-export function endMsOf(certificates: Path): number {
+export function earliestExpiryMs(certificates: Path): number {
   return Math.min(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }
 
@@ -39,33 +46,45 @@ export function isValidAt({ validFrom, validTo }: X509Certificate, nowMs: number
   return Date.parse(validFrom) <= nowMs && nowMs <= Date.parse(validTo);
 }
 
-/** Every way in which a path goes on to an authority. */
-function pathsOn(path: Path, shown: Path, authorities: Path): Path[] {
+/** Returns every extension of `path` that ends at a trusted root. */
+function trustedPaths(path: Path, intermediates: Path, authorities: Path): Path[] {
   return [
-    ...signersOf(path, authorities).flatMap((signer) => toRoots([...path, signer], authorities)),
-    ...signersOf(path, shown).flatMap((signer) => pathsOn([...path, signer], shown, authorities)),
+    ...findIssuers(path, authorities).flatMap((issuer) =>
+      extendToRoots([...path, issuer], authorities),
+    ),
+    ...findIssuers(path, intermediates).flatMap((issuer) =>
+      trustedPaths([...path, issuer], intermediates, authorities),
+    ),
   ];
 }
 
-/** An authority that another one has signed is good only with that one, and no longer. */
-function toRoots(path: Path, authorities: Path): Path[] {
+/** An intermediate in `tls-ca` is trusted only if its root is there too, and expires with it. */
+function extendToRoots(path: Path, authorities: Path): Path[] {
   const isRoot = path.slice(-1).every((last) => isSignedBy(last, last));
   if (isRoot) return [path];
-  return signersOf(path, authorities).flatMap((signer) => toRoots([...path, signer], authorities));
+  return findIssuers(path, authorities).flatMap((issuer) =>
+    extendToRoots([...path, issuer], authorities),
+  );
 }
 
-/** Of the last of a path. None comes twice: authorities may have signed each other. */
-function signersOf(path: Path, among: Path): Path {
+/** Issuers of the last certificate. Skips those already on the path, since CAs may cross-sign. */
+function findIssuers(path: Path, candidates: Path): Path {
   const last = path.at(-1);
-  return among.filter((one) => last !== undefined && !path.includes(one) && isSignedBy(last, one));
+  return candidates.filter(
+    (certificate) =>
+      last !== undefined && !path.includes(certificate) && isSignedBy(last, certificate),
+  );
 }
 
-/** One that is its own authority need not say that it may sign, which `checkIssued` asks for. */
-function isSignedBy(one: X509Certificate, signer: X509Certificate): boolean {
-  return (one.checkIssued(signer) || one.raw.equals(signer.raw)) && one.verify(signer.publicKey);
+/** A self-signed certificate may lack the signing key usage that `checkIssued` requires. */
+function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  return (
+    (certificate.checkIssued(issuer) || certificate.raw.equals(issuer.raw)) &&
+    certificate.verify(issuer.publicKey)
+  );
 }
 
-function certificatesIn(file: Buffer): X509Certificate[] {
+function parsePem(file: Buffer): X509Certificate[] {
   const blocks = file.toString().match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]+-----END[^\n]+/g);
   return (blocks ?? []).map((block) => new X509Certificate(block));
 }

@@ -1,127 +1,162 @@
 /**
- * The PEM files that a node's settings name: read at the start, and again whenever they may have been
- * renewed. Connections made after a renewal use what was read last; those that are open stay.
+ * Loads and reloads a node's TLS files. New connections use the latest certificates; existing
+ * connections stay open.
  *
- * Invariant: what is in use always fits together. Files are replaced one after the other, so a pair
- * that does not fit is left alone, and the next look finds the whole of it.
+ * The certificate, key and CA in use always match. Operators replace the files one at a time, so a
+ * mismatched set is ignored until a later reload finds it complete.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { checkChain } from '../../proto/link/node/certificate-checks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeSettings } from '../../proto/model/node-settings.ts';
+import { isLoopback } from '../../proto/model/host-port.ts';
+import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
+import type { ReloadableTls, ServerTls } from '../../proto/rpc/grpc/server-credentials.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { validateCaCertificate } from '../../proto/runtime/node/authority-check.ts';
-import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
-import { hostAndPort } from '../main/addresses.ts';
-import { certificateFault, clientNameFault, settingText } from './certificate-check.ts';
-import { type CertificatePath, endMsOf, pathInUse } from './certificate-path.ts';
-import { type Renewable, renewable } from './reloadable.ts';
+import { checkClientHost, checkNodeCertificate } from './certificate-check.ts';
+import { type CertificatePath, earliestExpiryMs, findCertificatePath } from './certificate-path.ts';
+import { type Reloadable, reloadable } from './reloadable.ts';
 
 export interface Certificates {
   readonly certificate: Buffer;
   readonly key: Buffer;
-  /** Who may connect; undefined where nodes do not prove themselves to each other. */
+  /** The CA bundle from `tls-ca`. Without it, nodes do not authenticate each other. */
   readonly authority: Buffer | undefined;
-  /** When the first certificate expires on the path from the node's own to its authority. */
+  /** The earliest expiry on the path from the node's certificate to its root. */
   readonly expiresMs: number;
 }
 
-export type NodeCertificates = Renewable<Certificates>;
+export type NodeCertificates = Reloadable<Certificates>;
 
-/** Undefined for a node without TLS. Throws INVALID_CONFIG for settings that would protect half of it. */
+interface CertificateDependencies {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly readFile: (path: string) => Buffer;
+}
+
+/** Returns undefined if TLS is off. Throws INVALID_CONFIG for incomplete or invalid settings. */
 export function openCertificates(
-  settings: NodeSettings,
-  logger: Logger,
+  config: NodeConfig,
+  dependencies: CertificateDependencies,
 ): NodeCertificates | undefined {
-  const fault = faultOf(settings);
-  if (fault !== undefined) throw new HighwaterError('INVALID_CONFIG', fault);
-  if (settingText(settings, 'tls-cert') === '') return undefined;
-  const files = renewable({
-    read: () => read(settings),
-    isSame,
-    onRenewed(found) {
-      warnOfName(found, settings, logger);
-      const { subject, validTo } = new X509Certificate(found.certificate);
-      logger.info('certificates-renewed', 'Connections from here on use renewed certificates.', {
+  const problem = checkTlsSettings(config);
+  if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
+  const { tlsCert, tlsKey } = config;
+  if (tlsCert === undefined || tlsKey === undefined) return undefined;
+  const { logger } = dependencies;
+  const certificates = reloadable({
+    read: () => readCertificates({ ...config, tlsCert, tlsKey }, dependencies),
+    equals: areEqual,
+    onReloaded({ certificate }) {
+      warnIfHostMismatch(certificate, config, logger);
+      const { subject, validTo } = new X509Certificate(certificate);
+      logger.info('certificates-reloaded', 'Reloaded the TLS certificates for new connections.', {
         subject,
         validTo,
       });
     },
-    onRefused(message) {
-      const said = 'The certificates that are in use stay: those in the files cannot be used.';
-      logger.warn('certificates-refused', said, { message });
+    onError(message) {
+      logger.warn(
+        'certificates-reload-failed',
+        'Could not reload the TLS certificates; the previous ones remain in use.',
+        { message },
+      );
     },
   });
-  warnOfName(files.current, settings, logger);
-  return files;
+  warnIfHostMismatch(certificates.current.certificate, config, logger);
+  return certificates;
 }
 
-/** On loopback nothing crosses a network, and tools on the machine need not know the authority. */
-export function speaksHttps(settings: NodeSettings): boolean {
-  const hasTls = settingText(settings, 'tls-cert') !== '';
-  return hasTls && !hostAndPort(settingText(settings, 'http-listen')).isLoopback;
+/** HTTP on loopback stays plaintext: it crosses no network, and local tools then need no CA. */
+export function usesHttps(config: NodeConfig): boolean {
+  return config.tlsCert !== undefined && !isLoopback(config.httpListen.host);
 }
 
-function warnOfName({ certificate }: Certificates, settings: NodeSettings, logger: Logger): void {
-  const fault = clientNameFault(certificate, settings);
-  const said =
-    'Clients will refuse this node, unless something before it shows them another certificate.';
-  if (fault !== undefined) logger.warn('certificate-name', said, { fault });
+/** TLS options for the client and HTTP listeners. */
+export function listenerTls(certificates: NodeCertificates, config: NodeConfig): ReloadableTls {
+  const toServerTls = ({ certificate, key, authority }: Certificates): ServerTls => ({
+    certificate,
+    key,
+    ...(authority && config.requiresClientCertificates ? { clientAuthority: authority } : {}),
+  });
+  return {
+    get current() {
+      return toServerTls(certificates.current);
+    },
+    onReload: (listener) => certificates.onChange((next) => listener(toServerTls(next))),
+  };
 }
 
-/** Half of TLS is none: each of these would leave something plain that looks protected. */
-function faultOf(settings: NodeSettings): string | undefined {
-  const [certificate, key, authority] = ['tls-cert', 'tls-key', 'tls-ca'].map((name) =>
-    settingText(settings, name),
-  );
-  if ((certificate === '') !== (key === ''))
-    return 'tls-cert and tls-key go together: one of them is not given';
-  if (certificate === '' && authority !== '')
-    return 'tls-ca without tls-cert and tls-key protects nothing: give all three';
-  const isAlone = hostAndPort(settingText(settings, 'peer-listen')).isLoopback;
-  if (certificate === '' || authority !== '' || isAlone) return undefined;
-  return settingText(settings, 'insecure-listen') === 'true'
-    ? undefined
-    : 'peer-listen beyond loopback without tls-ca: nodes could not prove themselves to each other and would speak in the clear; give tls-ca (and tls-client-auth none, if clients are to need no certificate), or say insecure-listen';
+/** TLS options for a node acting as a client of its cluster. Trusts a self-signed certificate. */
+export function internalClientTls({ certificate, key, authority }: Certificates): ClientTls {
+  const leaf = new X509Certificate(certificate);
+  const trusted = authority ?? (leaf.checkIssued(leaf) ? certificate : undefined);
+  return { certificate, key, ...(trusted === undefined ? {} : { authority: trusted }) };
 }
 
-function read(settings: NodeSettings): Certificates {
-  const file = (name: string): Buffer => readFileSync(settingText(settings, name));
-  const nowMs = nodeClock.wall();
-  let found: Omit<Certificates, 'expiresMs'>;
+/** Finds partial TLS settings, which would leave traffic unencrypted while looking secure. */
+function checkTlsSettings(config: NodeConfig): string | undefined {
+  const { tlsCert, tlsKey, tlsCa, peerListen, insecureListen } = config;
+  if ((tlsCert === undefined) !== (tlsKey === undefined))
+    return 'tls-cert and tls-key must be set together';
+  if (tlsCert === undefined)
+    return tlsCa === undefined ? undefined : 'tls-ca requires tls-cert and tls-key';
+  if (tlsCa !== undefined || isLoopback(peerListen.host) || insecureListen) return undefined;
+  return 'a non-loopback peer-listen requires tls-ca, or peer links would be unauthenticated plaintext; set tls-ca (with tls-client-auth=none if clients have no certificates), or set insecure-listen';
+}
+
+function readCertificates(
+  config: NodeConfig & { readonly tlsCert: string; readonly tlsKey: string },
+  { clock, readFile }: CertificateDependencies,
+): Certificates {
+  const nowMs = clock.wall();
+  let files: Omit<Certificates, 'expiresMs'>;
   let path: CertificatePath;
-  let fits: boolean;
+  let keyMatches: boolean;
   try {
-    found = {
-      certificate: file('tls-cert'),
-      key: file('tls-key'),
-      authority: settingText(settings, 'tls-ca') === '' ? undefined : file('tls-ca'),
+    files = {
+      certificate: readFile(config.tlsCert),
+      key: readFile(config.tlsKey),
+      authority: config.tlsCa === undefined ? undefined : readFile(config.tlsCa),
     };
-    if (found.authority !== undefined) validateCaCertificate(found.authority);
-    // Given a bad one, grpc-js would drop each new connection without a word.
-    checkChain(found.certificate);
-    fits = new X509Certificate(found.certificate).checkPrivateKey(createPrivateKey(found.key));
-    path = pathInUse(found.certificate, found.authority, nowMs);
+    if (files.authority !== undefined) validateCaCertificate(files.authority);
+    // With a malformed chain, grpc-js would silently drop every new connection.
+    checkChain(files.certificate);
+    keyMatches = new X509Certificate(files.certificate).checkPrivateKey(
+      createPrivateKey(files.key),
+    );
+    path = findCertificatePath(files.certificate, files.authority, nowMs);
   } catch (cause) {
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `cannot read the certificates that tls-cert, tls-key and tls-ca name: ${String(cause)}`,
+      `cannot read the certificates (tls-cert, tls-key, tls-ca): ${String(cause)}`,
       { cause },
     );
   }
-  const fault = fits
-    ? certificateFault(found.certificate, path, settings, nowMs)
-    : 'tls-key is not the key of the chain in tls-cert';
-  if (fault !== undefined) throw new HighwaterError('INVALID_CONFIG', fault);
-  return { ...found, expiresMs: endMsOf(path.certificates) };
+  const problem = keyMatches
+    ? checkNodeCertificate(files.certificate, path, config, nowMs)
+    : 'tls-key does not match the certificate in tls-cert';
+  if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
+  return { ...files, expiresMs: earliestExpiryMs(path.certificates) };
 }
 
-function isSame(one: Certificates, other: Certificates): boolean {
+function warnIfHostMismatch(certificate: Buffer, config: NodeConfig, logger: Logger): void {
+  const reason = checkClientHost(certificate, config);
+  if (reason === undefined) return;
+  logger.warn(
+    'certificate-host-mismatch',
+    'The certificate does not cover the advertised address. Clients will reject it unless a proxy terminates TLS with another certificate.',
+    { reason },
+  );
+}
+
+function areEqual(a: Certificates, b: Certificates): boolean {
   return (
-    one.certificate.equals(other.certificate) &&
-    one.key.equals(other.key) &&
-    (one.authority === other.authority ||
-      (other.authority !== undefined && one.authority?.equals(other.authority) === true))
+    a.certificate.equals(b.certificate) &&
+    a.key.equals(b.key) &&
+    (a.authority === b.authority ||
+      (b.authority !== undefined && a.authority?.equals(b.authority) === true))
   );
 }

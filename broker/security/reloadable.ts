@@ -1,45 +1,43 @@
 /**
- * What a node reads from the operator's files at its start, and again whenever they may have changed.
- *
- * Invariant: what is in use was read whole. Files that cannot be used stop a start; later they change nothing.
+ * A value loaded from operator-managed files and reloaded at runtime. Invalid files prevent
+ * start-up; on a reload they are reported and the previous value stays in use.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 
-export interface Renewable<Value> {
-  /** What is in use, as read last. */
+export interface Reloadable<Value> {
+  /** The last value that loaded successfully. */
   readonly current: Value;
-  /** Calls back with what was renewed. */
-  use(renewed: (value: Value) => void): void;
-  /** Looks at the files again. */
-  renew(): void;
+  /** Calls `listener` with each new value. A listener that throws fails the reload. */
+  onChange(listener: (value: Value) => void): void;
+  reload(): void;
 }
 
-export interface RenewableOptions<Value> {
-  /** Throws for files that cannot be used. */
+export interface ReloadableOptions<Value> {
+  /** Throws if the files are invalid. */
   read(): Value;
-  isSame(one: Value, other: Value): boolean;
-  onRenewed(value: Value): void;
-  onRefused(message: string): void;
+  equals(a: Value, b: Value): boolean;
+  onReloaded(value: Value): void;
+  onError(message: string): void;
 }
 
-/** Reads at once, and throws what that throws. */
-export function renewable<Value>(options: RenewableOptions<Value>): Renewable<Value> {
+/** Reads the initial value immediately, and throws if that fails. */
+export function reloadable<Value>(options: ReloadableOptions<Value>): Reloadable<Value> {
   let current = options.read();
-  const users = new Set<(value: Value) => void>();
+  const listeners = new Set<(value: Value) => void>();
   return {
     get current() {
       return current;
     },
-    use: (renewed) => users.add(renewed),
-    renew() {
+    onChange: (listener) => listeners.add(listener),
+    reload() {
       try {
-        const found = options.read();
-        if (options.isSame(found, current)) return;
-        for (const renewed of users) renewed(found);
-        current = found;
-        options.onRenewed(found);
+        const next = options.read();
+        if (options.equals(next, current)) return;
+        for (const listener of listeners) listener(next);
+        current = next;
+        options.onReloaded(next);
       } catch (caught) {
-        options.onRefused(HighwaterError.from(caught).message);
+        options.onError(HighwaterError.from(caught).message);
       }
     },
   };

@@ -1,94 +1,100 @@
 /**
- * Bearer tokens from a file, or the subject of a verified client certificate. A line of the file is
- * `token principal role,role`; a certificate's subject is looked up as `cert:<subject>`, which is no
- * token: subjects are no secret.
+ * Authenticates clients by bearer token or by the subject of a verified client certificate.
+ *
+ * Each line of the tokens file is `token principal role,role`. A certificate is listed with
+ * `cert:<subject>` in place of the token. Subjects are not secret, so such an entry is never
+ * accepted as a bearer token.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Authorizer, type Principal, permissionsKey } from './authorizer.ts';
-import { authorizeByRole, roleOf, rolesExpected } from './roles.ts';
+import { authorizeByRole, parseRole, validRoles } from './roles.ts';
 
 const certificatePrefix = 'cert:';
 
 interface TokenEntry {
-  /** Of the file, from 1. */
+  /** Line number in the file, starting at 1. */
   readonly line: number;
   readonly digest: Buffer;
   readonly principal: Principal;
 }
 
 /**
- * Reads the text of a tokens file; throws INVALID_CONFIG with the line that is wrong. Where clients are not
- * asked for certificates nobody is told to show one.
+ * Parses a tokens file, or throws INVALID_CONFIG naming the invalid line. `acceptsCertificates`
+ * only controls whether error messages suggest a client certificate.
  */
-export function tokenAuthorizer(text: string, asksCertificates = true): Authorizer {
-  const entries = text.split('\n').flatMap((line, index) => entryOf(line.trim(), index + 1));
-  refuseTwins(entries);
+export function tokenAuthorizer(text: string, acceptsCertificates = true): Authorizer {
+  const entries = text.split('\n').flatMap((line, index) => parseLine(line.trim(), index + 1));
+  rejectConflictingEntries(entries);
   return {
-    authenticate(context) {
-      const token = parseBearerToken(context.headers['authorization']);
-      const { certificateSubject: subject } = context;
-      // A token that was taken away leaves nobody with the role of the certificate that came with it.
-      const found = token === undefined ? findSubject(entries, subject) : findToken(entries, token);
-      if (found === undefined) {
-        throw new HighwaterError('UNAUTHENTICATED', strangerText(token, subject, asksCertificates));
+    authenticate(credentials) {
+      const token = parseBearerToken(credentials.headers['authorization']);
+      const { certificateSubject: subject } = credentials;
+      // A revoked token must fail, not fall back to the roles of the client's certificate.
+      const principal =
+        token === undefined ? findSubject(entries, subject) : findToken(entries, token);
+      if (principal === undefined) {
+        throw new HighwaterError(
+          'UNAUTHENTICATED',
+          unauthenticatedMessage(token, subject, acceptsCertificates),
+        );
       }
-      return found;
+      return principal;
     },
     authorize: authorizeByRole,
   };
 }
 
-/** True if the text of a tokens file gives roles to certificates. */
 export function hasCertificateEntries(text: string): boolean {
   return text.split('\n').some((line) => line.trim().startsWith(certificatePrefix));
 }
 
-/** A subject is told as it has to stand in the file: the order of its parts is not easy to guess. */
-function strangerText(
+/** Quotes the subject as the tokens file needs it, since its field order is hard to guess. */
+function unauthenticatedMessage(
   token: string | undefined,
   subject: string | undefined,
-  asksCertificates: boolean,
+  acceptsCertificates: boolean,
 ): string {
-  if (token !== undefined) return 'the token that was shown is not known to this node';
+  if (token !== undefined) return 'unknown bearer token';
   if (subject !== undefined)
-    return `the certificate that was shown, ${certificatePrefix}${subject}, is not known to this node, and no token was`;
-  const asked = 'this node asks for a bearer token (authorization: Bearer TOKEN)';
-  return asksCertificates ? `${asked} or a known client certificate` : asked;
+    return `no bearer token was sent, and the client certificate (${certificatePrefix}${subject}) is not in the tokens file`;
+  const message = 'authentication required: send a bearer token (authorization: Bearer TOKEN)';
+  return acceptsCertificates ? `${message} or a known client certificate` : message;
 }
 
-/** What an `authorization` header shows, in a call as in HTTP; the scheme may be in any case. */
+/** Extracts the token from an `authorization` header. The scheme is case-insensitive. */
 export function parseBearerToken(header = ''): string | undefined {
   return /^bearer +(.*)$/i.exec(header)?.[1];
 }
 
-function entryOf(line: string, number: number): TokenEntry[] {
+function parseLine(line: string, lineNumber: number): TokenEntry[] {
   if (line === '' || line.startsWith('#')) return [];
-  // A subject may have spaces in it: `cert:CN=anna,O=Example Works`. In `anna read, produce` no name is `read,`.
+  // A subject may contain spaces (`cert:CN=anna,O=Example Works`). A principal may not end in a
+  // comma, or the typo `anna read, produce` would parse as the principal `read,`.
   const [, token, name, list] = /^(cert:.*\S|\S+)\s+(\S*[^\s,])\s+(\S+)$/.exec(line) ?? [];
-  const roles = list?.split(',').map(roleOf);
+  const roles = list?.split(',').map(parseRole);
   if (token === undefined || name === undefined || !roles?.every((role) => role !== undefined)) {
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `tokens file, line ${number}: expected "token principal role,role" with the roles ${rolesExpected}`,
+      `tokens file, line ${lineNumber}: expected "token principal role,role"; valid roles are ${validRoles}`,
     );
   }
-  return [{ line: number, digest: digestOf(token), principal: { name, roles } }];
+  return [{ line: lineNumber, digest: sha256(token), principal: { name, roles } }];
 }
 
-/** Of two lines with one token the later would decide, and might say more than the one that is looked at. */
-function refuseTwins(entries: readonly TokenEntry[]): void {
+/** The last duplicate would win, and could grant more than the line that an operator reviews. */
+function rejectConflictingEntries(entries: readonly TokenEntry[]): void {
   const known = new Map<string, TokenEntry>();
   for (const entry of entries) {
     const key = entry.digest.toString('hex');
-    const before = known.get(key) ?? entry;
-    if (permissionsKey(before.principal) !== permissionsKey(entry.principal)) {
+    const first = known.get(key) ?? entry;
+    if (permissionsKey(first.principal) !== permissionsKey(entry.principal)) {
       throw new HighwaterError(
         'INVALID_CONFIG',
-        `tokens file, line ${entry.line}: the token of line ${before.line} stands here again, with other rights`,
+        `tokens file, line ${entry.line}: duplicates the token on line ${first.line} with a different principal or roles`,
       );
     }
-    known.set(key, before);
+    known.set(key, first);
   }
 }
 
@@ -103,14 +109,15 @@ function findSubject(
   return subject === undefined ? undefined : find(entries, `${certificatePrefix}${subject}`);
 }
 
-/** Compares digests in constant time, and every one of them, so that time tells nothing. */
+/** Compares every digest in constant time to prevent timing attacks. */
 function find(entries: readonly TokenEntry[], token: string): Principal | undefined {
-  const digest = digestOf(token);
-  let found: Principal | undefined;
-  for (const entry of entries) if (timingSafeEqual(entry.digest, digest)) found = entry.principal;
-  return found;
+  const digest = sha256(token);
+  let principal: Principal | undefined;
+  for (const entry of entries)
+    if (timingSafeEqual(entry.digest, digest)) principal = entry.principal;
+  return principal;
 }
 
-function digestOf(token: string): Buffer {
+function sha256(token: string): Buffer {
   return createHash('sha256').update(token).digest();
 }

@@ -1,37 +1,39 @@
 /**
- * A whole cluster in one process: real nodes, real gRPC and links, on free ports. For tests, which kill,
- * pause, isolate and slow its nodes, and for `highwater dev`.
+ * `highwater/testing`: a whole cluster in one process, with real nodes and real connections on free
+ * ports. Tests can kill, pause, isolate and slow its nodes. `highwater dev` uses it too.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { readNodeSettings } from '../../proto/model/node-settings.ts';
-import { startNode } from '../main/node.ts';
-import type { RunningNode } from '../main/running-node.ts';
+import { createNodeConfig } from '../../proto/model/node-settings.ts';
+import { type RunningNode, startNode } from '../main/node.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
 import { type Disturbance, disturbedMachine } from './faults/disturbed-machine.ts';
 
 export interface ClusterOptions {
-  /** How many nodes, each with both roles; 3 if not said. */
+  /**
+   * Number of nodes, each both a broker and a controller.
+   *  @defaultValue 3
+   */
   readonly nodes?: number;
-  /** Where data is kept; a temporary directory, removed at the end, if not said. */
+  /** Data directory. By default, a temporary directory that `close` removes. */
   readonly data?: string;
-  /** The first of its ports, if they are free; any by default. */
+  /** First of a range of ports to use if it is free. By default, any free ports. */
   readonly port?: number;
-  /** Settings of every node, by name: `{ 'session-ms': '500' }`. */
+  /** Settings for every node, such as `{ 'session-ms': '500' }`. */
   readonly settings?: Readonly<Record<string, string>>;
 }
 
-const names: Readonly<Record<keyof ClusterOptions, true>> = {
+const optionNames: Readonly<Record<keyof ClusterOptions, true>> = {
   nodes: true,
   data: true,
   port: true,
   settings: true,
 };
 
-/** Told of a node that ends by itself, as its process would: what it relies on has failed. */
+/** Called when a node stops on a fatal error, where a real process would have exited. */
 type OnFailure = (failure: HighwaterError) => void;
 
 /** A running cluster. Nodes are numbered from 1. */
@@ -39,13 +41,13 @@ export class Cluster implements AsyncDisposable {
   readonly #layout: DevLayout;
   readonly #options: ClusterOptions;
   readonly #directory: string;
-  readonly #nodes = new Map<number, OneNode>();
+  readonly #nodes = new Map<number, HostedNode>();
   /**
-   * The last of what is done to a node, one thing after the other: one that starts or ends has its ports and
-   * its data until that is over.
+   * The latest start or stop of each node. These run one at a time per node, because each holds the
+   * node's ports and data directory until it finishes.
    */
-  readonly #turns = new Map<number, Promise<void>>();
-  /** Why nodes have ended by themselves, until they are killed or started again. */
+  readonly #operations = new Map<number, Promise<void>>();
+  /** The fatal error of each failed node, until the node is killed or restarted. */
   readonly #failures = new Map<number, HighwaterError>();
   readonly #onFailure: OnFailure;
   readonly #stop = new AbortController();
@@ -63,16 +65,19 @@ export class Cluster implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Resolves once every node is ready; `signal` ends the wait for that, and the cluster. */
+  /** Resolves once every node is ready. Aborting `signal` before then closes the cluster. */
   static async start(
     options: ClusterOptions = {},
     signal?: AbortSignal,
     onFailure: OnFailure = (failure) => process.emitWarning(failure.message),
   ): Promise<Cluster> {
     const { nodes = 1 } = validateOptions(options, 'startCluster');
-    rejectUnknownOptions(options, names, 'startCluster');
+    rejectUnknownOptions(options, optionNames, 'startCluster');
     if (!Number.isInteger(nodes) || nodes < 1)
-      throw new HighwaterError('INVALID_REQUEST', `nodes ${nodes}: expected a whole number from 1`);
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `invalid node count ${nodes}: expected a positive integer`,
+      );
     const directory = options.data ?? mkdtempSync(join(tmpdir(), 'highwater-'));
     const layout = await devLayout(directory, {
       count: options.nodes,
@@ -81,7 +86,7 @@ export class Cluster implements AsyncDisposable {
     if (layout.hasProxies)
       throw new HighwaterError(
         'INVALID_CONFIG',
-        `${directory} holds a cluster of processes: start it with highwater dev --processes`,
+        `${directory} holds a multi-process cluster; start it with highwater dev --processes`,
       );
     const cluster = new Cluster(layout, directory, options, onFailure);
     try {
@@ -99,12 +104,12 @@ export class Cluster implements AsyncDisposable {
     return this.#layout.nodes.map((node) => node.grpc);
   }
 
-  /** A port for the dashboard of them all. */
+  /** A port reserved for the cluster-wide web console of `highwater dev`. */
   get frontPort(): number {
     return this.#layout.front;
   }
 
-  /** Where each node's dashboard listens. */
+  /** The HTTP address of each node, which serves its web console, metrics and health checks. */
   get dashboards(): readonly string[] {
     return this.#layout.nodes.map((node) => node.http);
   }
@@ -114,79 +119,88 @@ export class Cluster implements AsyncDisposable {
     return this.#nodes.has(id);
   }
 
-  /** Resolves once every node serves that runs, but for those that are paused or isolated; rejects if one has failed. */
+  /**
+   * Resolves once all running nodes are ready, except paused or isolated ones. Rejects if a node
+   * has failed.
+   */
   ready(): Promise<void> {
     return this.#ready();
   }
 
   async #ready(signal?: AbortSignal): Promise<void> {
-    const isWaiting = ({ node }: OneNode, _at: number, all: readonly OneNode[]): boolean =>
+    const isWaiting = ({ node }: HostedNode, _at: number, all: readonly HostedNode[]): boolean =>
       !node.readiness.isReady ||
-      // Who was cut off does not know yet that it was fenced meanwhile: the others do.
+      // A node that was cut off may not know yet that it has been fenced, but the others do.
       all.some((other) => other.node.broker?.image.brokers.get(node.nodeId)?.state === 'fenced');
     const isServing = (): boolean =>
-      ![...this.#nodes.values()].filter(({ held }) => held.size === 0).some(isWaiting);
+      ![...this.#nodes.values()].filter(({ outages }) => outages.size === 0).some(isWaiting);
     for (;;) {
       const [failure] = this.#failures.values();
       if (failure !== undefined) throw failure;
       if (isServing()) return;
       if (signal?.aborted === true)
-        throw new HighwaterError('CANCELLED', 'stopped before the nodes were ready');
+        throw new HighwaterError(
+          'CANCELLED',
+          'the cluster was stopped before its nodes were ready',
+        );
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }
 
-  /** Ends a node at once, as a crash would; what it had written stays. */
+  /** Stops a node immediately, as in a crash. Its data is kept. */
   async kill(id: number): Promise<void> {
-    this.#layoutOf(id);
-    await this.#inTurn(id, () => this.#end(id));
+    this.#requireNode(id);
+    await this.#enqueue(id, () => this.#killNow(id));
   }
 
-  /** Starts a node again with its data; a running one is killed first. */
+  /** Starts a node again with its existing data, killing it first if it is running. */
   async restart(id: number): Promise<void> {
-    const node = this.#layoutOf(id);
-    await this.#inTurn(id, async () => {
-      await this.#end(id);
+    const node = this.#requireNode(id);
+    await this.#enqueue(id, async () => {
+      await this.#killNow(id);
       await this.#start(node);
     });
   }
 
-  /** Holds a node's clock and everything that reaches it, as a stop of its process would. */
+  /** Suspends a node's timers and incoming traffic, like SIGSTOP. */
   pause(id: number): void {
-    const { held, disturbance } = this.#running(id);
-    held.add('paused');
+    const { outages, disturbance } = this.#requireRunning(id);
+    outages.add('paused');
     disturbance.pause();
   }
 
-  /** Lets a paused node go on, with all that waited. */
+  /** Resumes a paused node and delivers everything that was held back. */
   resume(id: number): void {
-    const { held, disturbance } = this.#running(id);
-    held.delete('paused');
+    const { outages, disturbance } = this.#requireRunning(id);
+    outages.delete('paused');
     disturbance.resume();
   }
 
-  /** Destroys a node's connections, to clients and to the other nodes, and refuses others. */
+  /** Drops a node's client and peer connections, and rejects new ones. */
   isolate(id: number): void {
-    const { held, disturbance } = this.#running(id);
-    held.add('isolated');
+    const { outages, disturbance } = this.#requireRunning(id);
+    outages.add('isolated');
     disturbance.isolate(true);
   }
 
-  /** Lets an isolated node be reached again. */
+  /** Reconnects an isolated node. */
   heal(id: number): void {
-    const { held, disturbance } = this.#running(id);
-    held.delete('isolated');
+    const { outages, disturbance } = this.#requireRunning(id);
+    outages.delete('isolated');
     disturbance.isolate(false);
   }
 
-  /** Whatever reaches the node, from clients and other nodes, takes so much longer; 0 ends that. */
+  /** Delays all incoming client and peer traffic of a node by `ms`. Pass 0 to remove the delay. */
   slow(id: number, ms: number): void {
     if (!Number.isFinite(ms) || ms < 0)
-      throw new HighwaterError('INVALID_REQUEST', `slow ${ms}: expected milliseconds from 0`);
-    this.#running(id).disturbance.slow(ms);
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `invalid delay ${ms}: expected a non-negative number of milliseconds`,
+      );
+    this.#requireRunning(id).disturbance.slow(ms);
   }
 
-  /** Ends every node, also one that is about to start; a temporary directory goes with it. Always returns. */
+  /** Kills every node, including those still starting, and removes a temporary data directory. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -202,84 +216,82 @@ export class Cluster implements AsyncDisposable {
     if (this.#options.data === undefined) rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  /** Does it at once, or when what is being done to the node is over, however that ends. */
-  #inTurn(id: number, act: () => Promise<void>): Promise<void> {
-    const turn = this.#turns.get(id)?.then(act, act) ?? act();
-    const over = (): void => {
-      if (this.#turns.get(id) === turn) this.#turns.delete(id);
+  /** Runs `operation` once the node's previous operation has settled. */
+  #enqueue(id: number, operation: () => Promise<void>): Promise<void> {
+    const pending = this.#operations.get(id)?.then(operation, operation) ?? operation();
+    const cleanUp = (): void => {
+      if (this.#operations.get(id) === pending) this.#operations.delete(id);
     };
-    this.#turns.set(id, turn);
-    turn.then(over, over);
-    return turn;
+    this.#operations.set(id, pending);
+    pending.then(cleanUp, cleanUp);
+    return pending;
   }
 
-  /** Ends a node, if it runs; `failure`: why, where nobody has asked for it. */
-  async #end(id: number, failure?: HighwaterError): Promise<void> {
+  /** Kills a node if it is running. `failure` is set if the cause was a fatal error. */
+  async #killNow(id: number, failure?: HighwaterError): Promise<void> {
     if (failure === undefined) this.#failures.delete(id);
     else this.#failures.set(id, failure);
-    const one = this.#nodes.get(id);
-    if (one === undefined) return;
+    const entry = this.#nodes.get(id);
+    if (entry === undefined) return;
     this.#nodes.delete(id);
-    one.disturbance.beginEnd();
-    await one.node.kill();
-    await one.disturbance.end();
+    entry.disturbance.beginEnd();
+    await entry.node.kill();
+    await entry.disturbance.end();
   }
 
   async #start(node: DevNode): Promise<void> {
     if (this.#stop.signal.aborted) throw new HighwaterError('CLOSED', 'the cluster is closed');
-    const given = new Map([
-      ['log-level', 'silent'],
-      ['disk-reserve-bytes', '0'],
-      ...devSettings(this.#layout, node),
-      ...Object.entries(this.#options.settings ?? {}),
-    ]);
-    const read = readNodeSettings(given);
-    if ('refusals' in read) throw new HighwaterError('INVALID_CONFIG', read.refusals.join('; '));
-    const { machine, disturbance } = disturbedMachine(read.settings);
-    const running = await startNode(read.settings, machine, this.#stop.signal);
-    this.#nodes.set(node.id, { node: running, disturbance, held: new Set() });
+    const config = createNodeConfig({
+      'log-level': 'silent',
+      'disk-reserve-bytes': '0',
+      ...Object.fromEntries(devSettings(this.#layout, node)),
+      ...this.#options.settings,
+    });
+    const { machine, disturbance } = disturbedMachine(config);
+    const running = await startNode(config, machine, this.#stop.signal);
+    this.#nodes.set(node.id, { node: running, disturbance, outages: new Set() });
     void running.failed.then((cause) =>
-      this.#inTurn(node.id, () => this.#endFailed(running, cause)),
+      this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),
     );
   }
 
-  /** It would go on as one that serves, and hold nothing. */
-  async #endFailed(node: RunningNode, cause: unknown): Promise<void> {
+  /** Kills a failed node, which would otherwise keep serving without working storage. */
+  async #onNodeFailed(node: RunningNode, cause: unknown): Promise<void> {
     const id = node.nodeId;
-    // What fails of one that was killed is the kill.
+    // Errors from a node that was already killed are caused by the kill.
     if (this.#nodes.get(id)?.node !== node) return;
     const { code, message } = HighwaterError.from(cause);
-    const failure = new HighwaterError(code, `node ${id} has failed and ends: ${message}`, {
+    const failure = new HighwaterError(code, `node ${id} stopped after a fatal error: ${message}`, {
       cause,
     });
     this.#onFailure(failure);
-    // What has failed may fail again as it is closed.
-    await this.#end(id, failure).catch(() => undefined);
+    // The failed component may fail again while closing.
+    await this.#killNow(id, failure).catch(() => undefined);
   }
 
-  #running(id: number): OneNode {
-    this.#layoutOf(id);
-    const one = this.#nodes.get(id);
-    if (one === undefined)
+  #requireRunning(id: number): HostedNode {
+    this.#requireNode(id);
+    const entry = this.#nodes.get(id);
+    if (entry === undefined)
       throw new HighwaterError(
         'UNKNOWN_BROKER',
-        `node ${id} does not run; restart(${id}) starts it`,
+        `node ${id} is not running; start it with restart(${id})`,
       );
-    return one;
+    return entry;
   }
 
-  #layoutOf(id: number): DevNode {
-    const node = this.#layout.nodes.find((one) => one.id === id);
+  #requireNode(id: number): DevNode {
+    const node = this.#layout.nodes.find((entry) => entry.id === id);
     if (node === undefined) throw new HighwaterError('UNKNOWN_BROKER', `there is no node ${id}`);
     return node;
   }
 }
 
-interface OneNode {
+interface HostedNode {
   readonly node: RunningNode;
   readonly disturbance: Disturbance;
-  /** What keeps it from serving; it may be paused and isolated. */
-  readonly held: Set<'paused' | 'isolated'>;
+  /** The faults that currently keep the node from serving. */
+  readonly outages: Set<'paused' | 'isolated'>;
 }
 
 /** Starts a cluster for a test: `await using cluster = await startCluster({ nodes: 3 })`. */

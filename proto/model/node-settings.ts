@@ -1,267 +1,325 @@
 /**
- * Settings of a node. The same names work in highwater.json, as HIGHWATER_* variables and as flags of
- * `highwater server`; an unknown or impossible one is refused at start.
+ * Node settings and the typed config parsed from them. The same names work in highwater.json, as
+ * HIGHWATER_* environment variables and as flags of `highwater server`.
  */
+
+import { HighwaterError } from './errors.ts';
+import { type Address, formatHostPort, parseHostPort } from './host-port.ts';
+import { type NodeId, nodeId } from './ids.ts';
 import { limits } from './limits.ts';
 import {
   formatSettingError,
   type SettingDefinition,
+  type SettingType,
   unknownSetting,
   validateSetting,
 } from './setting.ts';
 
-const address = /^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/;
-const maybeAddress = /^$|^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/;
-const quorum = /^(\d+@[^,@\s]+:\d{1,5})(,\d+@[^,@\s]+:\d{1,5})*$/;
+const KiB = 1024;
+const MiB = 1024 * KiB;
+const TiB = 1024 * 1024 * MiB;
+const dayMs = 86_400_000;
 
-function listen(name: string, port: number, what: string): SettingDefinition {
-  const form = {
-    kind: 'text',
-    pattern: address,
-    expected: 'host:port, port 0 for a free one',
-  } as const;
-  return {
-    name,
-    type: form,
-    default: `127.0.0.1:${port}`,
-    description: `Where ${what} is listened for.`,
-  };
-}
-function advertised(name: string, what: string): SettingDefinition {
-  const form = { kind: 'text', pattern: maybeAddress, expected: 'host:port, or nothing' } as const;
-  return {
-    name,
-    type: form,
-    default: '',
-    description: `Address that ${what} are told; the bound one if empty, which cannot be every address (0.0.0.0).`,
-  };
-}
-function path(name: string, meaning: string): SettingDefinition {
-  return {
-    name,
-    type: { kind: 'text', pattern: /^.*$/s, expected: 'a path' },
-    default: '',
-    description: meaning,
-  };
-}
-function milliseconds(
-  name: string,
-  from: [min: number, max: number],
-  value: number,
-  meaning: string,
-): SettingDefinition {
-  return {
-    name,
-    type: { kind: 'integer', min: from[0], max: from[1], unit: 'ms' },
-    default: String(value),
-    description: meaning,
-  };
-}
-function bytes(
-  name: string,
-  from: [min: number, max: number],
-  value: number,
-  meaning: string,
-): SettingDefinition {
-  return {
-    name,
-    type: { kind: 'integer', min: from[0], max: from[1], unit: 'bytes' },
-    default: String(value),
-    description: meaning,
-  };
-}
-function choice(
-  name: string,
-  values: readonly string[],
-  value: string,
-  meaning: string,
-): SettingDefinition {
-  return { name, type: { kind: 'choice', values }, default: value, description: meaning };
-}
-function flag(name: string, meaning: string): SettingDefinition {
-  return { name, type: { kind: 'boolean' }, default: 'false', description: meaning };
+const ms = (min: number, max: number): SettingType => ({ kind: 'integer', min, max, unit: 'ms' });
+const bytes = (min: number, max: number): SettingType => ({
+  kind: 'integer',
+  min,
+  max,
+  unit: 'bytes',
+});
+const oneOf = (...values: string[]): SettingType => ({ kind: 'choice', values });
+const matching = (pattern: RegExp, expected: string): SettingType => ({
+  kind: 'text',
+  pattern,
+  expected,
+});
+
+const optionalPath = matching(/^.*$/s, 'a path');
+const listenAddress = matching(
+  /^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/,
+  'host:port (port 0 picks a free port)',
+);
+const optionalAddress = matching(
+  /^$|^(\[[0-9a-fA-F:]+\]|[a-zA-Z0-9._-]+):\d{1,5}$/,
+  'host:port, or empty',
+);
+
+function define(type: SettingType, defaultValue: string | number, description: string) {
+  return { type, default: String(defaultValue), description };
 }
 
-const MiB = 1024 * 1024;
-
-export const nodeSettings: readonly SettingDefinition[] = [
-  {
-    name: 'data',
-    type: { kind: 'text', pattern: /^.+$/s, expected: 'a path' },
-    default: './data',
-    description: 'Directory of this node: its log, its metadata and its identity.',
-  },
-  {
-    name: 'node-id',
-    type: { kind: 'integer', min: 1, max: limits.maxNodeId },
-    default: '1',
-    description: 'Identity of the node in its cluster; never changes for a directory.',
-  },
-  choice(
-    'roles',
-    ['broker', 'controller', 'broker,controller', 'controller,broker'],
+const definitions = {
+  data: define(
+    matching(/^.+$/s, 'a path'),
+    './data',
+    "Directory for this node's logs, metadata and identity.",
+  ),
+  'node-id': define(
+    { kind: 'integer', min: 1, max: limits.maxNodeId },
+    1,
+    'Unique ID of this node in the cluster. Cannot change once the data directory is formatted.',
+  ),
+  roles: define(
+    oneOf('broker', 'controller', 'broker,controller', 'controller,broker'),
     'broker,controller',
-    'What this process does.',
+    'Whether this node is a broker, a controller or both.',
   ),
-  {
-    name: 'quorum',
-    type: {
-      kind: 'text',
-      pattern: quorum,
-      expected: 'id@host:port,… of the peer addresses of all voters',
-    },
-    default: '1@127.0.0.1:9093',
-    description: 'The voters at the very first start, and where to find controllers later.',
-  },
-  listen('listen', 9092, 'clients (gRPC)'),
-  listen('peer-listen', 9093, 'other nodes (peer link)'),
-  listen(
-    'http-listen',
-    9094,
-    'health, metrics and the dashboard (HTTP; beyond loopback HTTPS, with tls-cert)',
+  quorum: define(
+    matching(
+      /^(\d+@[^,@\s]+:\d{1,5})(,\d+@[^,@\s]+:\d{1,5})*$/,
+      'id@host:port,… with the peer address of every voter',
+    ),
+    '1@127.0.0.1:9093',
+    'Initial voters of a new cluster. After bootstrap, used to find the controllers.',
   ),
-  advertised('advertised-listen', 'clients'),
-  advertised('advertised-peer-listen', 'other nodes'),
-  {
-    name: 'rack',
-    type: {
-      kind: 'text',
-      pattern: /^[a-zA-Z0-9._-]{0,64}$/,
-      expected: 'up to 64 letters, digits, dots and dashes',
-    },
-    default: '',
-    description: 'Failure domain: replicas of a partition are spread over racks.',
-  },
-  milliseconds('session-ms', [100, 600_000], 2000, 'A broker unheard for this long is fenced.'),
-  milliseconds(
-    'heartbeat-ms',
-    [10, 60_000],
+  listen: define(listenAddress, '127.0.0.1:9092', 'Address to listen on for client connections.'),
+  'peer-listen': define(
+    listenAddress,
+    '127.0.0.1:9093',
+    'Address to listen on for connections from other nodes.',
+  ),
+  'http-listen': define(
+    listenAddress,
+    '127.0.0.1:9094',
+    'Address for health checks, metrics and the web console. Uses HTTPS if tls-cert is set and the address is not loopback.',
+  ),
+  'advertised-listen': define(
+    optionalAddress,
+    '',
+    'Address that clients connect to. Defaults to listen; required if that is a wildcard such as 0.0.0.0.',
+  ),
+  'advertised-peer-listen': define(
+    optionalAddress,
+    '',
+    'Address that other nodes connect to. Defaults to peer-listen; required on a broker if that is a wildcard such as 0.0.0.0.',
+  ),
+  rack: define(
+    matching(/^[a-zA-Z0-9._-]{0,64}$/, 'up to 64 letters, digits, dots, underscores and dashes'),
+    '',
+    'Failure domain of this broker. The replicas of a partition are spread across racks.',
+  ),
+  'session-ms': define(
+    ms(100, 600_000),
+    2000,
+    'A broker that sends no heartbeat for this long is fenced.',
+  ),
+  'heartbeat-ms': define(
+    ms(10, 60_000),
     400,
-    'How often a broker reports to the controllers; at least four times in a session.',
+    'Interval between broker heartbeats. At least four are sent per session-ms.',
   ),
-  milliseconds(
-    'election-ms',
-    [50, 60_000],
+  'election-ms': define(
+    ms(50, 60_000),
     1000,
-    'A controller unheard for this long is replaced.',
+    'Voters start an election if the active controller is silent for this long.',
   ),
-  milliseconds(
-    'shutdown-ms',
-    [0, 600_000],
+  'shutdown-ms': define(
+    ms(0, 600_000),
     15_000,
-    'Time for an orderly stop: leaderships move first.',
+    'How long a controlled shutdown waits for partition leadership to be transferred.',
   ),
-  milliseconds(
-    'disk-stall-ms',
-    [1000, 600_000],
+  'disk-stall-ms': define(
+    ms(1000, 600_000),
     10_000,
-    'A flush pending for this long fences the node; twice as long ends it.',
+    'The node is fenced if a flush takes this long, and exits if it takes twice as long.',
   ),
-  bytes(
-    'inline-write-bytes',
-    [0, 16 * MiB],
-    256 * 1024,
-    'While many logs take turns, writes up to this size go into the page cache without a thread; 0: never.',
+  'inline-write-bytes': define(
+    bytes(0, 16 * MiB),
+    256 * KiB,
+    'When writes alternate between many logs, writes up to this size bypass the thread pool. 0 disables this.',
   ),
-  bytes(
-    'memory-bytes',
-    [64 * MiB, 1024 * 1024 * MiB],
+  'memory-bytes': define(
+    bytes(64 * MiB, TiB),
     256 * MiB,
-    'Ceiling of buffers: caches and queues share it.',
+    'Buffer memory shared by caches and queues.',
   ),
-  bytes(
-    'disk-reserve-bytes',
-    [0, 1024 * 1024 * MiB],
+  'disk-reserve-bytes': define(
+    bytes(0, TiB),
     64 * MiB,
-    'Writes are refused while less than this is free.',
+    'Writes are rejected while free disk space is below this.',
   ),
-  milliseconds(
-    'retention-check-ms',
-    [100, 86_400_000],
-    300_000,
-    'How often the logs are looked at for retention.',
+  'retention-check-ms': define(ms(100, dayMs), 300_000, 'Interval between log retention checks.'),
+  'offsets-retention-ms': define(
+    ms(-1, 3_650 * dayMs),
+    7 * dayMs,
+    'How long the committed offsets of an empty group are retained. -1 means forever.',
   ),
-  milliseconds(
-    'offsets-retention-ms',
-    [-1, 3_650 * 86_400_000],
-    7 * 86_400_000,
-    'How long the committed offsets of a group without members are kept; -1: for ever.',
-  ),
-  milliseconds(
-    'cleaner-check-ms',
-    [100, 86_400_000],
+  'cleaner-check-ms': define(
+    ms(100, dayMs),
     15_000,
-    'How often the logs are looked at for compaction.',
+    'Interval between checks for logs to compact.',
   ),
-  bytes(
-    'cleaner-bytes-per-second',
-    [64 * 1024, 1024 * 1024 * MiB],
+  'cleaner-bytes-per-second': define(
+    bytes(64 * KiB, TiB),
     16 * MiB,
-    'Rate of compaction, over all logs.',
+    'Rate limit for compaction, across all logs.',
   ),
-  bytes(
-    'cleaner-memory-bytes',
-    [64 * 1024, 1024 * MiB],
+  'cleaner-memory-bytes': define(
+    bytes(64 * KiB, 1024 * MiB),
     8 * MiB,
-    'Memory for the keys of one pass of compaction: 24 bytes for each; more keys take more passes.',
+    'Memory for the key map of a compaction pass, at 24 bytes per key. Logs with more keys take several passes.',
   ),
-  bytes(
-    'reassignment-bytes-per-second',
-    [0, 1024 * 1024 * MiB],
+  'reassignment-bytes-per-second': define(
+    bytes(0, TiB),
     64 * MiB,
-    'Rate at which this node gives replicas that a reassignment adds what they lack from before; 0: no limit.',
+    'Rate limit for sending existing records to replicas added by a reassignment. 0 means no limit.',
   ),
-  bytes(
-    'scrub-bytes-per-second',
-    [0, 1024 * 1024 * MiB],
+  'scrub-bytes-per-second': define(
+    bytes(0, TiB),
     2 * MiB,
-    'Rate at which what is flushed of the logs is read again in search of damage; 0: never.',
+    'Rate at which flushed log data is re-read to detect corruption. 0 disables scrubbing.',
   ),
-  choice(
-    'log-level',
-    ['debug', 'info', 'warn', 'error', 'silent'],
+  'log-level': define(
+    oneOf('debug', 'info', 'warn', 'error', 'silent'),
     'info',
-    'Least severe level that is logged.',
+    'Minimum level of log messages.',
   ),
-  path(
-    'tls-cert',
-    'Certificate chain (PEM) of this node; with tls-key, clients and nodes speak TLS.',
+  'tls-cert': define(
+    optionalPath,
+    '',
+    "This node's certificate chain (PEM). Enables TLS, together with tls-key.",
   ),
-  path('tls-key', 'Private key (PEM) of this node.'),
-  path('tls-ca', 'Authority (PEM) of the nodes, and of the clients; without it links are plain.'),
-  choice(
-    'tls-client-auth',
-    ['required', 'none'],
+  'tls-key': define(optionalPath, '', "This node's private key (PEM)."),
+  'tls-ca': define(
+    optionalPath,
+    '',
+    'CA certificates (PEM) for verifying nodes and clients. Without it, peer links are not encrypted.',
+  ),
+  'tls-client-auth': define(
+    oneOf('required', 'none'),
     'required',
-    'Whether clients have to show a certificate that tls-ca signed; nodes always have to.',
+    'Whether clients must present a certificate signed by tls-ca. Nodes always must.',
   ),
-  path('tokens-file', 'Bearer tokens: one "token principal role,role" a line.'),
-  choice(
-    'dashboard',
-    ['auto', 'on', 'off'],
+  'tokens-file': define(
+    optionalPath,
+    '',
+    'File of bearer tokens, with one "token principal role,role" entry per line.',
+  ),
+  dashboard: define(
+    oneOf('auto', 'on', 'off'),
     'auto',
-    'The dashboard on the HTTP address; auto: on loopback, and beyond it with tokens-file and insecure-listen.',
+    'Whether to serve the web console on http-listen. auto enables it on loopback, and on other addresses only if both tokens-file and insecure-listen are set.',
   ),
-  flag('insecure-listen', 'Allow listening beyond loopback without TLS or without authorisation.'),
-];
+  'insecure-listen': define(
+    { kind: 'boolean' },
+    'false',
+    'Allow listening on non-loopback addresses without TLS or authentication.',
+  ),
+};
 
-/** All node settings with a value each, as texts that were accepted. */
-export type NodeSettings = ReadonlyMap<string, string>;
+type SettingName = keyof typeof definitions;
 
-/** The defaults overlaid with what was given, or the sentences that say what is wrong. */
-export function readNodeSettings(
-  given: ReadonlyMap<string, string>,
-): { readonly settings: NodeSettings } | { readonly refusals: readonly string[] } {
-  const known = nodeSettings.map((row) => row.name);
-  const refusals: string[] = [];
-  const settings = new Map<string, string>();
-  for (const row of nodeSettings) settings.set(row.name, row.default ?? '');
-  for (const [name, value] of given) {
-    const row = nodeSettings.find((candidate) => candidate.name === name);
-    const refusal =
-      row === undefined ? unknownSetting(name, value, known) : validateSetting(row, value);
-    if (refusal === undefined) settings.set(name, value);
-    else refusals.push(formatSettingError(refusal));
+export const nodeSettings: readonly SettingDefinition[] = Object.entries(definitions).map(
+  ([name, definition]) => Object.assign({ name }, definition),
+);
+
+interface QuorumVoter extends Address {
+  readonly nodeId: NodeId;
+}
+
+/** A node's validated settings. The definitions above describe each one. */
+export type NodeConfig = Readonly<ReturnType<typeof toConfig>>;
+
+/** Applies `values` over the defaults. Returns the config, or a message per invalid setting. */
+export function parseNodeConfig(
+  values: ReadonlyMap<string, string>,
+): { readonly config: NodeConfig } | { readonly errors: readonly string[] } {
+  const errors = [...values].flatMap(([name, value]) => {
+    const setting = nodeSettings.find((candidate) => candidate.name === name);
+    const error =
+      setting === undefined
+        ? unknownSetting(name, value, Object.keys(definitions))
+        : validateSetting(setting, value);
+    return error === undefined ? [] : formatSettingError(error);
+  });
+  if (errors.length > 0) return { errors };
+  try {
+    return { config: toConfig((name) => values.get(name) ?? definitions[name].default) };
+  } catch (caught) {
+    return { errors: [HighwaterError.from(caught).message] };
   }
-  return refusals.length > 0 ? { refusals } : { settings };
+}
+
+/** Like `parseNodeConfig`, but throws INVALID_CONFIG. */
+export function createNodeConfig(values: Readonly<Record<string, string>>): NodeConfig {
+  const parsed = parseNodeConfig(new Map(Object.entries(values)));
+  if ('errors' in parsed) throw invalidConfig(parsed.errors.join('; '));
+  return parsed.config;
+}
+
+/** Parses `host:port` or `[::1]:port`, or throws INVALID_CONFIG. */
+export function parseAddress(text: string): Address {
+  const address = parseHostPort(text);
+  if (address !== undefined) return address;
+  throw invalidConfig(
+    `invalid address ${JSON.stringify(text)}: expected host:port with a port from 0 to 65535`,
+  );
+}
+
+/** Converts values that have already been validated against their definitions. */
+function toConfig(text: (name: SettingName) => string) {
+  const number = (name: SettingName) => Number(text(name));
+  const path = (name: SettingName) => (text(name) === '' ? undefined : text(name));
+  const address = (name: SettingName) => (text(name) === '' ? undefined : parseAddress(text(name)));
+  return {
+    dataDirectory: text('data'),
+    nodeId: nodeId(number('node-id')),
+    roles: text('roles').split(',') as readonly ('broker' | 'controller')[],
+    quorum: parseQuorum(text('quorum')),
+    listen: parseAddress(text('listen')),
+    peerListen: parseAddress(text('peer-listen')),
+    httpListen: parseAddress(text('http-listen')),
+    advertisedListen: address('advertised-listen'),
+    advertisedPeerListen: address('advertised-peer-listen'),
+    rack: text('rack'),
+    sessionMs: number('session-ms'),
+    heartbeatMs: number('heartbeat-ms'),
+    electionMs: number('election-ms'),
+    shutdownMs: number('shutdown-ms'),
+    diskStallMs: number('disk-stall-ms'),
+    inlineWriteBytes: number('inline-write-bytes'),
+    memoryBytes: number('memory-bytes'),
+    diskReserveBytes: number('disk-reserve-bytes'),
+    retentionCheckMs: number('retention-check-ms'),
+    offsetsRetentionMs: number('offsets-retention-ms'),
+    cleanerCheckMs: number('cleaner-check-ms'),
+    cleanerBytesPerSecond: number('cleaner-bytes-per-second'),
+    cleanerMemoryBytes: number('cleaner-memory-bytes'),
+    reassignmentBytesPerSecond: number('reassignment-bytes-per-second'),
+    scrubBytesPerSecond: number('scrub-bytes-per-second'),
+    logLevel: text('log-level') as 'debug' | 'info' | 'warn' | 'error' | 'silent',
+    tlsCert: path('tls-cert'),
+    tlsKey: path('tls-key'),
+    tlsCa: path('tls-ca'),
+    requiresClientCertificates: text('tls-ca') !== '' && text('tls-client-auth') === 'required',
+    tokensFile: path('tokens-file'),
+    dashboard: text('dashboard') as 'auto' | 'on' | 'off',
+    insecureListen: text('insecure-listen') === 'true',
+  };
+}
+
+function parseQuorum(text: string): readonly QuorumVoter[] {
+  const voters = text.split(',').map((entry) => {
+    const [id, address = ''] = entry.split('@');
+    const { host, port } = parseAddress(address);
+    return { nodeId: nodeId(Number(id)), host, port };
+  });
+  if (new Set(voters.map((voter) => voter.nodeId)).size < voters.length)
+    throw invalidConfig(`quorum ${JSON.stringify(text)} lists the same node ID twice`);
+  return voters;
+}
+
+/** Rejects a quorum that lists another node at this node's own peer address. */
+export function checkQuorumAddresses({ nodeId: self, quorum, peerListen }: NodeConfig): void {
+  const voter = quorum.find(
+    ({ host, port }) => host === peerListen.host && port === peerListen.port,
+  );
+  if (voter === undefined || voter.nodeId === self) return;
+  throw invalidConfig(
+    `quorum lists node ${voter.nodeId} at ${formatHostPort(peerListen)}, which is the peer-listen address of this node (${self}); set quorum to the voters of the cluster to join`,
+  );
+}
+
+function invalidConfig(message: string): HighwaterError {
+  return new HighwaterError('INVALID_CONFIG', message);
 }

@@ -1,7 +1,8 @@
 /**
- * One row of a settings table: its name, form, default and meaning. Validation, `--help` and
- * docs/configuration.md are all made from the rows, so they cannot disagree.
+ * Setting definitions. Validation, `--help` and the configuration reference are all generated from
+ * them, so they cannot disagree.
  */
+
 export type SettingType =
   | {
       readonly kind: 'integer';
@@ -11,86 +12,87 @@ export type SettingType =
     }
   | { readonly kind: 'choice'; readonly values: readonly string[] }
   | { readonly kind: 'boolean' }
-  /** `pattern` is a whole-text match; `expected` says it in words. */
+  /** `pattern` must match the whole value; `expected` describes it in error messages. */
   | { readonly kind: 'text'; readonly pattern: RegExp; readonly expected: string };
 
-/** How a number is written for people. */
 export type SettingUnit = 'ms' | 'bytes' | 'count';
 
 export interface SettingDefinition {
   readonly name: string;
   readonly type: SettingType;
-  /** Text of the value when nothing is set; undefined where there is none. */
+  /** The value used when the setting is not set, if there is one. */
   readonly default: string | undefined;
   readonly description: string;
 }
 
-/** Why a value is refused; names the setting, the value and what is accepted. */
+/** A rejected setting, with a description of the values that would be valid. */
 export interface SettingError {
   readonly name: string;
   readonly value: string;
   readonly expected: string;
 }
 
-/** What a form accepts, in words. */
-export function describeSettingType(form: SettingType): string {
-  switch (form.kind) {
+/** Describes the valid values of a type, for error messages and documentation. */
+export function describeSettingType(type: SettingType): string {
+  switch (type.kind) {
     case 'integer':
-      return `a whole number from ${form.min} to ${form.max}${form.unit === undefined ? '' : ` (${form.unit})`}`;
+      return `an integer from ${type.min} to ${type.max}${type.unit === undefined ? '' : ` (${type.unit})`}`;
     case 'choice':
-      return `one of ${form.values.join(', ')}`;
+      return `one of ${type.values.join(', ')}`;
     case 'boolean':
       return 'true or false';
     case 'text':
-      return form.expected;
+      return type.expected;
   }
 }
 
-/** Checks one value; undefined means that it is accepted. */
-export function validateSetting(row: SettingDefinition, value: string): SettingError | undefined {
-  if (isAccepted(row.type, value)) return undefined;
-  return { name: row.name, value, expected: describeSettingType(row.type) };
+/** Returns undefined if the value is valid. */
+export function validateSetting(
+  setting: SettingDefinition,
+  value: string,
+): SettingError | undefined {
+  if (isValid(setting.type, value)) return undefined;
+  return { name: setting.name, value, expected: describeSettingType(setting.type) };
 }
 
-/** Checks a name that no row has: says which one was probably meant. */
+/** Builds the error for an unknown setting name, suggesting similar names. */
 export function unknownSetting(
   name: string,
   value: string,
   known: readonly string[],
 ): SettingError {
-  const near = known.filter((other) => isNear(name, other));
+  const similar = known.filter((other) => isSimilar(name, other));
   const hint =
-    near.length > 0 ? `did you mean ${near.join(' or ')}?` : `one of ${known.join(', ')}`;
+    similar.length > 0 ? `did you mean ${similar.join(' or ')}?` : `one of ${known.join(', ')}`;
   return { name, value, expected: `a known setting; ${hint}` };
 }
 
-/** The sentence that a refusal is told with. */
-export function formatSettingError(refusal: SettingError): string {
-  return `setting ${refusal.name}: ${JSON.stringify(refusal.value)} is not accepted; expected ${refusal.expected}`;
+export function formatSettingError(error: SettingError): string {
+  return `invalid setting ${error.name}=${JSON.stringify(error.value)}: expected ${error.expected}`;
 }
 
-function isAccepted(form: SettingType, value: string): boolean {
-  switch (form.kind) {
+function isValid(type: SettingType, value: string): boolean {
+  switch (type.kind) {
     case 'integer': {
       if (!/^-?\d{1,16}$/.test(value)) return false;
       const number = Number(value);
-      return Number.isSafeInteger(number) && number >= form.min && number <= form.max;
+      return Number.isSafeInteger(number) && number >= type.min && number <= type.max;
     }
     case 'choice':
-      return form.values.includes(value);
+      return type.values.includes(value);
     case 'boolean':
       return value === 'true' || value === 'false';
     case 'text':
-      return form.pattern.test(value);
+      return type.pattern.test(value);
   }
 }
 
-/** One edit apart, or one inside the other: enough to catch typing mistakes. */
-function isNear(a: string, b: string): boolean {
+/** True if the names are one edit apart or one contains the other, which catches most typos. */
+function isSimilar(a: string, b: string): boolean {
   if (a.length > 3 && (b.includes(a) || a.includes(b))) return true;
   if (Math.abs(a.length - b.length) > 1) return false;
-  let same = 0;
-  while (same < a.length && a[same] === b[same]) same++;
-  const [restA, restB] = [a.slice(same), b.slice(same)];
+  let prefixLength = 0;
+  while (prefixLength < a.length && a[prefixLength] === b[prefixLength]) prefixLength++;
+  const [restA, restB] = [a.slice(prefixLength), b.slice(prefixLength)];
   return restA.slice(1) === restB || restA === restB.slice(1) || restA.slice(1) === restB.slice(1);
 }

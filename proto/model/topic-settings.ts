@@ -1,6 +1,6 @@
 /**
- * Settings of a topic. Names and meanings are Kafka's where Kafka has them. Values travel and are kept
- * as texts; `readTopicSettings` is the one place that gives them types.
+ * Topic settings, with Kafka's names and meanings where Kafka has an equivalent. Values are sent
+ * and stored as strings; `readTopicSettings` is the only place that parses them.
  */
 import type { FlushMode } from './acks.ts';
 import { limits } from './limits.ts';
@@ -13,155 +13,170 @@ import {
 
 const dayMs = 86_400_000;
 const MiB = 1024 * 1024;
-const forever = Number.MAX_SAFE_INTEGER;
+const unlimited = Number.MAX_SAFE_INTEGER;
 
-function duration(name: string, min: number, value: number, meaning: string): SettingDefinition {
+function duration(
+  name: string,
+  min: number,
+  value: number,
+  description: string,
+): SettingDefinition {
   return {
     name,
-    type: { kind: 'integer', min, max: forever, unit: 'ms' },
+    type: { kind: 'integer', min, max: unlimited, unit: 'ms' },
     default: String(value),
-    description: meaning,
+    description: description,
   };
 }
 
 export const topicSettings: readonly SettingDefinition[] = [
-  duration('retention.ms', -1, 7 * dayMs, 'Records older than this may be deleted; -1 keeps them.'),
+  duration(
+    'retention.ms',
+    -1,
+    7 * dayMs,
+    'Records older than this may be deleted. -1 means no time limit.',
+  ),
   {
     name: 'retention.bytes',
-    type: { kind: 'integer', min: -1, max: forever, unit: 'bytes' },
+    type: { kind: 'integer', min: -1, max: unlimited, unit: 'bytes' },
     default: '-1',
     description:
-      'The oldest records beyond this size of a partition may be deleted; -1 keeps them.',
+      'Partition size above which the oldest records may be deleted. -1 means no size limit.',
   },
   {
     name: 'segment.bytes',
     type: { kind: 'integer', min: 4096, max: 2_147_483_647, unit: 'bytes' },
     default: String(128 * MiB),
-    description: 'Size at which a segment file is sealed and the next one begun.',
+    description: 'Size at which the log rolls to a new segment.',
   },
-  duration('segment.ms', 1000, 7 * dayMs, 'Age at which a segment file is sealed.'),
+  duration('segment.ms', 1000, 7 * dayMs, 'Age at which the log rolls to a new segment.'),
   {
     name: 'max.message.bytes',
     type: { kind: 'integer', min: 1024, max: limits.maxBatchBytes, unit: 'bytes' },
     default: String(MiB),
-    description: 'Largest record batch, as it was sent.',
+    description: 'Maximum size of a record batch, after compression.',
   },
   {
     name: 'flush',
     type: { kind: 'choice', values: ['ack', 'os'] },
     default: 'ack',
     description:
-      'When bytes count as stored: after fdatasync (ack), or in the page cache (os), where a power loss counts as lost storage.',
+      "When a write counts as stored: after fdatasync (ack), or once it is in the page cache (os). With os, a power loss is treated as loss of the replica's storage.",
   },
   {
     name: 'min.insync.replicas',
     type: { kind: 'integer', min: 1, max: limits.maxReplicationFactor, unit: 'count' },
     default: '2',
     description:
-      'Members that the in-sync set must have for acks=all; at most the replication factor, and 1 by default where there is one replica.',
+      'Minimum ISR size for acks=all writes. Cannot exceed the replication factor; the default is 1 for topics with a single replica.',
   },
   {
     name: 'semi.sync.replicas',
     type: { kind: 'text', pattern: /^(majority|\d{1,2})$/, expected: 'majority, or 0 to 32' },
     default: 'majority',
     description:
-      'k: replicas that have stored a record before acks=semi-sync is answered; 0 refuses the level.',
+      'Number of replicas that must store an acks=semi-sync write before it is acknowledged. 0 rejects such writes.',
   },
   {
     name: 'semi.sync.timeout.ms',
     type: { kind: 'integer', min: 1, max: 3_600_000, unit: 'ms' },
     default: '10000',
-    description: 'How long acks=semi-sync waits for k replicas.',
+    description: 'How long an acks=semi-sync write waits for semi.sync.replicas.',
   },
   {
     name: 'semi.sync.on.timeout',
     type: { kind: 'choice', values: ['fail', 'degrade'] },
     default: 'fail',
-    description: 'What happens then: the write fails, or is acknowledged as leader and says so.',
+    description:
+      'What happens after semi.sync.timeout.ms: the write fails (fail), or is acknowledged at acks=leader and reported as such (degrade).',
   },
   {
     name: 'replica.lag.time.max.ms',
     type: { kind: 'integer', min: 100, max: 3_600_000, unit: 'ms' },
     default: '5000',
-    description: 'A follower further behind than this leaves the in-sync set.',
+    description: 'A follower that lags for longer than this is removed from the ISR.',
   },
   {
     name: 'unclean.recovery',
     type: { kind: 'choice', values: ['wait', 'longest'] },
     default: 'wait',
     description:
-      'When only replicas with suspect storage are left: wait for another, or go on with the longest and say what may be missing.',
+      'What to do when only suspect replicas (which may have lost data) are left: wait for another replica (wait), or elect the longest log and report the possible loss (longest).',
   },
   {
     name: 'cleanup.policy',
     type: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
     default: 'delete',
     description:
-      'Whether old records are deleted by retention, or only the newest of each key is kept, or both.',
+      'Delete old records by retention (delete), keep the latest record of each key (compact), or both.',
   },
   duration(
     'delete.retention.ms',
     0,
     dayMs,
-    'How long compaction keeps the mark of a deleted key, which is a record without a value.',
+    'How long compaction retains tombstones (records without a value).',
   ),
   duration('min.compaction.lag.ms', 0, 0, 'Records younger than this are not compacted.'),
   {
     name: 'min.cleanable.dirty.ratio',
     type: { kind: 'text', pattern: /^(0(\.\d{1,4})?|1(\.0{1,4})?)$/, expected: '0 to 1' },
     default: '0.5',
-    description: 'Share of bytes not compacted yet from which on a log is compacted.',
+    description: 'Fraction of the log that must be uncompacted before compaction runs.',
   },
 ];
 
-/** The settings of one topic with their types. What depends on its replicas is resolved below. */
+/** The parsed settings of one topic. */
 export interface TopicSettings {
-  /** Undefined: no limit. */
+  /** Undefined means no limit. */
   readonly retentionMs: number | undefined;
-  /** Undefined: no limit. */
+  /** Undefined means no limit. */
   readonly retentionBytes: number | undefined;
   readonly segmentBytes: number;
   readonly segmentMs: number;
   readonly maxMessageBytes: number;
   readonly flush: FlushMode;
-  /** Undefined: not set; see `minInsyncReplicasOf`. */
+  /** Undefined if not set. Use `effectiveMinIsr` for the value that applies to a partition. */
   readonly minInsyncReplicas: number | undefined;
-  /** See `semiSyncReplicasOf`. */
+  /** Use `effectiveSemiSyncReplicas` for the value that applies to a partition. */
   readonly semiSyncReplicas: number | 'majority';
   readonly semiSyncTimeoutMs: number;
   readonly semiSyncOnTimeout: 'fail' | 'degrade';
   readonly maxLagTimeMs: number;
   readonly uncleanRecovery: 'wait' | 'longest';
-  /** Of each key only the newest record is kept. */
+  /** `cleanup.policy` includes `compact`. */
   readonly compacts: boolean;
-  /** Retention by time and bytes applies. */
+  /** `cleanup.policy` includes `delete`, so time and size retention apply. */
   readonly deletes: boolean;
   readonly minDirtyRatio: number;
   readonly deleteRetentionMs: number;
   readonly minCompactionLagMs: number;
 }
 
-const byName = new Map(topicSettings.map((row) => [row.name, row]));
-const names = topicSettings.map((row) => row.name);
+const byName = new Map(topicSettings.map((setting) => [setting.name, setting]));
+const names = topicSettings.map((setting) => setting.name);
 
-/** Checks one setting by its row alone; undefined means that it is accepted. */
+/** Validates one setting in isolation from the others. Returns undefined if it is valid. */
 export function validateTopicSetting(name: string, value: string): SettingError | undefined {
-  const row = byName.get(name);
-  return row === undefined ? unknownSetting(name, value, names) : validateSetting(row, value);
+  const setting = byName.get(name);
+  return setting === undefined
+    ? unknownSetting(name, value, names)
+    : validateSetting(setting, value);
 }
 
-/** Types for the texts. A name or value that this version does not accept leaves the default. */
+/** Parses a topic's config. Unknown names are ignored and invalid values get the default. */
 export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSettings {
   const text = (name: string): string => {
-    const row = byName.get(name);
-    const given = config.get(name);
-    const isGood =
-      row !== undefined && given !== undefined && validateSetting(row, given) === undefined;
-    return isGood ? given : (row?.default ?? '');
+    const setting = byName.get(name);
+    const configured = config.get(name);
+    const isValid =
+      setting !== undefined &&
+      configured !== undefined &&
+      validateSetting(setting, configured) === undefined;
+    return isValid ? configured : (setting?.default ?? '');
   };
   const number = (name: string): number => Number(text(name));
   const limit = (name: string): number | undefined => (number(name) < 0 ? undefined : number(name));
-  const k = text('semi.sync.replicas');
+  const semiSync = text('semi.sync.replicas');
   return {
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
@@ -172,7 +187,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     minInsyncReplicas: config.has('min.insync.replicas')
       ? number('min.insync.replicas')
       : undefined,
-    semiSyncReplicas: k === 'majority' ? k : Number(k),
+    semiSyncReplicas: semiSync === 'majority' ? semiSync : Number(semiSync),
     semiSyncTimeoutMs: number('semi.sync.timeout.ms'),
     semiSyncOnTimeout: text('semi.sync.on.timeout') === 'degrade' ? 'degrade' : 'fail',
     maxLagTimeMs: number('replica.lag.time.max.ms'),
@@ -185,12 +200,12 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
   };
 }
 
-/** The minimum for a partition of so many replicas: never more than there are (rule B3.19). */
+/** The min ISR of a partition, capped at its replica count (rule B3.19). */
 export function effectiveMinIsr(settings: TopicSettings, replicas: number): number {
   return Math.min(settings.minInsyncReplicas ?? 2, replicas);
 }
 
-/** k for a partition of so many replicas. */
+/** How many of a partition's replicas must store an `acks=semi-sync` write. */
 export function effectiveSemiSyncReplicas(settings: TopicSettings, replicas: number): number {
   const { semiSyncReplicas } = settings;
   return semiSyncReplicas === 'majority'

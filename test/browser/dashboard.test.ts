@@ -1,6 +1,6 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Front, startFront } from '../../broker/testing/dev/console-proxy.ts';
+import { type ConsoleProxy, startConsoleProxy } from '../../broker/testing/dev/console-proxy.ts';
 import { ProcessControl } from '../../broker/testing/dev/process-control.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
@@ -12,7 +12,7 @@ const phone = { width: 390, height: 844 };
 
 describe.skipIf(browserPath === undefined)('the dashboard of three processes', () => {
   let cluster: ProcessCluster;
-  let front: Front;
+  let front: ConsoleProxy;
   let browser: Browser;
   let client: Client;
   let isWriting = true;
@@ -24,7 +24,7 @@ describe.skipIf(browserPath === undefined)('the dashboard of three processes', (
       hasProxies: true,
       settings: { 'session-ms': '1000' },
     });
-    front = await startFront(new ProcessControl(cluster.nodes, cluster.network), 0);
+    front = await startConsoleProxy(new ProcessControl(cluster.nodes, cluster.network), 0);
     client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({
       name: 'orders',

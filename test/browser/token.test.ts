@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { startLoneNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/lone-node.ts';
 import { browserPath, launch, openPage } from './open-browser.ts';
 
 it.skipIf(browserPath === undefined)(
@@ -11,7 +11,7 @@ it.skipIf(browserPath === undefined)(
     const folder = await mkdtemp(join(tmpdir(), 'highwater-token-'));
     const tokens = join(folder, 'tokens');
     await writeFile(tokens, 's3cret anna read\n');
-    const node = await startLoneNode(join(folder, 'data'), { 'tokens-file': tokens });
+    const node = await startSingleNode(join(folder, 'data'), { 'tokens-file': tokens });
     const browser = await launch();
     onTestFinished(async () => {
       await browser.close();

@@ -1,7 +1,7 @@
 /** What is deployed names metrics and settings that exist. */
 import { describe, expect, it } from 'vitest';
-import { sourceOfNewNode } from '../../broker/main/metrics-source.ts';
 import { nodeMetrics } from '../../broker/observability/metrics/node-metrics.ts';
+import { createNodeView } from '../../broker/observability/node-view.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { nodeSettings } from '../../proto/model/node-settings.ts';
@@ -43,7 +43,10 @@ describe('the Grafana files', () => {
 
 it('no alert takes it for a fault that there are no followers yet, or no certificates', async () => {
   // It has met its cluster: that no node has is a fault.
-  const ofNewNode = { ...sourceOfNewNode(nodeId(1), nodeClock), image: () => emptyImage };
+  const ofNewNode = {
+    ...createNodeView({ nodeId: nodeId(1), clock: nodeClock }),
+    image: () => emptyImage,
+  };
   const served = await nodeMetrics(ofNewNode).render();
   const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
   const unfounded = rules.filter((rule) => {

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { createNodeMachine } from '../../broker/main/machine.ts';
-import { loneNodeSettings } from '../broker/main/lone-node.ts';
+import { singleNodeConfig } from '../broker/main/lone-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../support/built-command.ts';
 
@@ -39,7 +39,7 @@ test.each([
   { threads: 'many', flushes: 1 },
 ])('of $threads threads flushes hold $flushes', async ({ threads, flushes }) => {
   const { root, dispose } = await scratch();
-  const { fileSystem } = createNodeMachine(loneNodeSettings(root), { UV_THREADPOOL_SIZE: threads });
+  const { fileSystem } = createNodeMachine(singleNodeConfig(root), { UV_THREADPOOL_SIZE: threads });
   const file = await fileSystem.open(`${root}/file`, 'create');
   const inPool = (): number =>
     process.getActiveResourcesInfo().filter((name) => name === 'FSReqCallback').length;

@@ -3,14 +3,14 @@ import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../client/connect.ts';
-import { startLoneNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/lone-node.ts';
 
 const addresses = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
 const hasIpv6 = addresses.some(({ address }) => address === '::1');
 
 it.skipIf(!hasIpv6)('a client writes to an IPv6 address, and needs no brackets', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-ipv6-'));
-  const node = await startLoneNode(data, {}, '[::1]');
+  const node = await startSingleNode(data, {}, '[::1]');
   expect(node.addresses.grpc).toMatch(/^\[::1\]:\d+$/);
   await expect.poll(() => node.broker?.readiness()).toEqual([]);
   const client = await connect({ brokers: [node.addresses.grpc] });

@@ -3,12 +3,12 @@ import dns from 'node:dns';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/connect.ts';
-import { startLoneNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/lone-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 
 async function nodeWith(settings: Readonly<Record<string, string>>) {
   const { root, dispose } = await scratch();
-  const node = await startLoneNode(root, settings);
+  const node = await startSingleNode(root, settings);
   let stopping: Promise<void> | undefined;
   const stop = () => (stopping ??= node.stop());
   onTestFinished(() => stop().then(dispose));

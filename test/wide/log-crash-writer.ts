@@ -11,13 +11,13 @@ import type { PartitionLog } from '../../broker/storage/partition-log.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
-import { LossyFileSystem } from '../../proto/runtime/lossy/lossy-file-system.ts';
-import { lossyKeyValueOpener } from '../../proto/runtime/lossy/lossy-key-value.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { batch } from '../broker/storage/batches.ts';
+import { LossyFileSystem } from '../support/lossy/lossy-file-system.ts';
+import { lossyKeyValueOpener } from '../support/lossy/lossy-key-value.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 const [path = '', mode = 'kill', seed = '0'] = process.argv.slice(2);

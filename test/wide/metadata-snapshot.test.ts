@@ -4,12 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createNodeMachine } from '../../broker/main/machine.ts';
-import { startNode } from '../../broker/main/node.ts';
-import type { RunningNode } from '../../broker/main/running-node.ts';
+import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/index.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
-import { loneNodeSettings } from '../broker/main/lone-node.ts';
+import { singleNodeConfig } from '../broker/main/lone-node.ts';
 
 const snapshots = { everyBytes: 20_000, trailingBytes: 0, chunkBytes: 16_000 };
 /** More than one record of a snapshot holds. */
@@ -21,7 +20,7 @@ it('one that was away is sent the snapshot, and all start from theirs', async ()
   const ports = await freePorts(3);
   const quorum = ports.map((port, at) => `${at + 1}@127.0.0.1:${port}`).join(',');
   const start = (id: number): Promise<RunningNode> => {
-    const settings = loneNodeSettings(join(folder, `${id}`), {
+    const settings = singleNodeConfig(join(folder, `${id}`), {
       ...{ 'node-id': `${id}`, quorum, 'peer-listen': `127.0.0.1:${ports[id - 1]}` },
       roles: id === 1 ? 'broker,controller' : 'controller',
     });

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { RunningNode } from '../../broker/main/running-node.ts';
+import type { RunningNode } from '../../broker/main/node.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { startLoneNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/lone-node.ts';
 
 const tokens = `root anna admin
 shop bert produce:topic:shop.*,consume:topic:shop.*,consume:group:shop-*
@@ -20,7 +20,7 @@ let shop: Client;
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'highwater-scoped-'));
   writeFileSync(join(folder, 'tokens'), tokens);
-  node = await startLoneNode(join(folder, 'data'), { 'tokens-file': join(folder, 'tokens') });
+  node = await startSingleNode(join(folder, 'data'), { 'tokens-file': join(folder, 'tokens') });
   admin = await connect({ brokers: [node.addresses.grpc], token: 'root' });
   shop = await connect({ brokers: [node.addresses.grpc], token: 'shop' });
   for (const topic of ['shop.orders', 'shop.returns', 'wages']) {

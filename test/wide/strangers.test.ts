@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { RunningNode } from '../../broker/main/running-node.ts';
+import type { RunningNode } from '../../broker/main/node.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { healthCheck, healthWatch } from '../../proto/rpc/grpc/health.ts';
-import { startLoneNode } from '../broker/main/lone-node.ts';
+import { startSingleNode } from '../broker/main/lone-node.ts';
 import { endOf, frame, RawClient } from '../proto/rpc/grpc/raw-client.ts';
 
 const nothing = frame(Buffer.alloc(0));
@@ -23,7 +23,7 @@ let node: RunningNode;
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'highwater-strangers-'));
   await writeFile(join(folder, 'tokens'), 's3cret anna read\n');
-  node = await startLoneNode(join(folder, 'data'), { 'tokens-file': join(folder, 'tokens') });
+  node = await startSingleNode(join(folder, 'data'), { 'tokens-file': join(folder, 'tokens') });
 });
 
 afterAll(async () => {
@@ -118,7 +118,7 @@ it('a client with a wrong token is told so in each of all the calls that it begi
 });
 
 it('a node that asks for no token knows every caller, however many call at once', async () => {
-  const open = await startLoneNode(join(folder, 'open'), {});
+  const open = await startSingleNode(join(folder, 'open'), {});
   onTestFinished(() => open.kill());
   const callers = await dialled(4, port(open));
   const calls = callers.flatMap((client) => times(200, () => ask(client)));

@@ -1,94 +1,106 @@
 /**
- * Who may look at the dashboard. On loopback everybody on this machine, as with the other listeners;
- * beyond it nobody, unless that is said. It changes nothing in any case.
+ * Access control for the web console and `/metrics`.
  *
- * Where no token is asked for, the name in the Host header must be one of this machine: a page of another site
- * that made its own name point here would otherwise read records through the browser of whoever visits it. That
- * holds beyond loopback too, as in a container whose port is published on the loopback of its host.
+ * When no token is required, the Host header must name this machine. That prevents DNS rebinding,
+ * where a malicious site points its own name at this address and reads records through a visitor's
+ * browser. The console checks it on non-loopback addresses too, because a container's port may be
+ * published on the loopback interface of its host.
  */
-import type { IncomingHttpHeaders } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
-import type { NodeSettings } from '../../../proto/model/node-settings.ts';
-import { hostAndPort } from '../../main/addresses.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Authorizer, Credentials, Principal } from '../../security/authorizer.ts';
-import { parseBearerToken } from '../../security/token-authorizer.ts';
+import { verifiedSubject } from './http-server.ts';
 
-export type DashboardAccess =
+export type ConsoleAccess =
   | { readonly kind: 'off'; readonly reason: string }
-  | { readonly kind: 'on'; readonly asksForToken: boolean; readonly isLoopback: boolean };
+  | { readonly kind: 'on'; readonly requiresToken: boolean };
 
-/** As the settings say. */
-export function dashboardAccess(settings: NodeSettings): DashboardAccess {
-  const choice = settings.get('dashboard') ?? 'auto';
-  const at = hostAndPort(settings.get('http-listen') ?? '');
-  const asksForToken = (settings.get('tokens-file') ?? '') !== '';
-  if (choice === 'off') return { kind: 'off', reason: 'the setting dashboard is off' };
-  // It asks for no certificate, and without TLS tokens and records would cross the network in the clear.
-  const mayBePlain = settings.get('insecure-listen') === 'true';
-  if (choice === 'auto' && !at.isLoopback && !(asksForToken && mayBePlain)) {
-    const reason = 'beyond loopback it needs the setting dashboard on';
+export function consoleAccess(config: NodeConfig): ConsoleAccess {
+  const { dashboard, httpListen, insecureListen } = config;
+  const requiresToken = config.tokensFile !== undefined;
+  if (dashboard === 'off')
+    return { kind: 'off', reason: 'the web console is disabled by dashboard=off' };
+  // Exposing the console is opt-in: it does not require client certificates, and without TLS it
+  // sends tokens and records in plaintext.
+  if (dashboard === 'auto' && !isLoopback(httpListen.host) && !(requiresToken && insecureListen)) {
+    const reason =
+      'the web console is disabled on non-loopback addresses; set dashboard=on to enable it';
     return { kind: 'off', reason };
   }
-  return { kind: 'on', asksForToken, isLoopback: at.isLoopback };
+  return { kind: 'on', requiresToken };
 }
 
-/** Whether the browser was led here under a name of this machine. */
-export function isOwnHost(host: string | undefined): boolean {
-  const name = nameIn(host);
-  return isLoopback(name === '[::1]' ? '::1' : name);
+/** Throws unless the request may use the console's API. */
+export function checkConsoleRequest(
+  config: NodeConfig,
+  authorizer: Authorizer,
+  { headers }: IncomingMessage,
+): void {
+  const access = consoleAccess(config);
+  if (access.kind === 'off') throw new HighwaterError('PERMISSION_DENIED', access.reason);
+  if (!access.requiresToken && !isExternalHostOfNode(headers.host, config))
+    requireLoopbackHost(headers.host);
+  // Client certificates are ignored here. The console calls brokers on the user's behalf, and only
+  // a token can be forwarded.
+  authorizeRead(authorizer, headers);
 }
 
-/** The same where it listens beyond loopback: also under any address, and the names that its settings give it. */
-export function isKnownHost(host: string | undefined, settings: NodeSettings): boolean {
-  const name = nameIn(host);
-  const own = [
-    'http-listen',
-    'listen',
-    'peer-listen',
-    'advertised-listen',
-    'advertised-peer-listen',
-  ];
-  const isGiven = name !== '' && own.some((setting) => nameIn(settings.get(setting)) === name);
-  return isOwnHost(host) || isGiven || isIpAddress(name);
+/** Returns the access check for `/metrics`, which needs one because it exposes topic names. */
+export function metricsAccessCheck(
+  config: NodeConfig,
+  authorizer: Authorizer,
+): (request: IncomingMessage) => void {
+  // On other addresses, scrapers use host names that the node does not know.
+  const checksHost = isLoopback(config.httpListen.host) && config.tokensFile === undefined;
+  return (request) => {
+    if (checksHost) requireLoopbackHost(request.headers.host);
+    authorizeRead(authorizer, request.headers, verifiedSubject(request));
+  };
 }
 
-/** Throws PERMISSION_DENIED for a request under a name that is not its own. */
-export function checkHost(isOwn: boolean): void {
-  if (!isOwn)
-    throw new HighwaterError('PERMISSION_DENIED', 'the Host header names another machine');
-}
-
-/** Metrics name topics too. Beyond loopback they are scraped under names that the node does not know. */
-export function checkScraperHost(host: string | undefined, settings: NodeSettings): void {
-  const at = hostAndPort(settings.get('http-listen') ?? '');
-  if (at.isLoopback && (settings.get('tokens-file') ?? '') === '') checkHost(isOwnHost(host));
-}
-
-function nameIn(host = ''): string {
-  return host.replace(/:\d+$/, '').toLowerCase();
-}
-
-/** Who asks; throws UNAUTHENTICATED or PERMISSION_DENIED if that is nobody who may look. */
-export function checkReader(
+/** Throws UNAUTHENTICATED or PERMISSION_DENIED unless the client may read cluster metadata. */
+export function authorizeRead(
   authorizer: Authorizer,
   headers: IncomingHttpHeaders,
   certificateSubject?: string,
 ): Principal {
-  const principal = authorizer.authenticate(callerOf(headers, certificateSubject));
+  const principal = authorizer.authenticate(httpCredentials(headers, certificateSubject));
   authorizer.authorize(principal, 'read', { kind: 'cluster' });
   return principal;
 }
 
-/** What a request shows, as a call would. */
-export function callerOf(
+export function httpCredentials(
   { authorization }: IncomingHttpHeaders,
   certificateSubject?: string,
 ): Credentials {
   return { headers: authorization === undefined ? {} : { authorization }, certificateSubject };
 }
 
-/** The token that a browser sent, to be shown to brokers in its name. */
-export function tokenOf(headers: IncomingHttpHeaders): string | undefined {
-  return parseBearerToken(headers.authorization);
+/** Throws PERMISSION_DENIED unless the Host header is a loopback name or address. */
+export function requireLoopbackHost(header: string | undefined): void {
+  if (!isLoopbackHost(header))
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      'the Host header does not name this machine; use its IP address or localhost',
+    );
+}
+
+export function isLoopbackHost(header: string | undefined): boolean {
+  const name = hostName(header);
+  return isLoopback(name === '[::1]' ? '::1' : name);
+}
+
+/** A non-loopback listener also accepts any IP address and the host names in its config. */
+function isExternalHostOfNode(header: string | undefined, config: NodeConfig): boolean {
+  const { httpListen, listen, peerListen, advertisedListen, advertisedPeerListen } = config;
+  if (isLoopback(httpListen.host)) return false;
+  const name = hostName(header);
+  const configured = [httpListen, listen, peerListen, advertisedListen, advertisedPeerListen];
+  return isIpAddress(name) || configured.some((address) => address?.host.toLowerCase() === name);
+}
+
+function hostName(header = ''): string {
+  return header.replace(/:\d+$/, '').toLowerCase();
 }

@@ -1,138 +1,90 @@
-/**
- * The dashboard of a node: the page, the live stream and the questions that the page asks. It reads and
- * never changes anything. What it costs is paid while somebody looks.
- */
+/** The web console's routes: its static files, its live feed and its read-only JSON API. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeSettings } from '../../../proto/model/node-settings.ts';
-import { OwnClients, type OwnClientsOptions } from '../../observability/console/client-pool.ts';
-import { sharedGroups } from '../../observability/console/group-pages.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { ClientPool } from '../../observability/console/client-pool.ts';
+import { createGroupsReader } from '../../observability/console/group-pages.ts';
 import type { LiveFeed } from '../../observability/console/live-feed.ts';
-import { recordPages, recordsQuestion } from '../../observability/console/record-pages.ts';
-import type { Authorizer } from '../../security/authorizer.ts';
 import {
-  callerOf,
-  checkHost,
-  checkReader,
-  type DashboardAccess,
-  dashboardAccess,
-  isKnownHost,
-  isOwnHost,
-  tokenOf,
-} from './access.ts';
-import { end, type HttpServer } from './http-server.ts';
-import { httpStatusOf } from './http-status.ts';
-import { serveFile, serveJson, serveJsonBytes } from './serve-static.ts';
+  createRecordPageReader,
+  parseRecordsQuery,
+} from '../../observability/console/record-pages.ts';
+import type { Authorizer } from '../../security/authorizer.ts';
+import { parseBearerToken } from '../../security/token-authorizer.ts';
+import { checkConsoleRequest, consoleAccess, httpCredentials } from './access.ts';
+import { type HttpHandler, type HttpServer, requestPath } from './http-server.ts';
+import { closeSignal, sendJson, sendJsonBytes, sendJsonError, sendText } from './responses.ts';
+import { sendConsoleFile } from './static-files.ts';
 
-export interface DashboardOptions extends OwnClientsOptions {
-  readonly settings: NodeSettings;
+export interface ConsoleRoutesOptions {
+  readonly config: NodeConfig;
+  readonly clock: Clock;
   readonly authorizer: Authorizer;
   readonly feed: LiveFeed;
+  readonly clients: ClientPool;
 }
 
-/** What else is at the paths of the dashboard is a file of it. */
-const page = '/dashboard/index.html';
-
-export class Dashboard {
-  readonly #options: DashboardOptions;
-  readonly #access: DashboardAccess;
-  readonly #clients: OwnClients;
-
-  constructor(options: DashboardOptions) {
-    this.#options = options;
-    this.#access = dashboardAccess(options.settings);
-    this.#clients = new OwnClients(options);
-  }
-
-  /** Adds the routes. */
-  serve(http: HttpServer): void {
-    const { feed, clock, authorizer } = this.#options;
-    http.route('/', (request, response) => this.#file(page, request, response));
-    for (const prefix of ['/dashboard/', '/proto/console/'])
-      http.route(prefix, (request, response) => this.#file(pathOf(request), request, response));
-    this.#question(http, '/api/live', (request, response) => {
-      if (!feed.hasRoom)
-        throw new HighwaterError('OVERLOADED', 'too many browsers look at this dashboard');
-      response.writeHead(200, {
-        'content-type': 'text/event-stream; charset=utf-8',
-        'cache-control': 'no-store',
-        'x-accel-buffering': 'no',
-      });
-      // Who asks for the head alone gets no event, and would wait for its end.
-      if (request.method === 'HEAD') return void response.end();
-      const leave = feed.join(response);
-      const unwatch = authorizer.watch?.(callerOf(request.headers), () => response.destroy());
-      request.once('close', () => {
-        unwatch?.();
-        leave();
-      });
+export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions): void {
+  const { config, clock, authorizer, clients } = options;
+  const access = consoleAccess(config);
+  for (const path of ['/', '/dashboard/', '/proto/console/'])
+    server.route(path, (request, response) => {
+      if (access.kind === 'off') sendText(response, 404, `${access.reason}\n`);
+      else sendConsoleFile(requestPath(request), request, response);
     });
-    const readRecords = recordPages(clock);
-    this.#question(http, '/api/records', async (request, response) => {
-      const left = leftOf(response);
-      const client = await this.#clients.of(tokenOf(request.headers));
-      const question = recordsQuestion(new URL(request.url ?? '/', 'http://own').searchParams);
-      serveJson(response, 200, await readRecords(client, question, left));
-    });
-    const groupsOf = sharedGroups(clock);
-    this.#question(http, '/api/groups', async (request, response) => {
-      const left = leftOf(response);
-      const client = await this.#clients.of(tokenOf(request.headers));
-      serveJsonBytes(response, 200, await groupsOf(client, left));
-    });
-    // A node by itself offers nothing: who runs the cluster answers this in front of it.
-    this.#question(http, '/api/controls', (_request, response) =>
-      serveJson(response, 200, { nodes: [] }),
-    );
-  }
 
-  async close(): Promise<void> {
-    this.#options.feed.close();
-    await this.#clients.close();
-  }
-
-  #file(path: string, request: IncomingMessage, response: ServerResponse): void {
-    if (this.#access.kind === 'off')
-      return end(response, 404, `the dashboard is off here: ${this.#access.reason}\n`);
-    serveFile(path, request, response);
-  }
-
-  #question(
-    http: HttpServer,
-    path: string,
-    answer: (request: IncomingMessage, response: ServerResponse) => void | Promise<void>,
-  ): void {
-    http.route(path, async (request, response) => {
+  const apiRoute = (path: string, handler: HttpHandler): void =>
+    server.route(path, async (request, response) => {
       try {
-        this.#check(request);
-        await answer(request, response);
+        checkConsoleRequest(config, authorizer, request);
+        await handler(request, response);
       } catch (caught) {
-        const error = HighwaterError.from(caught);
-        if (response.headersSent) response.destroy();
-        else serveJson(response, httpStatusOf(error), { code: error.code, message: error.message });
+        sendJsonError(response, caught);
       }
     });
-  }
+  const clientFor = ({ headers }: IncomingMessage) =>
+    clients.get(parseBearerToken(headers.authorization));
+  const readRecords = createRecordPageReader(clock);
+  const readGroupsJson = createGroupsReader(clock);
 
-  #check({ headers }: IncomingMessage): void {
-    const access = this.#access;
-    if (access.kind === 'off')
-      throw new HighwaterError('PERMISSION_DENIED', `the dashboard is off here: ${access.reason}`);
-    const { host } = headers;
-    const isOwn = access.isLoopback ? isOwnHost(host) : isKnownHost(host, this.#options.settings);
-    if (!access.asksForToken) checkHost(isOwn);
-    // No certificate counts here: brokers are asked in the reader's name, and only a token can be passed on.
-    checkReader(this.#options.authorizer, headers);
-  }
+  apiRoute('/api/live', (request, response) => streamFeed(options, request, response));
+  apiRoute('/api/records', async (request, response) => {
+    const signal = closeSignal(response);
+    const client = await clientFor(request);
+    const query = parseRecordsQuery(new URL(request.url ?? '/', 'http://localhost').searchParams);
+    sendJson(response, 200, await readRecords(client, query, signal));
+  });
+  apiRoute('/api/groups', async (request, response) => {
+    const signal = closeSignal(response);
+    sendJsonBytes(response, 200, await readGroupsJson(await clientFor(request), signal));
+  });
+  // A node offers no fault injection. The proxy of `highwater dev` serves this route instead.
+  apiRoute('/api/controls', (_request, response) => sendJson(response, 200, { nodes: [] }));
 }
 
-/** Aborted when nobody waits for the answer any more. */
-function leftOf(response: ServerResponse): AbortSignal {
-  const left = new AbortController();
-  response.once('close', () => left.abort());
-  return left.signal;
-}
-
-function pathOf(request: IncomingMessage): string {
-  return (request.url ?? '/').split('?', 1)[0] ?? '/';
+/** Streams server-sent events until the browser disconnects or its permissions change. */
+function streamFeed(
+  { feed, authorizer }: ConsoleRoutesOptions,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  if (!feed.hasCapacity)
+    throw new HighwaterError(
+      'OVERLOADED',
+      "too many browsers are connected to this node's web console",
+    );
+  response.writeHead(200, {
+    'content-type': 'text/event-stream; charset=utf-8',
+    'cache-control': 'no-store',
+    'x-accel-buffering': 'no',
+  });
+  // A HEAD response is only sent when it ends, which a subscribed stream never does.
+  if (request.method === 'HEAD') return void response.end();
+  const unsubscribe = feed.subscribe(response);
+  const unwatch = authorizer.watch?.(httpCredentials(request.headers), () => response.destroy());
+  request.once('close', () => {
+    unwatch?.();
+    unsubscribe();
+  });
 }

@@ -1,20 +1,28 @@
 /**
- * The HTTP side of a node: routes to handlers, nothing more. Read-only, bounded, and never the reason
- * for a crash: a handler that throws is answered with 500 and logged.
+ * A minimal read-only HTTP(S) server with routing and connection limits. A failing handler is
+ * logged and produces a 500 response; it never crashes the node.
  */
-import {
-  createServer,
-  type IncomingMessage,
-  type RequestListener,
-  type ServerResponse,
+
+import type {
+  IncomingMessage,
+  RequestListener,
+  Server,
+  ServerOptions,
+  ServerResponse,
 } from 'node:http';
+import { createServer, createServer as createTlsServer } from 'node:https';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
-import type { ReloadableTls } from '../../../proto/rpc/grpc/server-credentials.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import type { ReloadableTls, ServerTls } from '../../../proto/rpc/grpc/server-credentials.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { limitConnections } from '../../../proto/runtime/node/connection-limits.ts';
-import { createHttpsServer } from './https.ts';
-import { requestTurns } from './request-turns.ts';
+import {
+  formatSubject,
+  type PresentedCertificate,
+  tlsServerOptions,
+} from '../../../proto/runtime/node/tls.ts';
+import { sendText } from './responses.ts';
 
 export type HttpHandler = (
   request: IncomingMessage,
@@ -22,63 +30,63 @@ export type HttpHandler = (
 ) => void | Promise<void>;
 
 export interface HttpServer {
-  /** One path; with a slash at its end, also what is below it and has no route of its own. */
+  /** Sets the handler of a path. A path other than `/` that ends in a slash matches as a prefix. */
   route(path: string, handler: HttpHandler): void;
   /** Resolves to the bound port. */
   listen(host: string, port: number): Promise<number>;
-  /** Ends open connections too. Always returns. */
+  /** Stops listening and destroys open connections, so it cannot hang. */
   close(): Promise<void>;
 }
 
-export interface HttpBounds {
+export interface HttpLimits {
   readonly maxConnections: number;
-  /** Of one remote address. */
+  /** Maximum connections per remote address. */
   readonly maxConnectionsPerAddress: number;
-  /** Who reads nothing of an answer for so long is let go, at the second look. */
-  readonly silentMsMax: number;
+  /** Idle timeout. A client that stops reading a response is dropped on its second expiry. */
+  readonly idleTimeoutMs: number;
 }
 
-/** Health checks need a place as well: whoever watches a node that does not answer takes it for dead. */
-export const defaultHttpBounds: HttpBounds = {
+/** One client must not use up all connections: failing health checks make the node look dead. */
+export const defaultHttpLimits: HttpLimits = {
   maxConnections: 512,
   maxConnectionsPerAddress: 128,
-  silentMsMax: 30_000,
-};
-const patience = {
-  headersTimeout: 5_000,
-  requestTimeout: 10_000,
-  /** How often both are looked at. */
-  connectionsCheckingInterval: 2_500,
+  idleTimeoutMs: 30_000,
 };
 
-/** A server without routes; with `tls` it speaks HTTPS alone. */
+const serverOptions: ServerOptions = {
+  headersTimeout: 5_000,
+  requestTimeout: 10_000,
+  connectionsCheckingInterval: 2_500,
+  maxHeaderSize: 16_384,
+};
+
+/** A connection that queues more requests than this is closed. */
+const maxPipelinedRequests = 32;
+
+/** Creates a server with no routes. With `tls`, it accepts only HTTPS. */
 export function createHttpServer(
   logger: Logger,
-  bounds = defaultHttpBounds,
+  httpLimits = defaultHttpLimits,
   tls?: ReloadableTls,
 ): HttpServer {
   const routes = new Map<string, HttpHandler>();
-  const inTurn = requestTurns();
-  const take: RequestListener = (request, response) => {
-    inTurn(request, response, () => {
-      answer(routes, logger, request, response).catch((error: unknown) => {
-        logger.error('http-failed', 'A request of the HTTP side failed.', { error });
-        response.destroy();
-      });
+  const listener = serializePerConnection((request, response) => {
+    dispatch(routes, logger, request, response).catch((error: unknown) => {
+      logger.error('http-failed', 'An HTTP request failed.', { error });
+      response.destroy();
     });
-  };
-  const options = { ...patience, maxHeaderSize: 16_384 };
+  });
   const server =
-    tls === undefined ? createServer(options, take) : createHttpsServer(tls, options, take);
-  server.timeout = bounds.silentMsMax;
-  const open = limitConnections(server, { ...bounds, name: 'http', logger });
+    tls === undefined ? createServer(serverOptions, listener) : createHttpsServer(tls, listener);
+  server.timeout = httpLimits.idleTimeoutMs;
+  const connections = limitConnections(server, { ...httpLimits, name: 'http', logger });
   return {
     route: (path, handler) => void routes.set(path, handler),
     listen: (host, port) =>
       new Promise((resolve, reject) => {
         server.once('error', ({ message }) => {
-          const at = formatHostPort({ host, port });
-          reject(new HighwaterError('INVALID_CONFIG', `cannot listen on ${at}: ${message}`));
+          const address = formatHostPort({ host, port });
+          reject(new HighwaterError('INVALID_CONFIG', `cannot listen on ${address}: ${message}`));
         });
         server.listen(port, host, () => {
           server.removeAllListeners('error');
@@ -89,47 +97,105 @@ export function createHttpServer(
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
-        // Also those in a handshake, of which HTTP does not know yet.
-        for (const connection of open) connection.destroy();
+        // This includes connections in a TLS handshake, which the HTTP layer does not track yet.
+        for (const connection of connections) connection.destroy();
       }),
   };
 }
 
-async function answer(
+/**
+ * Runs `listener` for one request per connection at a time. Node emits pipelined requests
+ * immediately, thousands per packet, and applies backpressure only once responses pile up. Handling
+ * them all at once would defeat the connection limit (rule 6.12).
+ */
+export function serializePerConnection(listener: RequestListener): RequestListener {
+  const queued = new WeakMap<IncomingMessage['socket'], number>();
+  return (request, response) => {
+    // A response is assigned the socket once all earlier responses have been sent.
+    if (response.socket !== null) return listener(request, response);
+    const { socket } = request;
+    const count = (queued.get(socket) ?? 0) + 1;
+    if (count > maxPipelinedRequests) return void socket.destroy();
+    queued.set(socket, count);
+    response.once('socket', () => {
+      queued.set(socket, (queued.get(socket) ?? 1) - 1);
+      // Node is still assigning the socket. A response that ended here would be finished twice.
+      queueMicrotask(() => listener(request, response));
+    });
+  };
+}
+
+/** The request's path without its query string. */
+export function requestPath(request: IncomingMessage): string {
+  return (request.url ?? '/').split('?', 1)[0] ?? '/';
+}
+
+/** The members of a TLS socket used here. A plaintext socket has neither. */
+interface SecuredSocket {
+  readonly authorized?: boolean;
+  getPeerCertificate?(): PresentedCertificate;
+}
+
+/**
+ * The subject of the client's certificate, if the client CA signed it. The server also accepts
+ * unverified certificates, so never read the subject from the socket directly.
+ */
+export function verifiedSubject({ socket }: IncomingMessage): string | undefined {
+  const secured = socket as SecuredSocket;
+  return secured.authorized === true ? formatSubject(secured.getPeerCertificate?.()) : undefined;
+}
+
+function createHttpsServer(tls: ReloadableTls, listener: RequestListener): Server {
+  const server = createTlsServer(
+    {
+      ...serverOptions,
+      ...secureContextOptions(tls.current),
+      requestCert: tls.current.clientAuthority !== undefined,
+      // Health probes have no certificate.
+      rejectUnauthorized: false,
+      handshakeTimeout: limits.maxRpcHandshakeMs,
+    },
+    listener,
+  );
+  tls.onReload((renewed) => server.setSecureContext(secureContextOptions(renewed)));
+  return server;
+}
+
+function secureContextOptions({ certificate, key, clientAuthority }: ServerTls) {
+  return { ...tlsServerOptions, cert: certificate, key, ca: clientAuthority };
+}
+
+async function dispatch(
   routes: ReadonlyMap<string, HttpHandler>,
   logger: Logger,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const path = (request.url ?? '/').split('?', 1)[0] ?? '/';
-  const handler = handlerOf(routes, path);
+  const path = requestPath(request);
+  const handler = findHandler(routes, path);
   if (request.method !== 'GET' && request.method !== 'HEAD')
-    return end(response, 405, 'only GET is answered here\n');
-  if (handler === undefined) return end(response, 404, 'nothing here\n');
+    return sendText(response, 405, 'method not allowed: use GET or HEAD\n');
+  if (handler === undefined) return sendText(response, 404, 'not found\n');
   try {
     await handler(request, response);
   } catch (error) {
-    logger.error('http-failed', 'A request of the HTTP side failed.', { path, error });
-    if (!response.headersSent) end(response, 500, 'failed; the log says more\n');
+    logger.error('http-failed', 'An HTTP request failed.', { path, error });
+    if (!response.headersSent) sendText(response, 500, "internal error; see the node's log\n");
   }
 }
 
-function handlerOf(
+function findHandler(
   routes: ReadonlyMap<string, HttpHandler>,
   path: string,
 ): HttpHandler | undefined {
   const exact = routes.get(path);
   if (exact !== undefined) return exact;
-  // Over the routes, which are few: a path may have thousands of slashes, and each look-up reads all of it.
-  let nearest = '';
+  // Scan the few routes instead of looking up each prefix of the path, which would take quadratic
+  // time for a path with thousands of slashes.
+  let longest = '';
   for (const route of routes.keys()) {
-    const isAbove = route !== '/' && route.endsWith('/') && path.startsWith(route);
-    if (isAbove && route.length > nearest.length) nearest = route;
+    const isPrefix = route !== '/' && route.endsWith('/') && path.startsWith(route);
+    if (isPrefix && route.length > longest.length) longest = route;
   }
-  return routes.get(nearest);
-}
-
-/** Answers with a short text. */
-export function end(response: ServerResponse, status: number, text: string): void {
-  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(text);
+  return routes.get(longest);
 }

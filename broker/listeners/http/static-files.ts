@@ -1,14 +1,16 @@
 /**
- * The files of the dashboard, read once from beside the program and kept: page, style, the compiled
- * modules and the chart library. Nothing else can be asked for.
+ * Serves the web console's assets: page, styles, compiled modules and chart library. They are read
+ * into memory once, so no request path ever reaches the file system.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createRequire } from 'node:module';
 import { dirname, extname, join } from 'node:path';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
+import { sendText } from './responses.ts';
 
-export interface StaticFile {
+interface StaticFile {
   readonly contentType: string;
   readonly bytes: Buffer;
   readonly etag: string;
@@ -21,12 +23,52 @@ const contentTypes: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
-let kept: ReadonlyMap<string, StaticFile> | undefined;
+/** The page may only load from and connect to its own origin, and may not be framed. */
+const contentSecurityPolicy = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self' data:",
+  "connect-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+].join('; ');
 
-/** By path; empty where the modules were not built. */
-export function dashboardFiles(): ReadonlyMap<string, StaticFile> {
-  kept ??= readFiles();
-  return kept;
+const commonHeaders = {
+  'content-security-policy': contentSecurityPolicy,
+  'x-content-type-options': 'nosniff',
+  'referrer-policy': 'no-referrer',
+  'cross-origin-resource-policy': 'same-origin',
+  'cache-control': 'no-cache',
+};
+
+let filesByPath: ReadonlyMap<string, StaticFile> | undefined;
+
+export function sendConsoleFile(
+  path: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  filesByPath ??= readFiles();
+  const file = filesByPath.get(path === '/' ? '/dashboard/index.html' : path);
+  if (file === undefined) {
+    const isBuilt = filesByPath.has('/dashboard/app.js');
+    const text = isBuilt ? 'not found' : 'the web console is not built; run "npm run build"';
+    return sendText(response, 404, `${text}\n`);
+  }
+  const { bytes, contentType, etag } = file;
+  if (request.headers['if-none-match'] === etag) {
+    response.writeHead(304, { ...commonHeaders, etag }).end();
+    return;
+  }
+  response.writeHead(200, {
+    ...commonHeaders,
+    etag,
+    'content-type': contentType,
+    'content-length': bytes.length,
+  });
+  response.end(request.method === 'HEAD' ? undefined : bytes);
 }
 
 function readFiles(): ReadonlyMap<string, StaticFile> {
@@ -35,26 +77,26 @@ function readFiles(): ReadonlyMap<string, StaticFile> {
   const shared = packagePath('dist/proto/console');
   const charts = dirname(createRequire(import.meta.url).resolve('uplot'));
   const files = new Map<string, StaticFile>();
-  for (const name of namesIn(pages, ['.html', '.css', '.svg']))
-    files.set(`/dashboard/${name}`, staticFile(join(pages, name)));
-  for (const name of namesIn(modules, ['.js']))
-    files.set(`/dashboard/${name}`, staticFile(join(modules, name)));
-  // The modules name what they share with the node by its place beside them.
-  for (const name of namesIn(shared, ['.js']))
-    files.set(`/proto/console/${name}`, staticFile(join(shared, name)));
+  for (const name of listFiles(pages, ['.html', '.css', '.svg']))
+    files.set(`/dashboard/${name}`, loadFile(join(pages, name)));
+  for (const name of listFiles(modules, ['.js']))
+    files.set(`/dashboard/${name}`, loadFile(join(modules, name)));
+  // The console imports the modules that it shares with the node by relative path.
+  for (const name of listFiles(shared, ['.js']))
+    files.set(`/proto/console/${name}`, loadFile(join(shared, name)));
   for (const name of ['uPlot.iife.min.js', 'uPlot.min.css'])
-    files.set(`/dashboard/vendor/${name}`, staticFile(join(charts, name)));
+    files.set(`/dashboard/vendor/${name}`, loadFile(join(charts, name)));
   return files;
 }
 
-function namesIn(directory: string, extensions: readonly string[]): string[] {
+function listFiles(directory: string, extensions: readonly string[]): string[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => extensions.includes(extname(name)))
     .map((name) => name.replaceAll('\\', '/'));
 }
 
-function staticFile(path: string): StaticFile {
+function loadFile(path: string): StaticFile {
   const bytes = readFileSync(path);
   return {
     contentType: contentTypes[extname(path)] ?? 'application/octet-stream',

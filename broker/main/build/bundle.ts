@@ -1,19 +1,20 @@
 /**
- * The last step of a build: the command in few files, since finding and reading hundreds of modules is a good part of
- * a node's start. A verb still loads only what it needs. What programs import stays as `tsc` has written it.
+ * The last build step: bundles the CLI into a few chunks, because resolving and reading hundreds of
+ * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
+ * The library entry points stay as `tsc` emitted them.
  */
 import { chmodSync, readdirSync, rmSync } from 'node:fs';
 import { build } from 'esbuild';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 
-const pieces = 'command';
+const chunkDirectory = 'command';
 
 const { metafile } = await build({
   absWorkingDir: packagePath('.'),
   entryPoints: ['broker/main/cli.ts'],
   outbase: '.',
   outdir: 'dist',
-  chunkNames: `${pieces}/[name]-[hash]`,
+  chunkNames: `${chunkDirectory}/[name]-[hash]`,
   bundle: true,
   splitting: true,
   packages: 'external',
@@ -22,9 +23,10 @@ const { metafile } = await build({
   target: 'node20',
   metafile: true,
 });
-// Pieces are named by their content, so those of earlier builds would be packed. The others stay: a cluster may be running.
-for (const name of readdirSync(packagePath(`dist/${pieces}`))) {
-  const piece = `dist/${pieces}/${name}`;
-  if (!(piece in metafile.outputs)) rmSync(packagePath(piece));
+// Chunks are named by content hash, so stale ones would pile up and be packed. Remove only those,
+// since a running cluster may still load the current ones.
+for (const name of readdirSync(packagePath(`dist/${chunkDirectory}`))) {
+  const chunk = `dist/${chunkDirectory}/${name}`;
+  if (!(chunk in metafile.outputs)) rmSync(packagePath(chunk));
 }
 chmodSync(packagePath('dist/broker/main/highwater.cjs'), 0o755);

@@ -1,4 +1,4 @@
-/** `npm run docs`: writes the documents that are made from tables. */
+/** `npm run docs`: writes the generated reference pages. */
 import { writeFileSync } from 'node:fs';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';

@@ -1,63 +1,66 @@
 /**
- * The metadata image and the heard figures as rows for a browser, as a whole or as what changed since
- * the rows before. Images share what did not change, so a quiet cluster of many partitions costs little.
+ * Converts the metadata image and node telemetry into the rows that the web console displays, as a
+ * snapshot or as a delta. Images share unchanged structure, so an idle cluster is cheap to diff
+ * even with many partitions.
  */
 import type {
   NodeRow,
+  NodeStats,
   PartitionRow,
   ReplicaRow,
   StateMessage,
   TopicRow,
 } from '../../../proto/console/messages.ts';
 import type { PartitionState } from '../../../proto/generated/highwater/metadata/v1/records.ts';
-import type { TopicTelemetry } from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
+import type {
+  ReadTelemetryResponse,
+  TopicTelemetry,
+} from '../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../../proto/metadata/partition-fault.ts';
-import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
-import { nodeRows } from './node-rows.ts';
-import type { HeardTelemetry } from './peer-telemetry.ts';
+import { formatHostPort } from '../../../proto/model/host-port.ts';
+import { type NodeId, nodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import type { ClusterStatus } from '../node-view.ts';
+import type { NodeTelemetry } from './telemetry.ts';
 
 /** The cluster at one moment, as the serving node knows it. */
-export interface ClusterMoment {
+export interface ClusterSample extends ClusterStatus {
   readonly wallMs: number;
   /** Monotonic. */
   readonly nowMs: number;
-  readonly image: MetadataImage;
-  readonly isStale: boolean;
-  readonly controller: NodeId | undefined;
-  readonly term: number;
-  heard(node: NodeId): HeardTelemetry | undefined;
+  telemetry(node: NodeId): NodeTelemetry | undefined;
 }
 
-/** Gives rows their handles and remembers what was told. */
+/** Assigns each topic a short numeric handle and remembers which rows have been sent. */
 export class ClusterRows {
   readonly #handles = new Map<TopicId, number>();
-  /** The last row told of each replica, by topic handle, then by partition and node. */
-  readonly #told = new Map<number, Map<string, ReplicaRow>>();
-  readonly #toldAt = new Map<NodeId, number>();
+  /** The last row sent for each replica, by topic handle and then by `partition/node`. */
+  readonly #sentRows = new Map<number, Map<string, ReplicaRow>>();
+  /** The `receivedAt` of each node's last processed telemetry. */
+  readonly #processedAt = new Map<NodeId, number>();
   #image: MetadataImage | undefined;
   #nextHandle = 1;
 
-  /** What changed since the last call; everything at the first. */
-  delta(moment: ClusterMoment): StateMessage {
+  /** Returns the changes since the previous call, or everything on the first call. */
+  delta(sample: ClusterSample): StateMessage {
     const before = this.#image;
-    this.#image = moment.image;
+    this.#image = sample.image;
     return {
-      ...head(moment),
+      ...commonFields(sample),
       isFull: before === undefined,
-      ...this.#changes(before ?? emptyImage, moment.image),
-      replicas: this.#changedReplicas(moment),
+      ...this.#changes(before ?? emptyImage, sample.image),
+      replicas: this.#changedReplicas(sample),
     };
   }
 
-  /** Everything as it was told last, for a browser that comes later. */
-  whole(moment: ClusterMoment): StateMessage {
+  /** Returns the full state as of the last delta, for a browser that joins late. */
+  snapshot(sample: ClusterSample): StateMessage {
     return {
-      ...head(moment),
+      ...commonFields(sample),
       isFull: true,
       ...this.#changes(emptyImage, this.#image ?? emptyImage),
-      replicas: Array.from(this.#told.values(), (rows) => [...rows.values()]).flat(),
+      replicas: Array.from(this.#sentRows.values(), (rows) => [...rows.values()]).flat(),
     };
   }
 
@@ -70,7 +73,7 @@ export class ClusterRows {
       topics: topics.map(({ topic }) => this.#topicRow(topic)),
       partitions: topics.flatMap(({ topic, partitions }) =>
         partitions.map((change) =>
-          partitionRow(this.#handleOf(topic.topicId), topic, change.after),
+          partitionRow(this.#getHandle(topic.topicId), topic, change.after),
         ),
       ),
       goneTopics: deletedTopics.map((topicId) => this.#forget(topicId)),
@@ -78,10 +81,10 @@ export class ClusterRows {
   }
 
   #topicRow({ topicId, name, isInternal }: TopicImage): TopicRow {
-    return { handle: this.#handleOf(topicId), name, isInternal };
+    return { handle: this.#getHandle(topicId), name, isInternal };
   }
 
-  #handleOf(topicId: TopicId): number {
+  #getHandle(topicId: TopicId): number {
     const known = this.#handles.get(topicId);
     if (known !== undefined) return known;
     this.#handles.set(topicId, this.#nextHandle);
@@ -89,74 +92,71 @@ export class ClusterRows {
   }
 
   #forget(topicId: TopicId): number {
-    const handle = this.#handleOf(topicId);
+    const handle = this.#getHandle(topicId);
     this.#handles.delete(topicId);
-    this.#told.delete(handle);
+    this.#sentRows.delete(handle);
     return handle;
   }
 
-  #changedReplicas(moment: ClusterMoment): ReplicaRow[] {
+  #changedReplicas(sample: ClusterSample): ReplicaRow[] {
     const changed: ReplicaRow[] = [];
-    for (const node of moment.image.brokers.keys()) {
-      const heard = moment.heard(node);
-      if (heard === undefined || this.#toldAt.get(node) === heard.heardAt) continue;
-      this.#toldAt.set(node, heard.heardAt);
-      for (const topic of heard.figures.topics) {
-        const known = moment.image.topics.get(topic.topicId);
-        if (known !== undefined) this.#compare(node, topic, known, changed);
+    for (const node of sample.image.brokers.keys()) {
+      const telemetry = sample.telemetry(node);
+      if (telemetry === undefined || this.#processedAt.get(node) === telemetry.receivedAt) continue;
+      this.#processedAt.set(node, telemetry.receivedAt);
+      for (const topic of telemetry.report.topics) {
+        const known = sample.image.topics.get(topic.topicId);
+        if (known !== undefined) this.#collectChanged(node, topic, known, changed);
       }
     }
     return changed;
   }
 
-  #compare(node: NodeId, topic: TopicTelemetry, known: TopicImage, changed: ReplicaRow[]): void {
-    const handle = this.#handleOf(topic.topicId);
-    const told = this.#told.get(handle) ?? new Map<string, ReplicaRow>();
-    this.#told.set(handle, told);
-    topic.partitions.forEach((partition, at) => {
-      // The page has no place for it yet, and what was told once is not told again.
+  #collectChanged(
+    node: NodeId,
+    topic: TopicTelemetry,
+    known: TopicImage,
+    changed: ReplicaRow[],
+  ): void {
+    const handle = this.#getHandle(topic.topicId);
+    const sent = this.#sentRows.get(handle) ?? new Map<string, ReplicaRow>();
+    this.#sentRows.set(handle, sent);
+    topic.partitions.forEach((partition, column) => {
+      // The browser would drop a row for an unknown partition, and unchanged rows are not resent.
       if (!known.partitions.has(partitionNumber(partition))) return;
       const key = `${partition}/${node}`;
       const row: ReplicaRow = [
         handle,
         partition,
         node,
-        topic.logStarts[at] ?? 0,
-        topic.logEnds[at] ?? 0,
-        topic.storedEnds[at] ?? 0,
-        topic.watermarks[at] ?? 0,
-        (topic.leading[at] ?? 0) - 1,
+        topic.logStarts[column] ?? 0,
+        topic.logEnds[column] ?? 0,
+        topic.storedEnds[column] ?? 0,
+        topic.watermarks[column] ?? 0,
+        (topic.leading[column] ?? 0) - 1,
       ];
-      const was = told.get(key);
-      if (was?.every((value, index) => value === row[index]) === true) return;
-      told.set(key, row);
+      const previous = sent.get(key);
+      if (previous?.every((value, index) => value === row[index]) === true) return;
+      sent.set(key, row);
       changed.push(row);
     });
   }
 }
 
-function head(moment: ClusterMoment): {
-  readonly kind: 'state';
-  readonly wallMs: number;
-  readonly revision: number;
-  readonly isStale: boolean;
-  readonly controller: number | null;
-  readonly term: number;
-  readonly nodes: readonly NodeRow[];
-} {
-  const { wallMs, image, isStale, controller, term } = moment;
+function commonFields(sample: ClusterSample) {
+  const { wallMs, image, isStale, controller, term } = sample;
   return {
-    kind: 'state',
+    kind: 'state' as const,
     wallMs,
     revision: image.revision,
     isStale,
     controller: controller ?? null,
     term,
-    nodes: nodeRows(moment),
+    nodes: nodeRows(sample),
   };
 }
 
-/** A change of the topic's minimum is a change of each partition that it concerns. */
+/** A change to the topic's min ISR also appears as a change to each affected partition. */
 function partitionRow(handle: number, topic: TopicImage, state: PartitionState): PartitionRow {
   const { partition, leader, leaderEpoch, partitionEpoch, replicas, isr, elr, suspects } = state;
   return {
@@ -172,5 +172,55 @@ function partitionRow(handle: number, topic: TopicImage, state: PartitionState):
     elr,
     semiSync: state.semiSyncMembers,
     suspects,
+  };
+}
+
+/** One row per broker or voter, sorted by node ID. */
+function nodeRows(sample: ClusterSample): NodeRow[] {
+  const { image, nowMs } = sample;
+  return sortedNodeIds(image).map((id) => {
+    const broker = image.brokers.get(id);
+    const hosting = image.hosting.get(id);
+    const telemetry = sample.telemetry(id);
+    return {
+      id,
+      address: broker === undefined ? '' : formatHostPort(broker),
+      rack: broker?.rack ?? '',
+      state: broker?.state ?? 'controller',
+      intent: broker?.intent ?? '',
+      voter: voterStatus(sample, id),
+      leaders: hosting?.leaders ?? 0,
+      replicas: hosting?.replicas ?? 0,
+      heardMs:
+        telemetry === undefined ? null : Math.max(0, Math.round(nowMs - telemetry.receivedAt)),
+      http: telemetry?.report.http ?? '',
+      figures: telemetry === undefined ? null : toNodeStats(telemetry.report),
+    };
+  });
+}
+
+function sortedNodeIds(image: MetadataImage): readonly NodeId[] {
+  const ids = new Set<number>(image.brokers.keys());
+  for (const voter of image.voters) ids.add(voter.nodeId);
+  return [...ids].sort((a, b) => a - b).map((id) => nodeId(id));
+}
+
+function voterStatus({ image, controller }: ClusterSample, id: NodeId): NodeRow['voter'] {
+  const voter = image.voters.find((candidate) => candidate.nodeId === id);
+  if (voter === undefined) return null;
+  if (voter.isLearner) return 'learner';
+  return controller === id ? 'active' : 'voter';
+}
+
+function toNodeStats(report: ReadTelemetryResponse): NodeStats {
+  const { ready, residentBytes, loopDelayUs, traffic } = report;
+  return {
+    isReady: ready,
+    residentBytes,
+    loopDelayUs,
+    producedBytes: traffic?.producedBytes ?? 0,
+    producedRecords: traffic?.producedRecords ?? 0,
+    fetchedBytes: traffic?.fetchedBytes ?? 0,
+    produceMs: traffic?.produceMs ?? [],
   };
 }

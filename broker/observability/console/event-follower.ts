@@ -1,14 +1,13 @@
-/** Keeps the latest events of the flight recorder for browsers that come later. */
+/** Polls the controllers' event journal and retains the latest events for the web console. */
 import type { EventRow } from '../../../proto/console/messages.ts';
 import { EventJournalReader, type EventJournalSource } from '../../cluster/event-journal-reader.ts';
 
-/** Events kept here for browsers; the oldest goes first. */
-const keptMax = 2_000;
+const maxEvents = 2_000;
 
 export class EventFollower {
   readonly #reader: EventJournalReader;
-  readonly #kept: EventRow[] = [];
-  #fresh: EventRow[] = [];
+  readonly #recent: EventRow[] = [];
+  #unsent: EventRow[] = [];
   #isReading = false;
 
   constructor(source: EventJournalSource) {
@@ -16,31 +15,31 @@ export class EventFollower {
   }
 
   /** The latest events, oldest first. */
-  get kept(): readonly EventRow[] {
-    return this.#kept;
+  get recent(): readonly EventRow[] {
+    return this.#recent;
   }
 
-  /** What came since the last call. */
+  /** Returns the events received since the previous call. */
   take(): readonly EventRow[] {
-    const fresh = this.#fresh;
-    this.#fresh = [];
-    return fresh;
+    const unsent = this.#unsent;
+    this.#unsent = [];
+    return unsent;
   }
 
-  /** Reads on, unless a read is under way. */
+  /** Reads the next page, unless a read is already in flight. */
   async poll(): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
-      await this.#readOn();
+      await this.#readNextPage();
     } catch {
-      // It has just lost the lead or cannot be reached: the next poll asks who leads by then.
+      // The controller is unreachable or no longer active. The next poll uses the current one.
     } finally {
       this.#isReading = false;
     }
   }
 
-  async #readOn(): Promise<void> {
+  async #readNextPage(): Promise<void> {
     const page = await this.#reader.next();
     if (page === undefined) return;
     const { events, term } = page;
@@ -59,9 +58,9 @@ export class EventFollower {
   }
 
   #add(events: readonly EventRow[]): void {
-    this.#kept.push(...events);
-    this.#fresh.push(...events);
-    this.#kept.splice(0, Math.max(0, this.#kept.length - keptMax));
-    this.#fresh.splice(0, Math.max(0, this.#fresh.length - keptMax));
+    this.#recent.push(...events);
+    this.#unsent.push(...events);
+    this.#recent.splice(0, Math.max(0, this.#recent.length - maxEvents));
+    this.#unsent.splice(0, Math.max(0, this.#unsent.length - maxEvents));
   }
 }

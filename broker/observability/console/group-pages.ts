@@ -1,121 +1,129 @@
-/** The groups of the cluster with their members and lag, as the dashboard shows them. */
-import type { CallLimits } from '../../../client/admin/admin-calls.ts';
-import type { GroupInfo } from '../../../client/admin/group-admin.ts';
-import type { Client } from '../../../client/client.ts';
+/** Reads consumer groups, with their members and lag, for the web console. */
+
 import type { GroupsResponse, GroupView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { ConsoleCallOptions, ConsoleClient, ConsoleGroup } from './console-client.ts';
 
-/** Groups described in one answer; lists longer than this want the command line. */
-const groupsMax = 50;
+/** Maximum groups per response. Use the CLI to see more. */
+const maxGroups = 50;
 /**
- * Partitions after which no further group is described. The node decodes a row for each and writes it again, and
- * no caller's turn covers that: 50 groups of 5,000 in one go would cost it its lease.
+ * No more groups are described once the response has this many partitions. Decoding and re-encoding
+ * the rows is not time-sliced, so 50 groups of 5,000 would block the broker until its lease
+ * expired.
  */
-const rowsMax = 10_000;
-/** For the list, for beginning descriptions, and for the last of them: together less than a browser waits. */
+const maxRows = 10_000;
+/**
+ * Applies separately to listing, to starting describe requests, and to the last of those. The three
+ * add up to less than the browser's timeout.
+ */
 const timeoutMs = 3_000;
 
-/** A reading that is under way. */
-interface Reading {
+interface InFlightRead {
   readonly json: Promise<Buffer>;
-  readonly end: AbortController;
-  /** Who has not left. */
-  askers: number;
+  readonly controller: AbortController;
+  /** Requests that are still waiting for the result. */
+  waiters: number;
 }
 
 /**
- * Who asks while the groups are being read with the same client, and so with the same rights, gets that answer.
- * A reading goes through every partition of every group, here and at the coordinators: a hundred at once
- * would cost nodes their leases. It is given up with the last who waits for it.
+ * Returns a function that reads the groups as JSON. Concurrent requests with the same client, and
+ * therefore the same permissions, share one read, which is cancelled when the last of them aborts.
+ * A read visits every partition of every group, here and on the coordinators, so a hundred at once
+ * would make brokers lose their leases.
  */
-export function sharedGroups(clock: Clock): (client: Client, left: AbortSignal) => Promise<Buffer> {
-  const readings = new WeakMap<Client, Reading>();
-  return async (client, left) => {
-    const known = readings.get(client);
-    const reading = known === undefined || known.end.signal.aborted ? begin(client, clock) : known;
-    readings.set(client, reading);
-    reading.askers++;
-    const leave = (): void => {
-      if (--reading.askers === 0) reading.end.abort();
+export function createGroupsReader(
+  clock: Clock,
+): (client: ConsoleClient, signal: AbortSignal) => Promise<Buffer> {
+  const inFlight = new WeakMap<ConsoleClient, InFlightRead>();
+  return async (client, signal) => {
+    const existing = inFlight.get(client);
+    const read =
+      existing === undefined || existing.controller.signal.aborted
+        ? startRead(client, clock)
+        : existing;
+    inFlight.set(client, read);
+    read.waiters++;
+    const onAbort = (): void => {
+      if (--read.waiters === 0) read.controller.abort();
     };
-    if (left.aborted) leave();
-    else left.addEventListener('abort', leave, { once: true });
+    if (signal.aborted) onAbort();
+    else signal.addEventListener('abort', onAbort, { once: true });
     try {
-      return await reading.json;
+      return await read.json;
     } finally {
-      if (readings.get(client) === reading) readings.delete(client);
+      if (inFlight.get(client) === read) inFlight.delete(client);
     }
   };
 }
 
-function begin(client: Client, clock: Clock): Reading {
-  const end = new AbortController();
-  const json = readGroups(client, clock, end.signal).then((all) =>
+function startRead(client: ConsoleClient, clock: Clock): InFlightRead {
+  const controller = new AbortController();
+  const json = readGroups(client, clock, controller.signal).then((all) =>
     Buffer.from(JSON.stringify(all)),
   );
-  return { json, end, askers: 0 };
+  return { json, controller, waiters: 0 };
 }
 
-/** Asks every coordinator, unless whoever asked has left. */
+/** Lists all groups and describes as many as the size and time limits allow. */
 export async function readGroups(
-  client: Client,
+  client: ConsoleClient,
   clock: Clock,
-  left: AbortSignal,
+  signal: AbortSignal,
 ): Promise<GroupsResponse> {
-  const limits = { timeoutMs, signal: left };
+  const options = { timeoutMs, signal };
   const [list, { partitions }] = await Promise.all([
-    client.groups.list(limits),
-    client.admin.describeCluster(limits),
+    client.groups.list(options),
+    client.admin.describeCluster(options),
   ]);
-  const first = list.slice(0, groupsMax);
-  // Any group may read all that there is.
-  const atOnce = Math.ceil(rowsMax / Math.max(1, partitions));
-  const groups: (GroupInfo | undefined)[] = [];
-  const untilMs = clock.now() + timeoutMs;
-  while (groups.length < first.length && rowsOf(groups) < rowsMax && clock.now() < untilMs) {
-    const next = first.slice(groups.length, groups.length + atOnce);
-    groups.push(...(await Promise.all(next.map(({ group }) => describe(client, group, limits)))));
+  const first = list.slice(0, maxGroups);
+  // Assume the worst case, in which every group consumes every partition.
+  const concurrency = Math.ceil(maxRows / Math.max(1, partitions));
+  const groups: (ConsoleGroup | undefined)[] = [];
+  const deadlineMs = clock.now() + timeoutMs;
+  while (groups.length < first.length && countRows(groups) < maxRows && clock.now() < deadlineMs) {
+    const next = first.slice(groups.length, groups.length + concurrency);
+    groups.push(...(await Promise.all(next.map(({ group }) => describe(client, group, options)))));
   }
   const found = groups.filter((group) => group !== undefined);
-  return { count: list.length - groups.length + found.length, groups: found.map(groupView) };
+  return { count: list.length - groups.length + found.length, groups: found.map(toGroupView) };
 }
 
-function rowsOf(groups: readonly (GroupInfo | undefined)[]): number {
+function countRows(groups: readonly (ConsoleGroup | undefined)[]): number {
   return groups.reduce((sum, group) => sum + (group?.partitions.length ?? 0), 0);
 }
 
-/** Undefined for one that was deleted since it was listed. */
+/** Returns undefined if the group was deleted after it was listed. */
 async function describe(
-  client: Client,
+  client: ConsoleClient,
   group: string,
-  limits: CallLimits,
-): Promise<GroupInfo | undefined> {
+  options: ConsoleCallOptions,
+): Promise<ConsoleGroup | undefined> {
   try {
-    return await client.groups.describe(group, limits);
+    return await client.groups.describe(group, options);
   } catch (caught) {
     if (HighwaterError.from(caught).code === 'UNKNOWN_GROUP') return undefined;
     throw caught;
   }
 }
 
-function groupView({ group, state, members, partitions }: GroupInfo): GroupView {
+function toGroupView({ group, state, members, partitions }: ConsoleGroup): GroupView {
   return {
     group,
     state,
     members: members.map(({ member, held }) => ({ member, held })),
-    partitions: partitions.map((one) => ({
-      topic: one.topic,
-      partition: one.partition,
-      member: one.member,
-      committed: textOf(one.committed),
-      highWatermark: textOf(one.highWatermark),
-      lagRecords: textOf(one.lagRecords),
-      lagMs: one.lagMs ?? null,
+    partitions: partitions.map((row) => ({
+      topic: row.topic,
+      partition: row.partition,
+      member: row.member,
+      committed: bigintToJson(row.committed),
+      highWatermark: bigintToJson(row.highWatermark),
+      lagRecords: bigintToJson(row.lagRecords),
+      lagMs: row.lagMs ?? null,
     })),
   };
 }
 
-function textOf(value: bigint | undefined): string | null {
+function bigintToJson(value: bigint | undefined): string | null {
   return value === undefined ? null : String(value);
 }

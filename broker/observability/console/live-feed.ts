@@ -1,30 +1,43 @@
 /**
- * The push to browsers: some times a second, while at least one looks, what changed is made into one
- * message and given to all of them. A node that nobody looks at does nothing for its dashboard.
+ * Pushes cluster state to browsers as server-sent events. A few times a second, the changes are
+ * encoded once and sent to every subscriber. With no subscribers, the feed does no work.
  */
-import type { StateMessage } from '../../../proto/console/messages.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
+import type { FeedMessage, StateMessage } from '../../../proto/console/messages.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
-import { type ClusterMoment, ClusterRows } from './cluster-rows.ts';
+import type { PeerAddress } from '../../../proto/runtime/link.ts';
+import type { ClusterStatus } from '../node-view.ts';
+import { ClusterRows, type ClusterSample } from './cluster-rows.ts';
 import type { EventFollower } from './event-follower.ts';
-import { encodeEvent, FeedClient, type FeedSink } from './feed-client.ts';
-import { peersOf } from './node-rows.ts';
-import type { PeerTelemetry } from './peer-telemetry.ts';
+import type { PeerTelemetry } from './telemetry.ts';
 
 export interface LiveFeedOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly telemetry: PeerTelemetry;
   readonly events: EventFollower;
-  /** The metadata as this node has it. */
-  readonly facts: () => Pick<ClusterMoment, 'image' | 'isStale' | 'controller' | 'term'>;
+  /** This node's current view of the cluster. */
+  readonly view: () => ClusterStatus;
 }
 
-/** Browsers of one node; one more is refused. */
-const clientsMax = 32;
-/** Four pictures a second, and fewer where each has much in it. */
+/** The part of an HTTP response that the feed writes to. */
+export interface FeedSink {
+  readonly writableLength: number;
+  write(text: string): boolean;
+  /** Closes after buffered data has been sent. */
+  end(): void;
+  /** Closes immediately. */
+  destroy(): void;
+}
+
+const maxClients = 32;
 const tickMs = 250;
-const manyRows = 3_000;
+/** After an update with more rows than this, the next tick comes twice as late. */
+const largeUpdateRows = 3_000;
+/** Per browser: enough for a snapshot of a few thousand partitions plus a few deltas. */
+const maxUnsentBytes = 4 * 1024 * 1024;
+const stallTimeoutMs = 30_000;
 
 export class LiveFeed {
   readonly #options: LiveFeedOptions;
@@ -36,77 +49,138 @@ export class LiveFeed {
     this.#options = options;
   }
 
-  get hasRoom(): boolean {
-    return this.#clients.size < clientsMax;
+  get hasCapacity(): boolean {
+    return this.#clients.size < maxClients;
   }
 
-  /** Adds a browser; returns how to take it off again. */
-  join(sink: FeedSink): () => void {
+  /** Adds a browser and returns a function that removes it. */
+  subscribe(sink: FeedSink): () => void {
     const client = new FeedClient(sink);
     this.#clients.add(client);
     const { nodeId } = this.#options;
-    const clusterId = this.#options.facts().image.clusterId ?? '';
+    const clusterId = this.#options.view().image.clusterId ?? '';
     client.send(encodeEvent({ kind: 'hello', node: nodeId, clusterId }));
     if (this.#timer === undefined) this.#tick();
     return () => {
       this.#clients.delete(client);
-      if (this.#clients.size === 0) this.#rest();
+      if (this.#clients.size === 0) this.#stop();
     };
   }
 
   close(): void {
     for (const client of this.#clients) client.end();
     this.#clients.clear();
-    this.#rest();
+    this.#stop();
   }
 
-  #rest(): void {
+  #stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#rows = new ClusterRows();
-    this.#options.telemetry.rest();
+    this.#options.telemetry.disconnect();
   }
 
   #tick(): void {
     const { clock, telemetry, events } = this.#options;
-    const moment = this.#moment();
-    const { image } = moment;
-    const delta = this.#rows.delta(moment);
-    this.#send(moment, delta);
-    telemetry.ask(peersOf(image));
+    const sample = this.#sample();
+    const { image } = sample;
+    const delta = this.#rows.delta(sample);
+    this.#broadcast(sample, delta);
+    telemetry.poll(peerAddresses(image));
     void events.poll();
     const rows = delta.replicas.length + delta.partitions.length;
-    this.#timer = clock.after(rows > manyRows ? tickMs * 2 : tickMs, () => this.#tick());
+    this.#timer = clock.after(rows > largeUpdateRows ? tickMs * 2 : tickMs, () => this.#tick());
   }
 
-  #send(moment: ClusterMoment, delta: StateMessage): void {
+  #broadcast(sample: ClusterSample, delta: StateMessage): void {
     const { events } = this.#options;
-    const fresh = events.take();
+    const newEvents = events.take();
     const changes = [encodeEvent(delta)];
-    if (fresh.length > 0) changes.push(encodeEvent({ kind: 'events', events: fresh }));
-    let whole: string[] | undefined;
-    for (const client of this.#clients) {
-      if (!client.canTake(moment.nowMs)) continue;
-      if (client.needsWhole) {
-        whole ??= [
-          encodeEvent(this.#rows.whole(moment)),
-          encodeEvent({ kind: 'events', events: events.kept }),
-        ];
-        client.needsWhole = false;
-        for (const text of whole) client.send(text);
-      } else {
-        for (const text of changes) client.send(text);
-      }
-    }
+    if (newEvents.length > 0) changes.push(encodeEvent({ kind: 'events', events: newEvents }));
+    let snapshot: string[] | undefined;
+    const encodeSnapshot = (): string[] => {
+      snapshot ??= [
+        encodeEvent(this.#rows.snapshot(sample)),
+        encodeEvent({ kind: 'events', events: events.recent }),
+      ];
+      return snapshot;
+    };
+    for (const client of this.#clients)
+      if (client.isWritable(sample.nowMs)) client.update(changes, encodeSnapshot);
   }
 
-  #moment(): ClusterMoment {
-    const { clock, telemetry, facts } = this.#options;
+  #sample(): ClusterSample {
+    const { clock, telemetry, view } = this.#options;
     return {
-      ...facts(),
+      ...view(),
       wallMs: clock.wall(),
       nowMs: clock.now(),
-      heard: (node) => telemetry.heard(node),
+      telemetry: (node) => telemetry.latest(node),
     };
   }
+}
+
+/**
+ * One browser's stream. A browser that falls behind skips deltas and gets a snapshot once it has
+ * caught up. One that stops reading is disconnected, and reconnects by itself.
+ */
+export class FeedClient {
+  readonly #sink: FeedSink;
+  #behindSince: number | undefined;
+  /** The backlog at the last check, to detect progress. */
+  #unsentBytes = 0;
+  #needsSnapshot = true;
+
+  constructor(sink: FeedSink) {
+    this.#sink = sink;
+  }
+
+  /** Whether to send an update now. Destroys a stream that has been stalled for too long. */
+  isWritable(nowMs: number): boolean {
+    if (this.#behindSince !== undefined) {
+      const { writableLength } = this.#sink;
+      if (writableLength > 0) {
+        // A large snapshot can take long on a slow connection, so any progress resets the timeout.
+        if (writableLength < this.#unsentBytes) this.#behindSince = nowMs;
+        this.#unsentBytes = writableLength;
+        if (nowMs - this.#behindSince > stallTimeoutMs) this.#sink.destroy();
+        return false;
+      }
+      this.#behindSince = undefined;
+      return true;
+    }
+    if (this.#sink.writableLength <= maxUnsentBytes) return true;
+    this.#behindSince = nowMs;
+    this.#unsentBytes = this.#sink.writableLength;
+    this.#needsSnapshot = true;
+    return false;
+  }
+
+  /** Sends the changes, or a snapshot if this browser has missed earlier ones. */
+  update(changes: readonly string[], snapshot: () => readonly string[]): void {
+    for (const text of this.#needsSnapshot ? snapshot() : changes) this.send(text);
+    this.#needsSnapshot = false;
+  }
+
+  send(text: string): void {
+    this.#sink.write(text);
+  }
+
+  end(): void {
+    this.#sink.end();
+  }
+}
+
+function encodeEvent(message: FeedMessage): string {
+  return `data: ${JSON.stringify(message)}\n\n`;
+}
+
+/** The peer addresses of all voters and brokers. */
+function peerAddresses(image: MetadataImage): PeerAddress[] {
+  const peers = new Map<NodeId, PeerAddress>();
+  for (const { nodeId, host, port } of image.voters) peers.set(nodeId, { nodeId, host, port });
+  image.brokers.forEach(({ nodeId, peerHost: host, peerPort: port }) =>
+    peers.set(nodeId, { nodeId, host, port }),
+  );
+  return [...peers.values()];
 }

@@ -1,79 +1,78 @@
 /**
- * A page of records for the topic browser. Bounded in records, bytes and time, whatever was asked for;
- * long values are cut and say so.
+ * Reads pages of records for the web console's topic browser. Every page is limited in records,
+ * bytes and time. Long values are truncated and flagged.
  */
-import type { Client } from '../../../client/client.ts';
-import { moveToAsked } from '../../../client/reader/read-record.ts';
-import type { ReadStart } from '../../../client/reader/start-offsets.ts';
+
 import type { FieldView, RecordsResponse, RecordView } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import type { ConsoleClient, PageStart } from './console-client.ts';
 
-export interface RecordsQuestion {
+export interface RecordsQuery {
   readonly topic: string;
   readonly partition: number;
-  readonly from: ReadStart;
+  readonly from: PageStart;
   readonly count: number;
   /** The replica to read from; the leader if absent. */
   readonly replica: number | undefined;
 }
 
-const countMax = 200;
-const fieldBytesMax = 2_048;
-const headersMax = 20;
-const headerNameMax = 200;
-const answerBytesMax = 512 * 1024;
-const answerMs = 5_000;
+const maxRecords = 200;
+const maxFieldBytes = 2_048;
+const maxHeaders = 20;
+const maxHeaderNameLength = 200;
+const maxResponseBytes = 512 * 1024;
+const timeoutMs = 5_000;
 
-/** What the query of a URL asks for; throws INVALID_REQUEST. */
-export function recordsQuestion(query: URLSearchParams): RecordsQuestion {
-  const topic = query.get('topic') ?? '';
-  const replica = query.get('replica');
-  const count = numberOf(query.get('count') ?? '50', 'count');
-  const at = query.get('from') ?? 'latest';
-  const limited = Math.max(1, Math.min(count, countMax));
-  const from: ReadStart =
-    at === 'earliest'
+/** Parses URL query parameters, or throws INVALID_REQUEST. */
+export function parseRecordsQuery(params: URLSearchParams): RecordsQuery {
+  const topic = params.get('topic') ?? '';
+  const replica = params.get('replica');
+  const count = parseInteger(params.get('count') ?? '50', 'count');
+  const position = params.get('from') ?? 'latest';
+  const limited = Math.max(1, Math.min(count, maxRecords));
+  const from: PageStart =
+    position === 'earliest'
       ? 'earliest'
-      : at === 'latest'
+      : position === 'latest'
         ? { last: limited }
-        : { offset: BigInt(numberOf(at, 'from')) };
+        : { offset: BigInt(parseInteger(position, 'from')) };
   return {
     topic,
-    partition: numberOf(query.get('partition') ?? '0', 'partition'),
+    partition: parseInteger(params.get('partition') ?? '0', 'partition'),
     from,
     count: limited,
-    replica: replica === null ? undefined : numberOf(replica, 'replica'),
+    replica: replica === null ? undefined : parseInteger(replica, 'replica'),
   };
 }
 
-/** Reads up to the watermark of now, unless whoever asked has left. */
+/** Reads one page, stopping at the current high watermark. */
 export type ReadRecords = (
-  client: Client,
-  question: RecordsQuestion,
-  left: AbortSignal,
+  client: ConsoleClient,
+  query: RecordsQuery,
+  requestSignal: AbortSignal,
 ) => Promise<RecordsResponse>;
 
 /**
- * Of one partition few pages are read at a time (row F7). Each reader fetches megabytes, on a connection that they
- * share: a hundred at once would all be too late.
+ * Returns a reader that limits concurrent reads per partition (row F7). Each read fetches megabytes
+ * over a shared connection, so a hundred at once would all time out.
  */
-export function recordPages(clock: Clock): ReadRecords {
-  const pages = new FairQueue<string>();
-  return async (client, question, left) => {
-    const { topic, partition, replica } = question;
-    const late = new AbortController();
-    const timer = clock.after(answerMs, () => late.abort());
-    const signal = AbortSignal.any([late.signal, left]);
-    const asker = { signal, soon: (callback: () => void) => clock.soon(callback) };
+export function createRecordPageReader(clock: Clock): ReadRecords {
+  const queue = new FairQueue<string>();
+  return async (client, query, requestSignal) => {
+    const { topic, partition, replica } = query;
+    const timeout = new AbortController();
+    const timer = clock.after(timeoutMs, () => timeout.abort());
+    const signal = AbortSignal.any([timeout.signal, requestSignal]);
+    const context = { signal, soon: (callback: () => void) => clock.soon(callback) };
     try {
-      const source = `${topic}/${partition} at ${replica}`;
-      return await pages.run(source, asker, () => readPage(client, question, signal));
+      const queueKey = `${topic}/${partition} at ${replica}`;
+      return await queue.run(queueKey, context, () => readPage(client, query, signal));
     } catch (caught) {
-      if (!late.signal.aborted) throw caught;
-      const text = `${topic}/${partition} was not read within ${answerMs / 1000} s: it may have no leader, or the node that has it does not answer`;
+      if (!timeout.signal.aborted) throw caught;
+      const text = `reading ${topic}/${partition} timed out after ${timeoutMs / 1000} s; the partition may have no leader, or its broker may be unreachable`;
       throw new HighwaterError('DEADLINE_EXCEEDED', text, { cause: caught });
     } finally {
       timer.cancel();
@@ -82,11 +81,11 @@ export function recordPages(clock: Clock): ReadRecords {
 }
 
 async function readPage(
-  client: Client,
-  question: RecordsQuestion,
+  client: ConsoleClient,
+  query: RecordsQuery,
   signal: AbortSignal,
 ): Promise<RecordsResponse> {
-  const { topic, partition, from, count, replica } = question;
+  const { topic, partition, from, count, replica } = query;
   const reader = client.reader({
     topic,
     partition,
@@ -99,13 +98,15 @@ async function readPage(
   });
   const records: RecordView[] = [];
   let bytes = 0;
-  // By cursors: a whole record has an object for each header, and those of one can take gigabytes.
+  // Use cursors: decoding a whole record allocates an object per header, which can take gigabytes.
   for await (const batch of reader.batches()) {
     const cursor = batch.cursor();
-    while (moveToAsked(batch.place, cursor)) {
-      // Only the next one shows that there are more.
-      if (records.length >= count || bytes > answerBytesMax) return { records, isCut: true };
-      const view = viewOf(cursor);
+    const { place } = batch;
+    while (cursor.next() && cursor.offset < (place.to ?? Number.POSITIVE_INFINITY)) {
+      if (cursor.offset < place.from) continue;
+      // Report the page as truncated only after seeing a record that does not fit.
+      if (records.length >= count || bytes > maxResponseBytes) return { records, isCut: true };
+      const view = toRecordView(cursor);
       records.push(view);
       bytes += JSON.stringify(view).length;
     }
@@ -113,37 +114,40 @@ async function readPage(
   return { records, isCut: false };
 }
 
-function numberOf(text: string, name: string): number {
+function parseInteger(text: string, name: string): number {
   if (!/^\d{1,15}$/.test(text))
-    throw new HighwaterError('INVALID_REQUEST', `${name}: expected a whole number, not ${text}`);
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `invalid ${name} "${text}": expected a non-negative integer`,
+    );
   return Number(text);
 }
 
-function viewOf(record: RecordCursor): RecordView {
+function toRecordView(record: RecordCursor): RecordView {
   return {
     offset: String(record.offset),
     timestamp: record.timestamp,
     leaderEpoch: record.header.leaderEpoch,
-    key: fieldView(record.key()),
-    value: fieldView(record.value()),
+    key: toFieldView(record.key()),
+    value: toFieldView(record.value()),
     headers: record
-      .headers(headersMax)
-      .map(({ key, value }) => [headerName(key), fieldView(value)] as const),
+      .headers(maxHeaders)
+      .map(({ key, value }) => [truncateHeaderName(key), toFieldView(value)] as const),
     headerCount: record.headerCount(),
   };
 }
 
-function headerName(name: string): string {
-  return name.length > headerNameMax ? `${name.slice(0, headerNameMax)}…` : name;
+function truncateHeaderName(name: string): string {
+  return name.length > maxHeaderNameLength ? `${name.slice(0, maxHeaderNameLength)}…` : name;
 }
 
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
-function fieldView(bytes: Buffer | null): FieldView | null {
+function toFieldView(bytes: Buffer | null): FieldView | null {
   if (bytes === null) return null;
-  const text = textOf(bytes.subarray(0, fieldBytesMax), bytes.length > fieldBytesMax);
+  const text = decodeText(bytes.subarray(0, maxFieldBytes), bytes.length > maxFieldBytes);
   // In hex a byte takes two characters.
-  const shownBytes = text === undefined ? fieldBytesMax / 2 : fieldBytesMax;
+  const shownBytes = text === undefined ? maxFieldBytes / 2 : maxFieldBytes;
   return {
     form: text === undefined ? 'hex' : 'text',
     shown: text ?? bytes.subarray(0, shownBytes).toString('hex'),
@@ -152,14 +156,14 @@ function fieldView(bytes: Buffer | null): FieldView | null {
   };
 }
 
-/** Undefined where the bytes are no text. A cut may have split the last character. */
-function textOf(bytes: Buffer, isCut: boolean): string | undefined {
+/** Returns undefined unless the bytes are printable UTF-8. */
+function decodeText(bytes: Buffer, isTruncated: boolean): string | undefined {
   if (bytes.some((byte) => byte < 9 || (byte > 13 && byte < 32))) return undefined;
-  for (let less = 0; less <= (isCut ? 3 : 0); less++) {
+  for (let dropped = 0; dropped <= (isTruncated ? 3 : 0); dropped++) {
     try {
-      return decoder.decode(bytes.subarray(0, bytes.length - less));
+      return decoder.decode(bytes.subarray(0, bytes.length - dropped));
     } catch {
-      // Not text up to here; perhaps only its last character is not whole.
+      // Truncation may have split the last character. Retry with one byte fewer.
     }
   }
   return undefined;

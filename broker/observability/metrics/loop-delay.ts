@@ -1,15 +1,16 @@
 /**
- * How late the event loop is, from the gaps between looks at it. A loop that stands still is not looked at: a stall
- * of any length is one gap among a hundred, or none, and the plain percentile of the gaps would not tell of it.
+ * Estimates event-loop delay from the gaps between timer samples. A blocked loop is not sampled, so
+ * a stall of any length yields at most one gap, which a plain percentile would hide (coordinated
+ * omission). The estimate corrects for that.
  */
 import { type Histogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 
-/** How often the loop is looked at: a gap is this long where there is no delay. */
+/** The sampling interval, which is the length of a gap when there is no delay. */
 const resolutionMs = 100;
 
-/** Begins to look. What it gives tells the 99th percentile since it was last called, in milliseconds. */
-export function watchLoop(clock: Clock): () => number {
+/** Starts sampling. The returned function gives the p99 delay in ms since its previous call. */
+export function monitorLoopDelay(clock: Clock): () => number {
   const gaps = monitorEventLoopDelay({ resolution: resolutionMs });
   gaps.enable();
   let sinceMs = clock.now();
@@ -22,11 +23,12 @@ export function watchLoop(clock: Clock): () => number {
   };
 }
 
-/** What came during a hundredth of that time waited about so long or longer. The gaps are in nanoseconds. */
+/** Estimates the delay that was exceeded during 1% of `elapsedMs`. `gaps` is in nanoseconds. */
 export function delayP99Ms(gaps: Histogram, elapsedMs: number): number {
-  const seenMs = gaps.count === 0 ? 0 : (gaps.count * gaps.mean) / 1e6;
-  // Neither the gap at the beginning nor that at the end is recorded, and a scrape that waited ends a stall.
-  const unseenMs = elapsedMs - seenMs - 2 * resolutionMs;
-  const longestMs = Math.max(gaps.max / 1e6 - resolutionMs, unseenMs);
+  const recordedMs = gaps.count === 0 ? 0 : (gaps.count * gaps.mean) / 1e6;
+  // The first and last gaps are not recorded, and the last may be a stall that delayed this very
+  // scrape. Treat time that no gap accounts for as a stall.
+  const unrecordedMs = elapsedMs - recordedMs - 2 * resolutionMs;
+  const longestMs = Math.max(gaps.max / 1e6 - resolutionMs, unrecordedMs);
   return Math.max(0, gaps.percentile(99) / 1e6 - resolutionMs, longestMs - elapsedMs / 100);
 }

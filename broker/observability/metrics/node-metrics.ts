@@ -1,167 +1,186 @@
-/** The metrics of a node: read from its parts when they are asked for, so that they cost nothing before. */
+/** Defines a node's metrics. Values are read at scrape time and cost nothing in between. */
 import { type MetadataImage, partitionsOn } from '../../../proto/metadata/image.ts';
 import { isUnderReplicated, minimumOf } from '../../../proto/metadata/partition-fault.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import type { NodeMetricsSource } from '../../main/metrics-source.ts';
 import type { MaintenanceCounts } from '../../replication/log-maintenance.ts';
-import { watchLoop } from './loop-delay.ts';
+import type { NodeView } from '../node-view.ts';
+import { monitorLoopDelay } from './loop-delay.ts';
 import { MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';
-import { addTrafficMetrics } from './traffic-metrics.ts';
+import { TrafficStats } from './traffic.ts';
 
-/** All metrics of a node; docs/metrics.md is made from them. */
-export function nodeMetrics(source: NodeMetricsSource): MetricsRegistry {
+/** One per process however many nodes it hosts, and on real time even if theirs is simulated. */
+let readLoopDelayMs: (() => number) | undefined;
+
+/** The help texts are also the source of the generated metrics reference. */
+export function nodeMetrics(node: NodeView): MetricsRegistry {
   const registry = new MetricsRegistry();
-  const delay = loopDelay();
-  registry.gauge('highwater_ready', 'Whether the node serves: 1 or 0.', () =>
-    Number(source.isReady()),
+  readLoopDelayMs ??= monitorLoopDelay(nodeClock);
+  registry.gauge('highwater_ready', '1 if the node is ready to serve, else 0.', () =>
+    Number(node.isReady()),
   );
-  addQuorumGauges(registry, source);
+  addQuorumGauges(registry, node);
   registry.gauge(
     'highwater_event_loop_delay_p99_ms',
-    'Delay of the event loop since the last scrape, 99th percentile.',
-    delay,
+    '99th percentile of event-loop delay since the last scrape.',
+    readLoopDelayMs,
   );
   registry.gauge('highwater_resident_bytes', 'Resident memory of the process.', () =>
     process.memoryUsage.rss(),
   );
   registry.gauge(
     'highwater_certificate_expires_seconds',
-    'When the certificate of the node or one that it depends on expires, in seconds since 1970; none without TLS.',
+    "Earliest expiry in the node's certificate chain, as a Unix timestamp. Absent without TLS.",
     () => {
-      const expiresMs = source.certificateExpiresMs();
+      const expiresMs = node.certificateExpiresMs();
       return expiresMs === undefined ? [] : [[{}, expiresMs / 1_000]];
     },
   );
-  addTrafficMetrics(registry, source.traffic());
-  addPartitionGauges(registry, source);
+  addTrafficMetrics(registry, node.traffic);
+  addPartitionGauges(registry, node);
   registry.gauge(
     'highwater_partitions_semi_sync_degraded',
-    'Partitions led here whose acks=semi-sync is acknowledged as leader for the time being.',
-    () => [...source.replicas()].filter((replica) => replica.isSemiSyncDegraded).length,
+    'Partitions led by this node where acks=semi-sync is currently degraded to acks=leader.',
+    () => [...node.replicas()].filter((replica) => replica.isSemiSyncDegraded).length,
   );
-  addReplicationMetrics(registry, source);
-  addDiskGauges(registry, source);
-  addMaintenanceTotals(registry, source);
+  addReplicationMetrics(registry, node);
+  addDiskGauges(registry, node);
+  addMaintenanceCounters(registry, node);
   return registry;
 }
 
-function addQuorumGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
+function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
   registry.gauge(
     'highwater_active_controller',
-    'Whether this node is the active controller: 1 or 0.',
-    () => Number(source.isController()),
+    '1 if this node is the active controller, else 0.',
+    () => Number(node.isActiveController()),
   );
   registry.gauge(
     'highwater_in_touch_with_controllers',
-    'Whether a majority of the controllers answers this node: 1 or 0. At 0 the gauges of partitions stand still.',
-    () => Number(source.isInTouch()),
+    '1 if this node is in contact with a majority of the controllers, else 0. While 0, the partition gauges are stale.',
+    () => Number(node.isInTouch()),
   );
-  // One whose directory was emptied is ready and follows as a broker: nothing else would show that a vote is missing.
+  // A voter whose directory was wiped still becomes ready as a broker. Only this metric shows that
+  // its vote is missing.
   registry.gauge(
     'highwater_voters_silent',
-    'At the active controller: voters that have not answered for 5 s, as one that is down or has lost its storage.',
-    () => source.silentVoters(5_000),
+    'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',
+    () => node.unresponsiveVoters(5_000),
   );
 }
 
-/** Without a sample on a node that has no logs: 0 free bytes would be an alarm. */
-function addDiskGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
-  registry.gauge('highwater_disk_free_bytes', 'Free bytes of the disk that holds the logs.', () => {
-    const space = source.space();
+/** A node without logs reports no free-space sample, since 0 would trigger an alert. */
+function addDiskGauges(registry: MetricsRegistry, node: NodeView): void {
+  registry.gauge('highwater_disk_free_bytes', 'Free space on the log disk.', () => {
+    const space = node.maintenance()?.space;
     return space === undefined ? [] : [[{}, space.freeBytes]];
   });
   registry.gauge(
     'highwater_disk_full',
-    'Whether writes are or would be refused because less than disk-reserve-bytes would be left, or by the disk itself: 1 or 0.',
-    () => Number(source.space()?.isOutOfSpace ?? false),
+    '1 if writes are rejected because the disk is full or would drop below disk-reserve-bytes, else 0.',
+    () => Number(node.maintenance()?.space.isOutOfSpace ?? false),
   );
 }
 
-/** Counted since the process began. */
-function addMaintenanceTotals(registry: MetricsRegistry, source: NodeMetricsSource): void {
+function addMaintenanceCounters(registry: MetricsRegistry, node: NodeView): void {
   const rows: readonly (readonly [name: string, help: string, key: keyof MaintenanceCounts])[] = [
-    ['compaction_passes', 'Passes of compaction since the start.', 'compactions'],
-    ['compaction_bytes', 'Bytes that compaction went through since the start.', 'compactedBytes'],
-    ['compaction_records_dropped', 'Records that compaction dropped.', 'recordsDropped'],
-    ['scrubbed_bytes', 'Bytes read again in search of damage.', 'scrubbedBytes'],
-    ['log_damages_found', 'Logs in which the search found bad bytes.', 'damagesFound'],
+    ['compaction_passes', 'Compaction passes.', 'compactions'],
+    ['compaction_bytes', 'Bytes processed by compaction.', 'compactedBytes'],
+    ['compaction_records_dropped', 'Records removed by compaction.', 'recordsDropped'],
+    ['scrubbed_bytes', 'Bytes re-read by the scrubber to detect corruption.', 'scrubbedBytes'],
+    ['log_damages_found', 'Logs in which the scrubber found corruption.', 'damagesFound'],
   ];
   for (const [name, help, key] of rows) {
-    registry.counter(`highwater_${name}_total`, help, () => source.maintenance()?.[key] ?? 0);
+    registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);
   }
 }
 
-/** The 99th percentile since the last call, milliseconds; for the dashboard, which asks often. */
-export function loopDelayMs(): number {
-  recent ??= watchLoop(nodeClock);
-  return recent();
+function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): void {
+  registry.counter(
+    'highwater_produced_bytes_total',
+    'Bytes accepted from producers.',
+    () => traffic.producedBytes,
+  );
+  registry.counter(
+    'highwater_produced_records_total',
+    'Records accepted from producers.',
+    () => traffic.producedRecords,
+  );
+  registry.counter(
+    'highwater_fetched_bytes_total',
+    'Bytes sent to consumers. Excludes replication.',
+    () => traffic.fetchedBytes,
+  );
+  registry.histogram('highwater_produce_ms', 'Produce request latency in milliseconds.', () => [
+    [{}, traffic.produceMs],
+  ]);
+  registry.histogram(
+    'highwater_request_ms',
+    'Unary request latency in milliseconds, by method. Fetch includes its wait for records.',
+    () =>
+      [...traffic.requestMs]
+        .filter(([, { counts }]) => counts.some((count) => count > 0))
+        .map(([method, latencies]) => [{ method }, latencies]),
+  );
 }
 
-let recent: (() => number) | undefined;
-
-/** One for the process, however many nodes it runs, and by its own time, whatever theirs is. */
-let measured: (() => number) | undefined;
-
-function loopDelay(): () => number {
-  measured ??= watchLoop(nodeClock);
-  return measured;
-}
-
-/** Without a sample while the metadata is not known: 0 would say that all is well. */
-function addPartitionGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
-  const gauge = (name: string, meaning: string, read: (image: MetadataImage) => number): void =>
-    registry.gauge(name, meaning, () => {
-      const image = source.image();
+/** These gauges are absent until the node has current metadata, since 0 would look healthy. */
+function addPartitionGauges(registry: MetricsRegistry, node: NodeView): void {
+  const gauge = (name: string, help: string, read: (image: MetadataImage) => number): void =>
+    registry.gauge(name, help, () => {
+      const image = node.image();
       return image === undefined ? [] : read(image);
     });
   const count = (matches: (health: PartitionHealth) => boolean) => (image: MetadataImage) => {
     let found = 0;
-    for (const health of healthOf(image, source.nodeId)) if (matches(health)) found++;
+    for (const health of hostedPartitionHealth(image, node.nodeId)) if (matches(health)) found++;
     return found;
   };
   gauge(
     'highwater_partitions_led',
     'Partitions that this node leads.',
-    count((one) => one.isLed),
+    count((health) => health.isLeader),
   );
   gauge(
     'highwater_partitions_hosted',
-    'Partitions with a replica here.',
+    'Partitions with a replica on this node.',
     count(() => true),
   );
-  // Not of those here alone: every node that has a replica may be down.
+  // Counted cluster-wide, because every node that hosts an offline partition may be down.
   gauge(
     'highwater_partitions_offline',
-    'Partitions of the whole cluster without a leader. Like all counts of partitions from the metadata, absent after a start until the node has met its cluster.',
+    'Partitions without a leader, across the whole cluster. Like the other gauges derived from metadata, absent until the node has caught up after start-up.',
     (image) => image.leaderlessCount,
   );
   gauge(
     'highwater_partitions_under_replicated',
-    'Partitions led here with fewer replicas in sync than they have while nothing moves.',
-    count((one) => one.isLed && one.isUnderReplicated),
+    'Partitions led by this node whose ISR is smaller than the replication factor.',
+    count((health) => health.isLeader && health.isUnderReplicated),
   );
   gauge(
     'highwater_partitions_under_min_isr',
-    'Partitions led here below min.insync.replicas: acks=all is refused.',
-    count((one) => one.isLed && one.isUnderMin),
+    'Partitions led by this node whose ISR is below min.insync.replicas, so acks=all writes are rejected.',
+    count((health) => health.isLeader && health.isUnderMinIsr),
   );
 }
 
 interface PartitionHealth {
-  readonly isLed: boolean;
+  readonly isLeader: boolean;
   readonly isUnderReplicated: boolean;
-  readonly isUnderMin: boolean;
+  readonly isUnderMinIsr: boolean;
 }
 
-function* healthOf(image: MetadataImage, nodeId: NodeId): IterableIterator<PartitionHealth> {
+function* hostedPartitionHealth(
+  image: MetadataImage,
+  nodeId: NodeId,
+): IterableIterator<PartitionHealth> {
   for (const { topic, partition } of partitionsOn(image, nodeId)) {
     const { leader, isr } = partition;
     yield {
-      isLed: leader === nodeId,
+      isLeader: leader === nodeId,
       isUnderReplicated: isUnderReplicated(partition),
-      isUnderMin: isr.length < minimumOf(topic, partition),
+      isUnderMinIsr: isr.length < minimumOf(topic, partition),
     };
   }
 }

@@ -1,16 +1,16 @@
 /**
- * Totals, gauges and counts by class in the text form that Prometheus reads. The registry keeps no figure: each
- * is read where it is counted, when it is asked for. Names and labels are fixed when a metric is made, so their
- * number is bounded by the code and never by what clients send.
+ * Renders counters, gauges and histograms in the Prometheus text format. The registry stores no
+ * values: each metric reads its source at scrape time. Metrics and label names are fixed in code,
+ * never taken from client input.
  */
 export type Labels = Readonly<Record<string, string | number>>;
 
 export type Sample<Value = number> = readonly [Labels, Value];
 
-/** One sample, or one for each set of labels; what has to be measured first may take a bounded time. */
+/** Returns one value, or one per label set. An asynchronous reader must limit its own time. */
 export type GaugeSamples = () => number | readonly Sample[] | Promise<readonly Sample[]>;
 
-/** What was counted in each class, and the sum of all values. */
+/** Per-bucket counts (not cumulative) and the sum of all observed values. */
 export interface HistogramData {
   readonly bounds: readonly number[];
   readonly counts: readonly number[];
@@ -20,42 +20,45 @@ export interface HistogramData {
 interface Metric {
   readonly name: string;
   readonly kind: 'counter' | 'gauge' | 'histogram';
-  readonly meaning: string;
+  readonly help: string;
   lines(): string[] | Promise<string[]>;
 }
 
 export class MetricsRegistry {
   readonly #metrics = new Map<string, Metric>();
-  /** Each forgets what the metrics of one scrape have shared. */
-  readonly #shared: (() => void)[] = [];
+  /** Functions that clear the `oncePerScrape` caches. */
+  readonly #cacheResets: (() => void)[] = [];
 
-  counter(name: string, meaning: string, read: () => number): void {
-    this.#add({ name, kind: 'counter', meaning, lines: () => [`${name} ${read()}`] });
+  counter(name: string, help: string, read: () => number): void {
+    this.#add({ name, kind: 'counter', help, lines: () => [`${name} ${read()}`] });
   }
 
-  /** The last class has no upper bound. */
-  histogram(name: string, meaning: string, read: () => readonly Sample<HistogramData>[]): void {
-    const lines = (): string[] => read().flatMap((sample) => classLines(name, sample));
-    this.#add({ name, kind: 'histogram', meaning, lines });
+  /** `counts` has one more entry than `bounds`, for the `+Inf` bucket. */
+  histogram(name: string, help: string, read: () => readonly Sample<HistogramData>[]): void {
+    const lines = (): string[] => read().flatMap((sample) => histogramLines(name, sample));
+    this.#add({ name, kind: 'histogram', help, lines });
   }
 
-  gauge(name: string, meaning: string, samples: GaugeSamples): void {
+  gauge(name: string, help: string, samples: GaugeSamples): void {
     this.#add({
       name,
       kind: 'gauge',
-      meaning,
+      help,
       lines: async () => {
         const read = await samples();
         if (typeof read === 'number') return [`${name} ${read}`];
-        return read.map(([labels, value]) => `${name}${labelText(labels)} ${value}`);
+        return read.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
       },
     });
   }
 
-  /** What several metrics are made of: read once in a scrape, by those that ask before they wait for anything. */
+  /**
+   * Memoizes `read` for one scrape, so that several metrics can share an expensive computation.
+   * Metrics must call the returned function before their first `await`.
+   */
   oncePerScrape<Value extends object>(read: () => Value): () => Value {
     let value: Value | undefined;
-    this.#shared.push(() => {
+    this.#cacheResets.push(() => {
       value = undefined;
     });
     return () => {
@@ -64,29 +67,29 @@ export class MetricsRegistry {
     };
   }
 
-  /** Everything, in the order of registration. */
+  /** Renders all metrics in registration order. */
   async render(): Promise<string> {
     const blocks = Array.from(this.#metrics.values(), async (metric) =>
       [
-        `# HELP ${metric.name} ${metric.meaning}`,
+        `# HELP ${metric.name} ${metric.help}`,
         `# TYPE ${metric.name} ${metric.kind}`,
         ...(await metric.lines()),
       ].join('\n'),
     );
-    for (const forget of this.#shared) forget();
+    for (const reset of this.#cacheResets) reset();
     return `${(await Promise.all(blocks)).join('\n')}\n`;
   }
 
-  /** Name, kind and meaning of each metric, for docs/metrics.md. */
+  /** Lists the metrics for the generated reference page. */
   describe(): readonly {
     readonly name: string;
     readonly kind: string;
-    readonly meaning: string;
+    readonly help: string;
   }[] {
-    return Array.from(this.#metrics.values(), ({ name, kind, meaning }) => ({
+    return Array.from(this.#metrics.values(), ({ name, kind, help }) => ({
       name,
       kind,
-      meaning,
+      help,
     }));
   }
 
@@ -97,24 +100,26 @@ export class MetricsRegistry {
   }
 }
 
-function classLines(
+function histogramLines(
   name: string,
   [labels, { bounds, counts, sum }]: Sample<HistogramData>,
 ): string[] {
-  let below = 0;
+  let cumulative = 0;
   const buckets = counts.map((count, index) => {
-    below += count;
-    return `${name}_bucket${labelText({ ...labels, le: bounds[index] ?? '+Inf' })} ${below}`;
+    cumulative += count;
+    return `${name}_bucket${formatLabels({ ...labels, le: bounds[index] ?? '+Inf' })} ${cumulative}`;
   });
-  const own = labelText(labels);
-  return [...buckets, `${name}_sum${own} ${sum}`, `${name}_count${own} ${below}`];
+  const suffix = formatLabels(labels);
+  return [...buckets, `${name}_sum${suffix} ${sum}`, `${name}_count${suffix} ${cumulative}`];
 }
 
-function labelText(labels: Labels): string {
-  const pairs = Object.entries(labels).map(([key, value]) => `${key}="${escaped(String(value))}"`);
+function formatLabels(labels: Labels): string {
+  const pairs = Object.entries(labels).map(
+    ([key, value]) => `${key}="${escapeLabelValue(String(value))}"`,
+  );
   return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }
 
-function escaped(text: string): string {
+function escapeLabelValue(text: string): string {
   return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n').replaceAll('"', '\\"');
 }

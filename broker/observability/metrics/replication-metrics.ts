@@ -1,83 +1,85 @@
-/** How replication keeps up, for a scrape: in-sync sets that change, followers that lag, bytes that wait. */
+/** Replication metrics: ISR changes, follower lag and queued bytes. */
 
-import type { NodeMetricsSource } from '../../main/metrics-source.ts';
+import type { PartitionState } from '../../../proto/generated/highwater/metadata/v1/records.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import { type FollowerLag, LagMeter, maxMeasuredLogs } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';
-import { IsrChanges } from './isr-changes.ts';
+import type { NodeView } from '../node-view.ts';
 import type { Labels, MetricsRegistry, Sample } from './registry.ts';
 
-/** Followers named one by one in a scrape. */
-const lagRowsMax = 2_000;
-/** So long a scrape waits for the logs to tell their bytes. */
-const measureMs = 1_000;
+/** Maximum series per lag metric. Above this, only the followers that lag most are reported. */
+const maxLagSeries = 2_000;
+/** How long a scrape waits for the logs to convert offsets into bytes. */
+const measureTimeoutMs = 1_000;
 
-/** The followers of a partition that is led here. */
-interface Followers {
+/** A partition that this node leads, with the lag of its followers. */
+interface LedPartition {
   readonly replica: Partition;
   readonly lags: readonly (FollowerLag & { readonly labels: Labels })[];
 }
 
-export function addReplicationMetrics(registry: MetricsRegistry, source: NodeMetricsSource): void {
-  const changes = new IsrChanges(source.nodeId);
-  source.followImages((image) => changes.follow(image));
+export function addReplicationMetrics(registry: MetricsRegistry, view: NodeView): void {
+  const changes = new IsrChangeCounter(view.nodeId);
+  view.watchImages((image) => changes.onImage(image));
   registry.counter(
     'highwater_isr_shrinks_total',
-    'Replicas that left an in-sync set. One node counts each, as a rule the leader.',
+    'Replicas removed from an ISR. Each change is counted by exactly one node, normally the leader.',
     () => changes.shrinks,
   );
   registry.counter(
     'highwater_isr_expands_total',
-    'Replicas that joined an in-sync set, counted in the same way.',
+    'Replicas added to an ISR. Each change is counted by exactly one node, normally the leader.',
     () => changes.expands,
   );
-  addLagGauges(registry, source);
+  addLagGauges(registry, view);
   registry.gauge(
     'highwater_queue_bytes',
-    'Bytes that wait, by queue: `store` taken by logs and not stored, `followers` sent to them and not confirmed, `readers` read from the disk and not sent.',
-    () => queuesOf(source),
+    'Queued bytes: `store` is appended but not yet stored, `followers` is sent but not yet acknowledged, `readers` is read from disk but not yet sent.',
+    () => queueSamples(view),
   );
 }
 
-function addLagGauges(registry: MetricsRegistry, source: NodeMetricsSource): void {
-  const all = registry.oncePerScrape(() => followersAt(source));
+function addLagGauges(registry: MetricsRegistry, view: NodeView): void {
+  const partitions = registry.oncePerScrape(() => ledPartitions(view));
   const samples = (unit: 'records' | 'ms'): readonly Sample[] => {
-    const lags = all().flatMap((followers) => followers.lags);
-    return greatest(
+    const lags = partitions().flatMap((followers) => followers.lags);
+    return keepLargest(
       lags.map((lag) => [lag.labels, lag[unit]]),
-      lagRowsMax,
+      maxLagSeries,
     );
   };
   registry.gauge(
     'highwater_follower_lag_records',
-    'Records that a follower has not stored, by partition led here; of one that this leader never heard, only those written under it.',
+    'Records that a follower has not stored, per partition led by this node. For a follower that has not contacted this leader, counts only records written under this leader.',
     () => samples('records'),
   );
   registry.gauge(
     'highwater_follower_lag_ms',
-    'Time since a follower last had everything, by partition led here.',
+    'Time since a follower was last caught up, per partition led by this node.',
     () => samples('ms'),
   );
-  const lagBytes = new LagMeter(source.clock, measureMs);
+  const meter = new LagMeter(view.clock, measureTimeoutMs);
   registry.gauge(
     'highwater_follower_lag_bytes',
-    `Bytes that a follower has not stored, by partition led here; of partitions that lag, the ${maxMeasuredLogs} that lack the most records.`,
-    () => bytesBehind(all(), lagBytes),
+    `Bytes that a follower has not stored, per partition led by this node. Measured for the ${maxMeasuredLogs} partitions with the highest record lag.`,
+    () => lagBytesSamples(partitions(), meter),
   );
 }
 
-/** All of them, or so many: where not each can be named, those that are well go unnamed. */
-export function greatest<Thing>(
-  samples: readonly (readonly [Thing, number])[],
+/** Keeps at most `max` samples, dropping those with the smallest values. */
+export function keepLargest<Key>(
+  samples: readonly (readonly [Key, number])[],
   max: number,
-): readonly (readonly [Thing, number])[] {
+): readonly (readonly [Key, number])[] {
   if (samples.length <= max) return samples;
-  return samples.toSorted(([, one], [, other]) => other - one).slice(0, max);
+  return samples.toSorted(([, a], [, b]) => b - a).slice(0, max);
 }
 
-function followersAt(source: NodeMetricsSource): Followers[] {
-  const led = [...source.replicas()].filter(({ isLeader }) => isLeader);
+function ledPartitions(view: NodeView): LedPartition[] {
+  const led = [...view.replicas()].filter(({ isLeader }) => isLeader);
   return led.map((replica) => {
-    const topic = source.image()?.topics.get(replica.topicId)?.name ?? replica.topicId;
+    const topic = view.image()?.topics.get(replica.topicId)?.name ?? replica.topicId;
     const { partition } = replica;
     const lags = replica
       .followerLags()
@@ -86,25 +88,33 @@ function followersAt(source: NodeMetricsSource): Followers[] {
   });
 }
 
-/** A follower that lags and was not measured has no sample: 0 would say that it is well. */
-async function bytesBehind(
-  all: readonly Followers[],
-  lagBytes: LagMeter,
+/** A lagging follower that was not measured gets no sample, since 0 would look healthy. */
+async function lagBytesSamples(
+  partitions: readonly LedPartition[],
+  meter: LagMeter,
 ): Promise<readonly Sample[]> {
-  const byRecords = all.map(
-    (one) => [one, Math.max(0, ...one.lags.map(({ records }) => records))] as const,
+  const byRecords = partitions.map(
+    (led) => [led, Math.max(0, ...led.lags.map(({ records }) => records))] as const,
   );
-  const measuring = greatest(byRecords, maxMeasuredLogs).map(([one]) => measured(one, lagBytes));
-  const well = all.flatMap(({ lags }) => lags.filter(({ records }) => records === 0));
+  const measuring = keepLargest(byRecords, maxMeasuredLogs).map(([led]) =>
+    measureLagBytes(led, meter),
+  );
+  const caughtUp = partitions.flatMap(({ lags }) => lags.filter(({ records }) => records === 0));
   const behind = (await Promise.all(measuring)).flat();
-  return greatest([...behind, ...well.map(({ labels }): Sample => [labels, 0])], lagRowsMax);
+  return keepLargest(
+    [...behind, ...caughtUp.map(({ labels }): Sample => [labels, 0])],
+    maxLagSeries,
+  );
 }
 
-async function measured({ replica, lags }: Followers, lagBytes: LagMeter): Promise<Sample[]> {
+async function measureLagBytes(
+  { replica, lags }: LedPartition,
+  meter: LagMeter,
+): Promise<Sample[]> {
   const behind = lags.filter(({ records }) => records > 0);
   const stored = new Map(behind.map(({ nodeId, from }) => [nodeId, from]));
   const found = await new Promise<ReadonlyMap<number, number>>((resolve) => {
-    lagBytes.measure(replica.log, stored, resolve);
+    meter.measure(replica.log, stored, resolve);
   });
   return behind.flatMap(({ nodeId, labels }) => {
     const bytes = found.get(nodeId);
@@ -112,13 +122,54 @@ async function measured({ replica, lags }: Followers, lagBytes: LagMeter): Promi
   });
 }
 
-function queuesOf(source: NodeMetricsSource): Sample[] {
+function queueSamples(view: NodeView): Sample[] {
   let store = 0;
   let followers = 0;
-  for (const { log, inFlightBytes } of source.replicas()) {
+  for (const { log, inFlightBytes } of view.replicas()) {
     store += log.unstoredBytes;
     followers += inFlightBytes;
   }
-  const readers = source.traffic().unsentBytes;
+  const readers = view.traffic.unsentBytes;
   return Object.entries({ store, followers, readers }).map(([queue, bytes]) => [{ queue }, bytes]);
+}
+
+/**
+ * Counts committed ISR changes. Exactly one node counts each, so that the sum over all nodes is the
+ * cluster total: the new leader, else the first ISR member, else the active broker with the lowest
+ * ID. The previous leader comes last, because it is usually the node that failed.
+ */
+class IsrChangeCounter {
+  shrinks = 0;
+  expands = 0;
+  readonly #self: NodeId;
+  #image: MetadataImage | undefined;
+
+  constructor(self: NodeId) {
+    this.#self = self;
+  }
+
+  onImage(image: MetadataImage): void {
+    const previous = this.#image;
+    this.#image = image;
+    if (previous === undefined) return;
+    for (const topic of image.topics.changesSince(previous.topics)) {
+      if (topic.before === undefined || topic.after === undefined) continue;
+      for (const { before, after } of topic.after.partitions.changesSince(topic.before.partitions))
+        if (before !== undefined && after !== undefined) this.#count(image, before, after);
+    }
+  }
+
+  #count(image: MetadataImage, before: PartitionState, after: PartitionState): void {
+    const counter = after.leader ?? after.isr[0] ?? lowestActiveBroker(image) ?? before.leader;
+    if (counter !== this.#self) return;
+    this.shrinks += before.isr.filter((node) => !after.isr.includes(node)).length;
+    this.expands += after.isr.filter((node) => !before.isr.includes(node)).length;
+  }
+}
+
+function lowestActiveBroker({ brokers }: MetadataImage): NodeId | undefined {
+  let lowest: NodeId | undefined;
+  for (const { nodeId, state } of brokers.values())
+    if (state === 'active' && (lowest === undefined || nodeId < lowest)) lowest = nodeId;
+  return lowest;
 }

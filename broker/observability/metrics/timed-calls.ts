@@ -1,8 +1,7 @@
 /** Counts how long each call takes, by its method. A stream has no such time. */
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
-import { LatencyHistogram } from './latencies.ts';
-import type { TrafficStats } from './traffic.ts';
+import { LatencyHistogram, type TrafficStats } from './traffic.ts';
 
 /** The same registry. What a handler throws before it has begun is not counted. */
 export function timedCalls(

@@ -1,20 +1,19 @@
 /**
- * What passes through a node: totals since it began, counted once for each message and never for each
- * record, so that the data path does not feel it. Read by /metrics and by the dashboard.
+ * Client traffic statistics since start-up, read by `/metrics` and the web console. They are
+ * updated per message, never per record, to keep the data path fast.
  */
-import { LatencyHistogram } from './latencies.ts';
+import { latencyBucketsMs } from '../../../proto/console/latency-buckets.ts';
 
 export class TrafficStats {
-  /** Bytes and records that were taken from producers; grow only. */
   producedBytes = 0;
   producedRecords = 0;
-  /** Bytes that were sent to readers; followers are not among them. */
+  /** Bytes sent to consumers. Excludes replication. */
   fetchedBytes = 0;
-  /** Read from the disk for readers, and not sent yet. */
+  /** Bytes read from disk for consumers and still waiting to be sent. */
   unsentBytes = 0;
-  /** Of produce requests, in a call or on a stream. */
+  /** Latency of produce requests, unary and streamed. */
   readonly produceMs = new LatencyHistogram();
-  /** Of calls, by method. */
+  /** Latency of unary requests, by method. */
   readonly requestMs = new Map<string, LatencyHistogram>();
 
   recordProduce(bytes: number, records: number): void {
@@ -24,5 +23,19 @@ export class TrafficStats {
 
   recordFetch(bytes: number): void {
     this.fetchedBytes += bytes;
+  }
+}
+
+export class LatencyHistogram {
+  readonly bounds = latencyBucketsMs;
+  /** Observations per bucket. The last bucket has no upper bound. */
+  readonly counts: number[] = Array.from({ length: latencyBucketsMs.length + 1 }, () => 0);
+  sum = 0;
+
+  observe(ms: number): void {
+    let index = 0;
+    while (index < latencyBucketsMs.length && ms > (latencyBucketsMs[index] ?? 0)) index++;
+    this.counts[index] = (this.counts[index] ?? 0) + 1;
+    this.sum += ms;
   }
 }

@@ -1,22 +1,22 @@
 /**
- * The dashboard of a cluster that somebody runs on this machine: one address that stays while nodes come
- * and go. It passes the page's questions on to a node that is alive, or to the one whose view is wanted,
- * and carries out what its buttons say. Loopback only.
+ * The web console of `highwater dev`: one loopback address that keeps working while nodes are
+ * killed and restarted. It proxies API requests to a live node, or to the one that the user
+ * selected, and executes the console's fault-injection buttons.
  *
- * A button is pressed by this page and no other: an action is a POST with a header that a foreign page
- * cannot send without being asked for leave, which is never given, and from this very origin.
+ * To prevent cross-site request forgery, an action must be a same-origin POST with a custom header.
+ * Another site would need a CORS preflight to send that header, and none is ever granted.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { checkHost, isOwnHost } from '../../listeners/http/access.ts';
-import { httpStatusOf } from '../../listeners/http/http-status.ts';
-import { requestTurns } from '../../listeners/http/request-turns.ts';
-import { serveFile, serveJson } from '../../listeners/http/serve-static.ts';
+import { requireLoopbackHost } from '../../listeners/http/access.ts';
+import { serializePerConnection } from '../../listeners/http/http-server.ts';
+import { sendJson, sendJsonError } from '../../listeners/http/responses.ts';
+import { sendConsoleFile } from '../../listeners/http/static-files.ts';
 import type { ClusterControl } from './cluster-control.ts';
 import { NodeRelay } from './node-relay.ts';
 
-export interface Front {
+export interface ConsoleProxy {
   /** `http://127.0.0.1:port` */
   readonly address: string;
   close(): Promise<void>;
@@ -31,22 +31,21 @@ const actions: readonly NodeAction[] = [
   'heal',
   'restart',
 ];
-const relayed: readonly string[] = ['/api/live', '/api/records', '/api/groups'];
+const proxiedPaths: readonly string[] = ['/api/live', '/api/records', '/api/groups'];
 
-/** Listens on loopback; port 0 for a free one. */
-export async function startFront(control: ClusterControl, port: number): Promise<Front> {
+/** Listens on loopback. Port 0 picks a free port. */
+export async function startConsoleProxy(
+  control: ClusterControl,
+  port: number,
+): Promise<ConsoleProxy> {
   const relay = new NodeRelay(control);
-  // An answer that waits behind another is not told when the connection ends, and would keep its stream for ever.
-  const inTurn = requestTurns();
-  const server = createServer({ requestTimeout: 10_000 }, (request, response) => {
-    inTurn(request, response, () => {
-      answer(control, relay, request, response).catch((caught: unknown) => {
-        const error = HighwaterError.from(caught);
-        if (response.headersSent) response.destroy();
-        else serveJson(response, httpStatusOf(error), { code: error.code, message: error.message });
-      });
-    });
+  // A pipelined response gets no close event while it is queued, and would leak its upstream stream.
+  const listener = serializePerConnection((request, response) => {
+    handleRequest(control, relay, request, response).catch((error: unknown) =>
+      sendJsonError(response, error),
+    );
   });
+  const server = createServer({ requestTimeout: 10_000 }, listener);
   const bound = await new Promise<number>((resolve, reject) => {
     server.once('error', reject);
     server.listen(port, '127.0.0.1', () => {
@@ -64,49 +63,53 @@ export async function startFront(control: ClusterControl, port: number): Promise
   };
 }
 
-async function answer(
+async function handleRequest(
   control: ClusterControl,
   relay: NodeRelay,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const { headers, method } = request;
-  checkHost(isOwnHost(headers.host));
+  requireLoopbackHost(headers.host);
   const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
   if (method === 'POST') {
     checkOrigin(request);
-    const { id, action } = actionOf(pathname);
+    const { id, action } = parseAction(pathname);
     if (action === 'kill' || action === 'pause') relay.leave(id);
     await control.act(id, action);
-    return serveJson(response, 200, {});
+    return sendJson(response, 200, {});
   }
   if (pathname === '/api/controls')
-    return serveJson(response, 200, { nodes: control.nodes() } satisfies ControlsResponse);
-  if (relayed.includes(pathname)) {
+    return sendJson(response, 200, { nodes: control.nodes() } satisfies ControlsResponse);
+  if (proxiedPaths.includes(pathname)) {
     const via = searchParams.get('via');
-    const question = {
+    const upstream = {
       method: method === 'HEAD' ? method : 'GET',
-      // The path that was checked, not the one that was sent: behind a node's address that may name another host.
+      // Forward the parsed path. The raw one, appended to a node's address, could name another
+      // host.
       path: pathname + search,
       authorization: headers.authorization,
     } as const;
-    return relay.pass(via === null ? undefined : Number(via), question, response);
+    return relay.pass(via === null ? undefined : Number(via), upstream, response);
   }
-  serveFile(pathname === '/' ? '/dashboard/index.html' : pathname, request, response);
+  sendConsoleFile(pathname, request, response);
 }
 
 function checkOrigin({ headers }: IncomingMessage): void {
-  const isOwn =
+  const isSameOrigin =
     headers['x-highwater-control'] === '1' &&
     (headers.origin === undefined || headers.origin === `http://${headers.host ?? ''}`);
-  if (!isOwn)
-    throw new HighwaterError('PERMISSION_DENIED', 'actions are taken from the dashboard itself');
+  if (!isSameOrigin)
+    throw new HighwaterError(
+      'PERMISSION_DENIED',
+      "node actions are only accepted from the web console's own page",
+    );
 }
 
-function actionOf(path: string): { readonly id: number; readonly action: NodeAction } {
-  const found = /^\/api\/controls\/(\d{1,3})\/([a-z]+)$/.exec(path);
-  const action = actions.find((one) => one === found?.[2]);
-  if (found === null || action === undefined)
-    throw new HighwaterError('INVALID_REQUEST', `no such action: ${path}`);
-  return { id: Number(found[1]), action };
+function parseAction(path: string): { readonly id: number; readonly action: NodeAction } {
+  const match = /^\/api\/controls\/(\d{1,3})\/([a-z]+)$/.exec(path);
+  const action = actions.find((name) => name === match?.[2]);
+  if (match === null || action === undefined)
+    throw new HighwaterError('INVALID_REQUEST', `unknown node action: ${path}`);
+  return { id: Number(match[1]), action };
 }

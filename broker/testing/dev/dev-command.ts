@@ -11,7 +11,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from '../cluster.ts';
 import type { ProcessNode } from '../process-node.ts';
-import { startFront } from './console-proxy.ts';
+import { startConsoleProxy } from './console-proxy.ts';
 import { type DevProcesses, startProcesses } from './dev-processes.ts';
 import { InProcessControl } from './in-process-control.ts';
 import { type DevLayout, devLayout, usualPort } from './layout.ts';
@@ -43,7 +43,7 @@ async function runInProcess(input: CommandContext): Promise<number> {
   const began = performance.now();
   await using cluster = await startInProcess(input);
   if (cluster === undefined) return exitCodes.ok;
-  const front = await startFront(new InProcessControl(cluster), cluster.frontPort).catch(
+  const front = await startConsoleProxy(new InProcessControl(cluster), cluster.frontPort).catch(
     (caught: unknown) => {
       const data = input.option('data');
       throw (
@@ -122,7 +122,7 @@ async function serveProcesses(
   );
   const first = await Promise.race([...nodes.map(endOf), aborted(signal), ready]);
   if (first !== 'ready') return tellFailure(output, first);
-  const front = await startFront(new ProcessControl(nodes, network), layout.front);
+  const front = await startConsoleProxy(new ProcessControl(nodes, network), layout.front);
   tell(output, {
     dashboard: front.address,
     brokers: layout.nodes.map((node) => node.grpc),

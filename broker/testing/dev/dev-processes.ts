@@ -5,7 +5,7 @@
 
 import { join } from 'node:path';
 import { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
-import { hostAndPort } from '../../main/addresses.ts';
+import { parseAddress } from '../../../proto/model/node-settings.ts';
 import { ProcessNode } from '../process-node.ts';
 import { type DevLayout, type DevNode, devSettings } from './layout.ts';
 
@@ -26,8 +26,8 @@ export async function startProcesses(layout: DevLayout, directory: string): Prom
     for (const node of layout.nodes)
       await network?.proxyPeers(
         node.id,
-        hostAndPort(node.peerFound).port,
-        hostAndPort(node.peer).port,
+        parseAddress(node.peerFound).port,
+        parseAddress(node.peer).port,
       );
   } catch (caught) {
     await network?.close();

@@ -2,7 +2,7 @@
  * A machine whose node can be paused, isolated, slowed and ended, from within one process. For clusters
  * in tests: the node itself is the ordinary one.
  */
-import type { NodeSettings } from '../../../proto/model/node-settings.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { createNodeMachine, type Machine, type NodeMachine } from '../../main/machine.ts';
 import { EndingFiles } from './ending-files.ts';
@@ -26,7 +26,7 @@ export interface Disturbance {
 }
 
 /** The machine of one node, and what can be done to it. */
-export function disturbedMachine(settings: NodeSettings): {
+export function disturbedMachine(settings: NodeConfig): {
   readonly machine: Machine;
   readonly disturbance: Disturbance;
 } {

@@ -1,9 +1,9 @@
-/** The files of this package, wherever the code runs from: its source, its module in dist/, or a piece of the bundled command. */
+/** Locates this package's files, whether running from source, from dist/ or from the bundle. */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** Where a file is that is named from the root of the package. */
+/** Resolves a path relative to the package root. */
 export function packagePath(name: string): string {
   let folder = dirname(fileURLToPath(import.meta.url));
   while (!existsSync(join(folder, 'package.json')) && folder !== dirname(folder))

@@ -1,4 +1,4 @@
-/** A node takes the chains that TLS takes, and no others. */
+/** A node must accept exactly the certificate chains that a TLS handshake accepts. */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openCertificates } from '../../../broker/security/certificates.ts';
-import { readNodeSettings } from '../../../proto/model/node-settings.ts';
+import { createNodeConfig } from '../../../proto/model/node-settings.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 
 let folder: string;
@@ -21,25 +22,29 @@ function pems(names: string): Buffer {
   return Buffer.concat(names.split(' ').map(read));
 }
 
-function place(file: string, names: string): string {
+function writePem(file: string, names: string): string {
   writeFileSync(join(folder, file), pems(names));
   return join(folder, file);
 }
 
-/** With authorities it is one of two nodes. */
+/** With CAs, the node is configured as one of two, so that the peer checks apply. */
 function open(chain: string, authorities?: string, lines: LogLine[] = []) {
-  const given = new Map([
-    ['tls-cert', place('chain', chain)],
-    ['tls-key', place('key', 'leaf.key')],
+  const settings = new Map([
+    ['tls-cert', writePem('chain', chain)],
+    ['tls-key', writePem('key', 'leaf.key')],
   ]);
   if (authorities !== undefined)
-    given.set('tls-ca', place('ca', authorities)).set('quorum', '1@127.0.0.1:9093,2@[::1]:9193');
-  const read = readNodeSettings(given);
-  if ('refusals' in read) throw new Error(read.refusals.join());
-  return openCertificates(read.settings, recordingLogger(lines));
+    settings
+      .set('tls-ca', writePem('ca', authorities))
+      .set('quorum', '1@127.0.0.1:9093,2@[::1]:9193');
+  return openCertificates(createNodeConfig(Object.fromEntries(settings)), {
+    logger: recordingLogger(lines),
+    clock: nodeClock,
+    readFile: readFileSync,
+  });
 }
 
-async function isTakenByTls(chain: string, authorities: string): Promise<boolean> {
+async function isAcceptedByTls(chain: string, authorities: string): Promise<boolean> {
   const server = tls.createServer({ cert: pems(chain), key: pems('leaf.key') });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
@@ -60,8 +65,8 @@ it.each([
   ['leaf', 'middle root', 2110],
   ['leaf expired-middle', 'middle root', 2110],
   ['own-authority', 'own-authority', 2120],
-])('the chain "%s" is used under "%s", until %i', async (chain, authorities, year) => {
-  expect(await isTakenByTls(chain, authorities)).toBe(true);
+])('accepts chain "%s" with CAs "%s", expiring in %i', async (chain, authorities, year) => {
+  expect(await isAcceptedByTls(chain, authorities)).toBe(true);
   expect(open(chain, authorities)?.current.expiresMs).toBe(Date.UTC(year, 0));
 });
 
@@ -70,20 +75,20 @@ it.each([
   ['leaf middle', 'expired-root', /depends on CN=root, which expired/],
   ['leaf', 'middle expired-root', /depends on CN=root, which expired/],
   ['leaf middle crossed-root', 'other-root', /depends on CN=root, which expired/],
-  ['leaf middle other-root', 'other-root', /no authority in tls-ca has signed/],
-  ['leaf root', 'root', /no authority in tls-ca has signed/],
-  ['leaf', 'middle', /an intermediate in tls-ca counts only with its root/],
-  ['leaf middle root', 'middle other-root', /an intermediate in tls-ca counts only with its root/],
-])('the chain "%s" under "%s" is refused, renewed or at the start', async (chain, ca, why) => {
-  expect(await isTakenByTls(chain, ca)).toBe(false);
+  ['leaf middle other-root', 'other-root', /not signed by any CA in tls-ca/],
+  ['leaf root', 'root', /not signed by any CA in tls-ca/],
+  ['leaf', 'middle', /holds an intermediate, add its root/],
+  ['leaf middle root', 'middle other-root', /holds an intermediate, add its root/],
+])('rejects chain "%s" with CAs "%s" at start-up and on reload', async (chain, ca, why) => {
+  expect(await isAcceptedByTls(chain, ca)).toBe(false);
   const lines: LogLine[] = [];
   const running = open('leaf middle', 'root', lines);
   expect(() => open(chain, ca)).toThrow(why);
-  running?.renew();
-  expect(lines.map(({ event }) => event)).toEqual(['certificates-refused']);
+  running?.reload();
+  expect(lines.map(({ event }) => event)).toEqual(['certificates-reload-failed']);
 });
 
-it('where the authority is not known, the signer of the own certificate counts and none above', () => {
+it('checks only the leaf and its direct issuer when no CA is configured', () => {
   expect(() => open('leaf expired-middle')).toThrow(/depends on CN=middle, which expired/);
   const lasting = open('leaf expired-middle middle crossed-root');
   expect(lasting?.current.expiresMs).toBe(Date.UTC(2110, 0));

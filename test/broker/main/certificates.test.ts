@@ -6,11 +6,12 @@ import tls from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
-import { certificateFault } from '../../../broker/security/certificate-check.ts';
-import { pathInUse } from '../../../broker/security/certificate-path.ts';
+import { checkNodeCertificate } from '../../../broker/security/certificate-check.ts';
+import { findCertificatePath } from '../../../broker/security/certificate-path.ts';
 import { type Certificates, openCertificates } from '../../../broker/security/certificates.ts';
-import { readNodeSettings } from '../../../proto/model/node-settings.ts';
+import { createNodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 
 let folder: string;
@@ -21,104 +22,109 @@ beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'highwater-certificates-'));
   lines = [];
   logger = recordingLogger(lines);
-  place('server', 'server');
+  install('server', 'server');
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-const at = (name: string): string => join(folder, name);
+const inFolder = (name: string): string => join(folder, name);
 
 function pem(name: string): string {
   const url = new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url);
   return fileURLToPath(url);
 }
 
-function place(certificate: string, key: string): void {
-  copyFileSync(pem(certificate), at('node.pem'));
-  copyFileSync(pem(`${key}.key`), at('node.key'));
+function install(certificate: string, key: string): void {
+  copyFileSync(pem(certificate), inFolder('node.pem'));
+  copyFileSync(pem(`${key}.key`), inFolder('node.key'));
 }
 
-function settingsWith(more: Record<string, string>) {
-  const pair = { 'tls-cert': at('node.pem'), 'tls-key': at('node.key') };
-  const read = readNodeSettings(new Map(Object.entries({ ...pair, ...more })));
-  if ('refusals' in read) throw new Error(read.refusals.join());
-  return read.settings;
+function configWith(overrides: Record<string, string>) {
+  const pair = { 'tls-cert': inFolder('node.pem'), 'tls-key': inFolder('node.key') };
+  return createNodeConfig({ ...pair, ...overrides });
 }
 
-function open(more: Record<string, string> = {}) {
-  return openCertificates(settingsWith(more), logger);
+function open(overrides: Record<string, string> = {}) {
+  return openCertificates(configWith(overrides), {
+    logger,
+    clock: nodeClock,
+    readFile: readFileSync,
+  });
 }
 
-it('tells when the certificate in use expires, for the metrics', () => {
+it('reports when the current certificate expires', () => {
   expect(open()?.current.expiresMs).toBe(Date.parse('2126-10-28T10:15:54Z'));
 });
 
-it('half of TLS is refused, with the name of what is missing', () => {
-  expect(() => open({ 'tls-key': '' })).toThrow(/tls-cert and tls-key go together/);
+it('rejects incomplete TLS settings and names what is missing', () => {
+  expect(() => open({ 'tls-key': '' })).toThrow(/tls-cert and tls-key must be set together/);
   const none = { 'tls-cert': '', 'tls-key': '' };
-  expect(() => open({ ...none, 'tls-ca': pem('authority') })).toThrow(/protects nothing/);
+  expect(() => open({ ...none, 'tls-ca': pem('authority') })).toThrow(
+    /tls-ca requires tls-cert and tls-key/,
+  );
   expect(open(none)).toBeUndefined();
 });
 
-it('links beyond loopback are not left in the clear beside TLS for clients, unless that is said', () => {
-  const abroad = { 'peer-listen': '0.0.0.0:0' };
-  expect(() => open(abroad)).toThrow(/without tls-ca: nodes could not prove themselves/);
-  expect(open({ ...abroad, 'insecure-listen': 'true' })).toBeDefined();
-  expect(open({ ...abroad, 'tls-ca': pem('authority') })?.current.authority).toBeDefined();
+it('requires tls-ca or insecure-listen for a non-loopback peer listener', () => {
+  const external = { 'peer-listen': '0.0.0.0:0' };
+  expect(() => open(external)).toThrow(/non-loopback peer-listen requires tls-ca/);
+  expect(open({ ...external, 'insecure-listen': 'true' })).toBeDefined();
+  expect(open({ ...external, 'tls-ca': pem('authority') })?.current.authority).toBeDefined();
 });
 
-it('a key of another certificate, or what is no certificate, is refused at the start', () => {
-  place('server', 'alice');
-  expect(() => open()).toThrow(/not the key of the chain/);
-  writeFileSync(at('node.pem'), 'nonsense');
+it('rejects a mismatched key or a malformed certificate at start-up', () => {
+  install('server', 'alice');
+  expect(() => open()).toThrow(/tls-key does not match/);
+  writeFileSync(inFolder('node.pem'), 'nonsense');
   expect(() => open()).toThrow(/cannot read the certificates/);
 });
 
 const inDer = (bytes: Buffer): Buffer => new X509Certificate(bytes).raw;
-const cutInSecond = (bytes: Buffer): Buffer => Buffer.concat([bytes, bytes.subarray(0, 200)]);
+const withTruncatedSecond = (bytes: Buffer): Buffer =>
+  Buffer.concat([bytes, bytes.subarray(0, 200)]);
 
 it.each([
   ['an empty authority', 'ca.pem', () => Buffer.alloc(0)],
   ['an authority in DER', 'ca.pem', inDer],
   ['a certificate in DER', 'node.pem', inDer],
-  ['a chain that is cut off', 'node.pem', cutInSecond],
-])('%s is refused at the start, and later changes nothing', (_, file, spoil) => {
-  copyFileSync(pem('authority'), at('ca.pem'));
-  const certificates = open({ 'tls-ca': at('ca.pem') });
+  ['a truncated chain', 'node.pem', withTruncatedSecond],
+])('rejects %s at start-up and ignores it on reload', (_, file, corrupt) => {
+  copyFileSync(pem('authority'), inFolder('ca.pem'));
+  const certificates = open({ 'tls-ca': inFolder('ca.pem') });
   const used: Certificates[] = [];
-  certificates?.use((renewed) => used.push(renewed));
-  writeFileSync(at(file), spoil(readFileSync(at(file))));
-  certificates?.renew();
+  certificates?.onChange((renewed) => used.push(renewed));
+  writeFileSync(inFolder(file), corrupt(readFileSync(inFolder(file))));
+  certificates?.reload();
   expect(used).toEqual([]);
-  expect(lines.map(({ event }) => event)).toEqual(['certificates-refused']);
-  expect(() => open({ 'tls-ca': at('ca.pem') })).toThrow(/cannot read the certificates/);
+  expect(lines.map(({ event }) => event)).toEqual(['certificates-reload-failed']);
+  expect(() => open({ 'tls-ca': inFolder('ca.pem') })).toThrow(/cannot read the certificates/);
 });
 
-it('renewed files are used once they fit together; until then what is in use stays', () => {
+it('keeps the old files until the new certificate and key match', () => {
   const certificates = open();
   const used: Certificates[] = [];
-  certificates?.use((renewed) => used.push(renewed));
-  certificates?.renew();
+  certificates?.onChange((renewed) => used.push(renewed));
+  certificates?.reload();
   expect([used, lines]).toEqual([[], []]);
 
-  place('renewed-server', 'server');
-  certificates?.renew();
+  install('renewed-server', 'server');
+  certificates?.reload();
   expect(used).toEqual([]);
-  expect(lines.map(({ event }) => event)).toEqual(['certificates-refused']);
+  expect(lines.map(({ event }) => event)).toEqual(['certificates-reload-failed']);
 
-  place('renewed-server', 'renewed-server');
-  certificates?.renew();
-  certificates?.renew();
+  install('renewed-server', 'renewed-server');
+  certificates?.reload();
+  certificates?.reload();
   expect(used).toHaveLength(1);
-  expect(lines.at(-1)?.event).toBe('certificates-renewed');
+  expect(lines.at(-1)?.event).toBe('certificates-reloaded');
 });
 
-it('a node that renews its files before it serves clients shows them the renewed ones', async () => {
-  const machine = createNodeMachine(settingsWith({ 'log-level': 'silent' }));
-  place('renewed-server', 'renewed-server');
-  machine.renew();
+it('serves certificates that were reloaded before the listener was created', async () => {
+  const machine = createNodeMachine(configWith({ 'log-level': 'silent' }));
+  install('renewed-server', 'renewed-server');
+  machine.reload();
   const server = machine.createRpcServer(() => true);
   const port = await server.listen('127.0.0.1', 0);
-  const shown = await new Promise((resolve, reject) => {
+  const commonName = await new Promise((resolve, reject) => {
     const to = { host: '127.0.0.1', port, rejectUnauthorized: false, ALPNProtocols: ['h2'] };
     const socket = tls.connect(to, () => {
       resolve(socket.getPeerCertificate().subject.CN);
@@ -127,86 +133,91 @@ it('a node that renews its files before it serves clients shows them the renewed
     socket.once('error', reject);
   });
   await server.stop(0);
-  expect(shown).toBe('renewed');
+  expect(commonName).toBe('renewed');
 });
 
-it('a certificate that other nodes would refuse is refused here, by the name or the date', () => {
-  const linked = { 'tls-ca': pem('authority'), quorum: '1@node-1:9093' };
-  expect(() => open(linked)).toThrow(/not for node-1, where quorum .* it names IP Address:127/);
-  // Without an authority the links between nodes have no TLS.
-  expect(open({ quorum: linked.quorum })).toBeDefined();
+it('rejects a certificate that is expired or does not cover the quorum address', () => {
+  const withCa = { 'tls-ca': pem('authority'), quorum: '1@node-1:9093' };
+  expect(() => open(withCa)).toThrow(/not valid for node-1 \(from quorum\).* are: IP Address:127/);
+  // Without a CA, peer links do not use TLS.
+  expect(open({ quorum: withCa.quorum })).toBeDefined();
   const later = Date.parse('2200-01-01');
   const own = readFileSync(pem('server'));
-  const fault = certificateFault(own, pathInUse(own, undefined, later), settingsWith({}), later);
-  expect(fault).toMatch(/expired on Oct 28 .* 2126 GMT; it is 2200-01-01/);
+  const problem = checkNodeCertificate(
+    own,
+    findCertificatePath(own, undefined, later),
+    configWith({}),
+    later,
+  );
+  expect(problem).toMatch(/expired on Oct 28 .* 2126 GMT; the current time is 2200-01-01/);
 });
 
-it('a node that nobody looks for on its peer address needs no certificate for that', () => {
-  place('alice', 'alice');
-  const linked = { 'tls-ca': pem('authority') };
-  expect(open(linked)).toBeDefined();
-  expect(() => open({ ...linked, quorum: '1@127.0.0.1:9093,2@127.0.0.1:9193' })).toThrow(
-    /not for 127.0.0.1, where peer-listen/,
+it('does not check the peer address of a standalone node on loopback', () => {
+  install('alice', 'alice');
+  const withCa = { 'tls-ca': pem('authority') };
+  expect(open(withCa)).toBeDefined();
+  expect(() => open({ ...withCa, quorum: '1@127.0.0.1:9093,2@127.0.0.1:9193' })).toThrow(
+    'not valid for 127.0.0.1 (from peer-listen)',
   );
 });
 
-it('a certificate that is not for where clients look is warned of, as another may stand before it', () => {
-  const abroad = { 'advertised-listen': 'node-1.example.org:9092' };
-  expect(open(abroad)).toBeDefined();
-  expect(lines.map(({ event }) => event)).toEqual(['certificate-name']);
+it('only warns when the certificate does not cover the client address', () => {
+  const external = { 'advertised-listen': 'node-1.example.org:9092' };
+  expect(open(external)).toBeDefined();
+  expect(lines.map(({ event }) => event)).toEqual(['certificate-host-mismatch']);
   // A controller serves no clients, and a dot at the end of a name changes nothing.
-  expect(open({ ...abroad, roles: 'controller' })).toBeDefined();
+  expect(open({ ...external, roles: 'controller' })).toBeDefined();
   expect(open({ 'advertised-listen': 'localhost.:9092' })).toBeDefined();
   expect(lines).toHaveLength(1);
 });
 
-it('a controller is found where the quorum names it, and not where it listens', () => {
-  const linked = { 'tls-ca': pem('authority'), 'peer-listen': '10.0.0.5:9093' };
+it('checks a controller against its quorum address, not its listen address', () => {
+  const withCa = { 'tls-ca': pem('authority'), 'peer-listen': '10.0.0.5:9093' };
   const quorum = '1@localhost:9093,2@localhost:9193';
-  expect(open({ ...linked, quorum, roles: 'controller' })).toBeDefined();
-  expect(() => open({ ...linked, quorum: '1@node-1:9093', roles: 'controller' })).toThrow(
-    /not for node-1, where quorum/,
+  expect(open({ ...withCa, quorum, roles: 'controller' })).toBeDefined();
+  expect(() => open({ ...withCa, quorum: '1@node-1:9093', roles: 'controller' })).toThrow(
+    'not valid for node-1 (from quorum)',
   );
-  expect(() => open({ ...linked, quorum })).toThrow(/not for 10.0.0.5, where peer-listen/);
+  expect(() => open({ ...withCa, quorum })).toThrow('not valid for 10.0.0.5 (from peer-listen)');
 });
 
 const twoNodes = { quorum: '1@127.0.0.1:9093,2@127.0.0.1:9193' };
 
-it('a renewal by an authority that the nodes do not know changes nothing, until they know it', () => {
-  copyFileSync(pem('authority'), at('ca.pem'));
-  const certificates = open({ ...twoNodes, 'tls-ca': at('ca.pem') });
-  place('renewed-server', 'renewed-server');
-  certificates?.renew();
-  expect(lines.map(({ event }) => event)).toEqual(['certificates-refused']);
+it('ignores a certificate from a new CA until that CA is added to tls-ca', () => {
+  copyFileSync(pem('authority'), inFolder('ca.pem'));
+  const certificates = open({ ...twoNodes, 'tls-ca': inFolder('ca.pem') });
+  install('renewed-server', 'renewed-server');
+  certificates?.reload();
+  expect(lines.map(({ event }) => event)).toEqual(['certificates-reload-failed']);
   const both = ['authority', 'stranger-authority'].map((name) => readFileSync(pem(name)));
-  writeFileSync(at('ca.pem'), Buffer.concat(both));
-  certificates?.renew();
-  expect(lines.at(-1)?.event).toBe('certificates-renewed');
+  writeFileSync(inFolder('ca.pem'), Buffer.concat(both));
+  certificates?.reload();
+  expect(lines.at(-1)?.event).toBe('certificates-reloaded');
 });
 
-it('a certificate with which a node could not dial the others is refused', () => {
-  const linked = { ...twoNodes, 'tls-ca': pem('uses-authority') };
-  place('server-only', 'server-only');
-  expect(() => open(linked)).toThrow('extendedKeyUsage=serverAuth,clientAuth');
-  place('both-uses', 'both-uses');
-  expect(open(linked)).toBeDefined();
+it('rejects a certificate without the clientAuth key usage', () => {
+  const withCa = { ...twoNodes, 'tls-ca': pem('uses-authority') };
+  install('server-only', 'server-only');
+  expect(() => open(withCa)).toThrow('extendedKeyUsage=serverAuth,clientAuth');
+  install('both-uses', 'both-uses');
+  expect(open(withCa)).toBeDefined();
 });
 
-it('where clients have roles, a certificate that names no use does not pass for that of a node', async () => {
+it('requires explicit key usages from peers when clients share the CA', async () => {
   const both = ['authority', 'uses-authority'].map((name) => readFileSync(pem(name)));
-  writeFileSync(at('ca.pem'), Buffer.concat(both));
-  const shared = { ...twoNodes, 'tls-ca': at('ca.pem'), 'tokens-file': 'tokens' };
-  place('both-uses', 'both-uses');
-  const { network } = createNodeMachine(settingsWith({ ...shared, 'log-level': 'silent' }));
-  let heard: (what: string) => void = () => undefined;
+  writeFileSync(inFolder('ca.pem'), Buffer.concat(both));
+  const shared = { ...twoNodes, 'tls-ca': inFolder('ca.pem'), 'tokens-file': 'tokens' };
+  install('both-uses', 'both-uses');
+  const { network } = createNodeMachine(configWith({ ...shared, 'log-level': 'silent' }));
+  let settle: (what: string) => void = () => undefined;
   const listener = await network.listen('127.0.0.1', 0, () => ({
     ...{ onOpen() {}, space: () => undefined, onFilled() {} },
-    onBytes: () => heard('bytes'),
-    onClose: (reason) => reason === 'mismatch' && heard('refused'),
+    onBytes: () => settle('bytes'),
+    onClose: (reason) => reason === 'mismatch' && settle('refused'),
   }));
-  const fateOf = (name: string) =>
+  const connectAs = (name: string) =>
     new Promise((resolve) => {
-      heard = resolve;
+      settle = resolve;
       const own = { cert: readFileSync(pem(name)), key: readFileSync(pem(`${name}.key`)) };
       const to = { host: '127.0.0.1', port: listener.port, ca: both };
       tls
@@ -214,10 +225,10 @@ it('where clients have roles, a certificate that names no use does not pass for 
         .on('error', () => undefined)
         .end('hello');
     });
-  const fates = [await fateOf('alice'), await fateOf('both-uses')];
+  const outcomes = [await connectAs('alice'), await connectAs('both-uses')];
   await listener.close();
-  expect(fates).toEqual(['refused', 'bytes']);
-  place('server', 'server');
-  expect(() => open(shared)).toThrow('only its uses tell that of a node');
+  expect(outcomes).toEqual(['refused', 'bytes']);
+  install('server', 'server');
+  expect(() => open(shared)).toThrow('to distinguish it from client certificates');
   expect(open({ ...shared, 'tls-client-auth': 'none' })).toBeDefined();
 });

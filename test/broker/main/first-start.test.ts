@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import type { WireNetwork } from '../../../proto/link/wire.ts';
-import { loneNodeSettings, startLoneNode } from './lone-node.ts';
+import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
 let folder: string;
 
@@ -16,7 +16,7 @@ beforeEach(async () => {
 afterEach(() => rm(folder, { recursive: true }));
 
 it('the directories that it makes are closed to other users', async () => {
-  await (await startLoneNode(join(folder, 'data'))).kill();
+  await (await startSingleNode(join(folder, 'data'))).kill();
   const open: string[] = [];
   for (const name of await readdir(folder, { recursive: true })) {
     const found = await stat(join(folder, name));
@@ -26,7 +26,7 @@ it('the directories that it makes are closed to other users', async () => {
 });
 
 it('told to take any port for peers, it does not need the one that it let go after the formation', async () => {
-  const settings = loneNodeSettings(join(folder, 'data'));
+  const settings = singleNodeConfig(join(folder, 'data'));
   const machine = createNodeMachine(settings);
   const neighbour = machine.createHttpServer();
   let former: number | undefined;

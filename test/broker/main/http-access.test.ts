@@ -6,12 +6,14 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
-import { loneNodeSettings, startLoneNode } from './lone-node.ts';
+import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
 it('where there are tokens the metrics, which name topics, ask for one; health does not', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
   await writeFile(join(folder, 'tokens'), 's3cret prometheus read\n');
-  const node = await startLoneNode(join(folder, 'data'), { 'tokens-file': join(folder, 'tokens') });
+  const node = await startSingleNode(join(folder, 'data'), {
+    'tokens-file': join(folder, 'tokens'),
+  });
   const status = async (path: string, headers = {}) =>
     (await fetch(`http://${node.addresses.http}${path}`, { method: 'HEAD', headers })).status;
   const told = [
@@ -27,7 +29,7 @@ it('where there are tokens the metrics, which name topics, ask for one; health d
 
 it('metrics on loopback without tokens are not told under the name of another site', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
-  const node = await startLoneNode(data);
+  const node = await startSingleNode(data);
   const url = `http://${node.addresses.http}/metrics`;
   const told = await Promise.all(
     ['evil.test:9094', 'localhost'].map((host) => statusUnder(host, url)),
@@ -39,7 +41,7 @@ it('metrics on loopback without tokens are not told under the name of another si
 
 it('a dashboard without tokens in a container does not answer under the name of another site', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
-  const settings = loneNodeSettings(data, {
+  const settings = singleNodeConfig(data, {
     ...{ 'http-listen': '0.0.0.0:0', 'advertised-listen': 'node-1:9092' },
     ...{ 'insecure-listen': 'true', dashboard: 'on' },
   });

@@ -8,9 +8,8 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
-import { startNode } from '../../../broker/main/node.ts';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
-import { loneNodeSettings } from './lone-node.ts';
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
+import { singleNodeConfig } from './lone-node.ts';
 
 const pem = (name: string) =>
   new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url);
@@ -29,7 +28,7 @@ beforeEach(async () => {
   const lines = ['s3cret prometheus read', 'cert:O=example,CN=alice alice read'];
   writeFileSync(join(folder, 'tokens'), [...lines, 'cert:CN=both-uses other read'].join('\n'));
   copyFileSync(pem('authority'), join(folder, 'ca.pem'));
-  const settings = loneNodeSettings(join(folder, 'data'), {
+  const settings = singleNodeConfig(join(folder, 'data'), {
     ...{ 'http-listen': '0.0.0.0:0', dashboard: 'on', 'tokens-file': join(folder, 'tokens') },
     ...{ 'tls-cert': join(folder, 'node.pem'), 'tls-key': join(folder, 'node.key') },
     'tls-ca': join(folder, 'ca.pem'),
@@ -87,7 +86,7 @@ it('a session that is resumed proves no more than its first handshake did', asyn
 
 it('shows a renewed certificate', async () => {
   place('renewed-server');
-  machine.renew();
+  machine.reload();
   const socket = tls.connect({ ...at(), rejectUnauthorized: false });
   await once(socket, 'secureConnect');
   expect(socket.getPeerCertificate().subject.CN).toBe('renewed');
@@ -112,7 +111,7 @@ it.for(['http', 'grpc', 'peer'] as const)(
         join(folder, 'ca.pem'),
         Buffer.concat([ca, readFileSync(pem('uses-authority'))]),
       );
-      machine.renew();
+      machine.reload();
       Object.assign(own, shown('both-uses'));
     }
     const socket = tls.connect({ ...at(node.addresses[name]), ...own, maxVersion: 'TLSv1.2' });
@@ -131,7 +130,7 @@ it.for(['http', 'grpc', 'peer'] as const)(
   async (name) => {
     const both = Buffer.concat([ca, readFileSync(pem('uses-authority'))]);
     writeFileSync(join(folder, 'ca.pem'), both);
-    machine.renew();
+    machine.reload();
     const protocols = name === 'grpc' ? { ALPNProtocols: ['h2'] } : {};
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const own = { ...at(node.addresses[name]), ...shown('both-uses'), ...protocols };

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { greatest } from '../../../broker/observability/metrics/replication-metrics.ts';
+import { keepLargest } from '../../../broker/observability/metrics/replication-metrics.ts';
 
 it('of more followers than a scrape names, those that lag most are named', () => {
   const lags = [0, 3, 0, 90_000, 1].map((ms, partition) => [{ partition }, ms] as const);
-  expect(greatest(lags, 2).map(([{ partition }]) => partition)).toEqual([3, 1]);
-  expect(greatest(lags, 5)).toEqual(lags);
+  expect(keepLargest(lags, 2).map(([{ partition }]) => partition)).toEqual([3, 1]);
+  expect(keepLargest(lags, 5)).toEqual(lags);
 });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
-import { startLoneNode } from './lone-node.ts';
+import { startSingleNode } from './lone-node.ts';
 
 let data: string;
 beforeEach(async () => {
@@ -15,7 +15,7 @@ beforeEach(async () => {
 afterEach(() => rm(data, { recursive: true }));
 
 async function startAndStop(): Promise<void> {
-  const node = await startLoneNode(data);
+  const node = await startSingleNode(data);
   await expect.poll(() => node.broker?.readiness()).toEqual([]);
   await node.stop();
 }
@@ -37,7 +37,7 @@ it('a start that fails leaves a stop in order as it was: the next one lacks noth
     { 'peer-listen': taken },
   ];
   for (const mistake of mistakes) {
-    await expect(startLoneNode(data, mistake)).rejects.toThrow();
+    await expect(startSingleNode(data, mistake)).rejects.toThrow();
     const directory = await DataDirectory.open(nodeFileSystem(), data);
     expect(directory.cleanShutdown, JSON.stringify(mistake)).toBeDefined();
     await directory.release();
@@ -50,7 +50,7 @@ it('a start that cannot open its store leaves a stop in order as it was', async 
   const [store, aside] = [join(data, 'meta'), join(data, 'meta-aside')];
   await rename(store, aside);
   await writeFile(store, 'no store');
-  await expect(startLoneNode(data)).rejects.toThrow();
+  await expect(startSingleNode(data)).rejects.toThrow();
   await rm(store);
   await rename(aside, store);
   const directory = await DataDirectory.open(nodeFileSystem(), data);
@@ -64,7 +64,7 @@ it('a start that cannot reach its logs leaves a stop in order as it was', async 
   await rename(logs, aside);
   // As to a disk that is not mounted.
   await symlink(join(data, 'nowhere'), logs);
-  await expect(startLoneNode(data)).rejects.toThrow();
+  await expect(startSingleNode(data)).rejects.toThrow();
   await rm(logs);
   await rename(aside, logs);
   const directory = await DataDirectory.open(nodeFileSystem(), data);
@@ -76,5 +76,5 @@ it('a controller whose store was removed is refused, however often: it has forgo
   await startAndStop();
   await rm(join(data, 'meta'), { recursive: true });
   for (const _ of ['first', 'again'])
-    await expect(startLoneNode(data)).rejects.toThrow(/has lost the votes of this controller/);
+    await expect(startSingleNode(data)).rejects.toThrow(/has lost the votes of this controller/);
 });

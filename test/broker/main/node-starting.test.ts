@@ -5,36 +5,29 @@ import { expect, it } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
-import { readNodeSettings } from '../../../proto/model/node-settings.ts';
+import { singleNodeConfig } from './lone-node.ts';
 
-it('a node that waits for the other voters is alive, not ready, and says what it waits for', async () => {
+it('is live but not ready while waiting for the other voters', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-starting-'));
   const [http, absent] = await freePorts(2);
-  const read = readNodeSettings(
-    new Map([
-      ['data', data],
-      ['quorum', `1@127.0.0.1:1,2@127.0.0.1:${absent}`],
-      ['listen', '127.0.0.1:0'],
-      ['peer-listen', '127.0.0.1:0'],
-      ['http-listen', `127.0.0.1:${http}`],
-      ['log-level', 'silent'],
-    ]),
-  );
-  if ('refusals' in read) throw new Error(read.refusals.join());
-  const ask = (path: string): Promise<string> =>
+  const config = singleNodeConfig(data, {
+    quorum: `1@127.0.0.1:1,2@127.0.0.1:${absent}`,
+    'http-listen': `127.0.0.1:${http}`,
+  });
+  const get = (path: string): Promise<string> =>
     fetch(`http://127.0.0.1:${http}${path}`).then(
       async (answer) => `${answer.status} ${await answer.text()}`,
-      () => 'no answer',
+      () => 'no response',
     );
   const stop = new AbortController();
-  const machine = createNodeMachine(read.settings);
-  const started = startNode(read.settings, machine, stop.signal).catch((error: unknown) => error);
-  await expect.poll(() => ask('/healthz')).toBe('200 ok\n');
-  expect(await ask('/readyz')).toBe('503 no cluster is found yet\n');
+  const machine = createNodeMachine(config);
+  const started = startNode(config, machine, stop.signal).catch((error: unknown) => error);
+  await expect.poll(() => get('/healthz')).toBe('200 ok\n');
+  expect(await get('/readyz')).toBe('503 waiting to join a cluster\n');
   for (const path of ['/', '/metrics', '/api/live'])
-    expect(await ask(path)).toBe('503 the node is starting: no cluster is found yet\n');
+    expect(await get(path)).toBe('503 the node is starting: waiting to join a cluster\n');
   stop.abort();
   expect(await started).toMatchObject({ code: 'CANCELLED' });
-  expect(await ask('/healthz')).toBe('no answer');
+  expect(await get('/healthz')).toBe('no response');
   await rm(data, { recursive: true });
 });

@@ -2,11 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { startLoneNode } from './lone-node.ts';
+import { startSingleNode } from './lone-node.ts';
 
 it('a node that stops is not ready from the beginning of its stop, and says why', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-stopping-'));
-  const node = await startLoneNode(data);
+  const node = await startSingleNode(data);
   await expect.poll(() => node.broker?.readiness()).toEqual([]);
   const stopped = node.stop();
   expect(node.broker?.readiness()).toEqual(['stopping: transferring partition leadership']);

@@ -2,11 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
+import type { RunningNode } from '../../../broker/main/node.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { startLoneNode } from './lone-node.ts';
+import { startSingleNode } from './lone-node.ts';
 
 const readyz = async (node: RunningNode): Promise<string> =>
   (await fetch(`http://${node.addresses.http}/readyz`)).text();
@@ -15,7 +15,7 @@ const readyz = async (node: RunningNode): Promise<string> =>
 async function clusterOfOne(id: number) {
   const data = await mkdtemp(join(tmpdir(), 'highwater-other-'));
   const own = { 'node-id': `${id}`, quorum: `${id}@127.0.0.1:1` };
-  let node = await startLoneNode(data, own);
+  let node = await startSingleNode(data, own);
   onTestFinished(async () => {
     await node.kill();
     await rm(data, { recursive: true });
@@ -23,7 +23,7 @@ async function clusterOfOne(id: number) {
   await expect.poll(() => readyz(node), { timeout: 10_000 }).toBe('ready\n');
   const again = async (settings: Record<string, string>): Promise<RunningNode> => {
     await node.stop();
-    node = await startLoneNode(data, { ...own, ...settings });
+    node = await startSingleNode(data, { ...own, ...settings });
     return node;
   };
   return { node, named: `${id}@${node.addresses.peer}`, again };

@@ -5,12 +5,12 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
-import { loneNodeSettings } from './lone-node.ts';
+import { singleNodeConfig } from './lone-node.ts';
 
 /** What a node warns of its voters until it is ready. */
 async function warningsOf(data: string, quorum: string): Promise<LogLine[]> {
   const lines: LogLine[] = [];
-  const settings = loneNodeSettings(data, { quorum });
+  const settings = singleNodeConfig(data, { quorum });
   const logger = { ...recordingLogger(lines), info: () => undefined, debug: () => undefined };
   const machine = { ...createNodeMachine(settings), logger };
   const node = await startNode(settings, machine, new AbortController().signal);

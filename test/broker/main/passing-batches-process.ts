@@ -1,7 +1,7 @@
 /** Buffers pass as batches do through a node, while its heap grows; prints what V8 made of that. */
 import { setTimeout as nextTick } from 'node:timers/promises';
 import v8 from 'node:v8';
-import { allowGarbage } from '../../../broker/main/gc-tuning.ts';
+import { tuneGarbageCollector } from '../../../broker/main/gc-tuning.ts';
 
 const MiB = 1024 * 1024;
 const tail: Buffer[] = [];
@@ -19,7 +19,7 @@ async function pass(batches: number, objectsEach: number): Promise<void> {
   }
 }
 
-allowGarbage(64 * MiB);
+tuneGarbageCollector(64 * MiB);
 await pass(200, 5_000);
 const profiler = new v8.GCProfiler();
 profiler.start();

@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { clusterRecoverVerb } from '../../../broker/main/recover-command.ts';
+import { clusterRecoverCommand } from '../../../broker/main/recover-command.ts';
 import { runCommand } from '../../../client/cli/command-line.ts';
-import { startLoneNode } from './lone-node.ts';
+import { startSingleNode } from './lone-node.ts';
 
 let data: string;
 beforeEach(async () => {
@@ -14,7 +14,7 @@ beforeEach(async () => {
 afterEach(() => rm(data, { recursive: true }));
 
 async function serveAndStop(): Promise<void> {
-  const node = await startLoneNode(data);
+  const node = await startSingleNode(data);
   await expect.poll(() => node.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
   await node.stop();
 }
@@ -27,7 +27,7 @@ async function recover(...words: readonly string[]) {
     signal: new AbortController().signal,
     environment: {},
   };
-  const verb = { name: 'cluster recover', summary: '', ...clusterRecoverVerb };
+  const verb = { name: 'cluster recover', summary: '', ...clusterRecoverCommand };
   const code = await runCommand(verb, ['--data', data, ...words], host);
   return { code, err };
 }
@@ -47,6 +47,6 @@ it('an address that is none is told before anything is decided', async () => {
 it('a survivor whose store was removed is told what it lacks', async () => {
   await rm(join(data, 'meta'), { recursive: true });
   expect((await recover()).err).toContain('is not the data directory');
-  await expect(startLoneNode(data)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
+  await expect(startSingleNode(data)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
   expect((await recover('--accept-loss')).err).toContain('the votes of this controller');
 });

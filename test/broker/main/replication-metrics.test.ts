@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
 import { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
 import { addReplicationMetrics } from '../../../broker/observability/metrics/replication-metrics.ts';
+import { createNodeView } from '../../../broker/observability/node-view.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 
@@ -9,7 +9,7 @@ it('each scrape goes through the replicas once for all three lags, and once for 
   let passes = 0;
   const registry = new MetricsRegistry();
   addReplicationMetrics(registry, {
-    ...sourceOfNewNode(nodeId(1), nodeClock),
+    ...createNodeView({ nodeId: nodeId(1), clock: nodeClock }),
     replicas() {
       passes++;
       return [];

@@ -5,8 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createNodeMachine, type NodeMachine } from '../../../broker/main/machine.ts';
-import { startNode } from '../../../broker/main/node.ts';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { connect } from '../../../client/connect.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
@@ -15,7 +14,7 @@ import { metadataService } from '../../../proto/generated/highwater/v1/metadata.
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { endOf, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
-import { loneNodeSettings } from './lone-node.ts';
+import { singleNodeConfig } from './lone-node.ts';
 
 const kept = 'kept anna admin\n';
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
@@ -28,7 +27,7 @@ beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'highwater-revoked-'));
   lines = [];
   writeFileSync(join(folder, 'tokens'), `${kept}leaked bert admin\nlowered carl admin\n`);
-  const settings = loneNodeSettings(join(folder, 'data'), {
+  const settings = singleNodeConfig(join(folder, 'data'), {
     'tokens-file': join(folder, 'tokens'),
   });
   machine = { ...createNodeMachine(settings), logger: recordingLogger(lines) };
@@ -42,7 +41,7 @@ afterEach(async () => {
 
 function renew(text: string): void {
   writeFileSync(join(folder, 'tokens'), text);
-  machine.renew();
+  machine.reload();
 }
 
 const ask = (path: string, token: string) =>
@@ -53,13 +52,13 @@ const events = () => lines.map(({ event }) => event).filter((event) => event.sta
 
 it('a changed file holds from the next look on; a broken or missing one changes nothing', async () => {
   renew(`${kept}fresh dora read\n`);
-  machine.renew();
+  machine.reload();
   expect(await statuses('kept', 'leaked', 'fresh')).toEqual([200, 401, 200]);
   renew('s3cret without-a-role\n');
   rmSync(join(folder, 'tokens'));
-  machine.renew();
+  machine.reload();
   expect(await statuses('kept', 'leaked', 'fresh')).toEqual([200, 401, 200]);
-  expect(events()).toEqual(['tokens-renewed', 'tokens-refused', 'tokens-refused']);
+  expect(events()).toEqual(['tokens-reloaded', 'tokens-reload-failed', 'tokens-reload-failed']);
   expect(JSON.stringify(lines)).not.toContain('s3cret');
 });
 

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { serverVerb } from '../../../broker/main/server-command.ts';
+import { serverCommand } from '../../../broker/main/server-command.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { runCommand } from '../../../client/cli/command-line.ts';
 
@@ -21,7 +21,7 @@ it('a node that is told to stop while it waits for the others has not failed', a
   };
   const words = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
   const host = { out: sink, err: sink, signal: stop.signal, environment: {} };
-  const code = runCommand({ name: 'server', summary: '', ...serverVerb }, words, host);
+  const code = runCommand({ name: 'server', summary: '', ...serverCommand }, words, host);
   const isAlive = () =>
     fetch(`http://127.0.0.1:${http}/healthz`).then(
       (answer) => answer.ok,
@@ -41,6 +41,6 @@ it('a start that fails is told also where the node was told to stop meanwhile', 
   };
   const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
   const words = ['--data', '/dev/null/nowhere', '--log-level', 'silent'];
-  expect(await runCommand({ name: 'server', summary: '', ...serverVerb }, words, host)).toBe(1);
+  expect(await runCommand({ name: 'server', summary: '', ...serverCommand }, words, host)).toBe(1);
   expect(said).toContain('ENOTDIR');
 });

@@ -10,7 +10,7 @@ import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { createTcpWorld } from '../../proto/link/tcp-world.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
-import { startLoneNode } from './lone-node.ts';
+import { startSingleNode } from './lone-node.ts';
 
 const { register, heartbeat, alterPartitions, promiseAnswers, allocateProducerIds } =
   controlMethods;
@@ -18,7 +18,7 @@ const { register, heartbeat, alterPartitions, promiseAnswers, allocateProducerId
 it('a controller takes what a broker says of itself from that broker alone', async () => {
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
-  const node = await startLoneNode(join(root, 'data'));
+  const node = await startSingleNode(join(root, 'data'));
   onTestFinished(() => node.kill());
   await using client = await connect({ brokers: [node.addresses.grpc] });
   const cluster = await client.admin.describeCluster();

@@ -5,7 +5,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { putOf } from '../../proto/runtime/key-value.conformance.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
-import { loneNodeSettings } from './lone-node.ts';
+import { singleNodeConfig } from './lone-node.ts';
 
 it('a commit is given up after twice disk-stall-ms', async ({ onTestFinished }) => {
   const { root, dispose } = await scratch();
@@ -15,7 +15,7 @@ it('a commit is given up after twice disk-stall-ms', async ({ onTestFinished }) 
     queueMicrotask(callback);
     return { cancel() {} };
   };
-  const settings = loneNodeSettings(root, { 'disk-stall-ms': '60000' });
+  const settings = singleNodeConfig(root, { 'disk-stall-ms': '60000' });
   const { keyValue } = createNodeMachine(settings, {}, { ...nodeClock, after });
   const store = await keyValue.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
   await expect(store.commit([putOf('key', 'value')])).rejects.toThrow('no flush within 120000 ms');

@@ -9,7 +9,7 @@ import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { serve } from '../../../broker/main/server-command.ts';
 import { hang } from '../../support/runtime/disk-faults.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
-import { loneNodeSettings, startLoneNode } from './lone-node.ts';
+import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
 const mountable = process.platform === 'linux' && process.getuid?.() === 0;
 
@@ -31,7 +31,7 @@ it.skipIf(!mountable)('a node stops in order on a disk without a free byte', asy
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', root]);
   if (mounted.status !== 0) context.skip('mounting a tmpfs is not allowed here');
   try {
-    const node = await startLoneNode(`${root}/data`);
+    const node = await startSingleNode(`${root}/data`);
     await expect.poll(() => node.broker?.readiness()).toEqual([]);
     fill(`${root}/other`);
     await node.stop();
@@ -48,7 +48,7 @@ it('a node whose disk fails while it stops ends all the same', async () => {
     throw new Error(`ended with ${code}`);
   });
   const storage = new MemoryKeyValueStorage();
-  const settings = loneNodeSettings(data, { 'disk-stall-ms': '1000' });
+  const settings = singleNodeConfig(data, { 'disk-stall-ms': '1000' });
   const machine = { ...createNodeMachine(settings), keyValue: storage.mount() };
   const stop = new AbortController();
   const value = (): void => {
@@ -66,7 +66,7 @@ it('a node whose stop cannot be marked ends, and not as if it had stopped in ord
   const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
     throw new Error(`ended with ${code}`);
   });
-  const settings = loneNodeSettings(data);
+  const settings = singleNodeConfig(data);
   const stop = new AbortController();
   const value = (): void => {
     // No file can take the place of a folder.

@@ -3,10 +3,9 @@ import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { startNode } from '../../../broker/main/node.ts';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { disturbedMachine } from '../../../broker/testing/faults/disturbed-machine.ts';
-import { loneNodeSettings, startLoneNode } from './lone-node.ts';
+import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
 const readinessOf = (node: RunningNode) =>
   expect.poll(() => node.broker?.readiness(), { timeout: 20_000 });
@@ -15,7 +14,7 @@ const readinessOf = (node: RunningNode) =>
 async function originalAndCopy(sessionMs: number) {
   const folder = await mkdtemp(join(tmpdir(), 'highwater-superseded-'));
   const timing = { 'session-ms': String(sessionMs), 'heartbeat-ms': '50' };
-  const controller = await startLoneNode(join(folder, 'controller'), {
+  const controller = await startSingleNode(join(folder, 'controller'), {
     ...timing,
     roles: 'controller',
   });
@@ -26,7 +25,7 @@ async function originalAndCopy(sessionMs: number) {
   });
   const start = async (name: string) => {
     const own = { 'node-id': '2', roles: 'broker', quorum: `1@${controller.addresses.peer}` };
-    const settings = loneNodeSettings(join(folder, name), { ...own, ...timing });
+    const settings = singleNodeConfig(join(folder, name), { ...own, ...timing });
     const { machine, disturbance } = disturbedMachine(settings);
     const node = await startNode(settings, machine, new AbortController().signal);
     running.add(node);

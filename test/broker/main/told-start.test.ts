@@ -7,7 +7,7 @@ import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { runningCluster } from '../../sim/cluster/calm-cluster.ts';
-import { loneNodeSettings } from './lone-node.ts';
+import { singleNodeConfig } from './lone-node.ts';
 
 it('a recovery is announced after a crash, not at the first start or after a stop in order', async () => {
   const { world, cluster, client } = await runningCluster(['broker,controller'], 2_000);
@@ -26,7 +26,7 @@ it('a recovery is announced after a crash, not at the first start or after a sto
 it('a node that is told to stop while it starts says that it has heard', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-told-'));
   onTestFinished(() => rm(data, { recursive: true }));
-  const settings = loneNodeSettings(data, { quorum: '1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3' });
+  const settings = singleNodeConfig(data, { quorum: '1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3' });
   const lines: LogLine[] = [];
   const events = (): string[] => lines.map(({ event }) => event);
   const stop = new AbortController();
@@ -35,5 +35,5 @@ it('a node that is told to stop while it starts says that it has heard', async (
   await expect.poll(events).toContain('cluster-awaited');
   stop.abort();
   await expect(started).rejects.toMatchObject({ code: 'CANCELLED' });
-  expect(events()).toContain('node-stop-asked');
+  expect(events()).toContain('node-stop-requested');
 });

@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { verbs } from '../../../broker/main/commands.ts';
+import { commands } from '../../../broker/main/commands.ts';
 import { loadCommand } from '../../../client/cli/command-line.ts';
 import { completionScript } from '../../../client/cli/commands/completion.ts';
 
-const loaded = await Promise.all(verbs.map(loadCommand));
+const loaded = await Promise.all(commands.map(loadCommand));
 
 /** What bash offers after these words; the last one is being typed. */
 function offered(...words: string[]): string[] {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { verbs } from '../../../broker/main/commands.ts';
+import { commands } from '../../../broker/main/commands.ts';
 import { parseArguments } from '../../../client/cli/arguments.ts';
 import { commandHelp, loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
 
 // Here, where no test's time runs: the code of all verbs is most of the product.
-const loadedVerbs = await Promise.all(verbs.map(loadCommand));
+const loadedVerbs = await Promise.all(commands.map(loadCommand));
 const certificates = 'test/proto/rpc/grpc/certificates';
 const [own, other] = [`${certificates}/alice`, `${certificates}/server`];
 
@@ -23,7 +23,7 @@ async function typedWith(environment: NodeJS.ProcessEnv, ...words: string[]) {
     },
     once: () => undefined,
   });
-  const code = await runCommandLine(words, verbs, {
+  const code = await runCommandLine(words, commands, {
     out: sink((text) => (out += text)),
     err: sink((text) => (err += text)),
     signal: new AbortController().signal,

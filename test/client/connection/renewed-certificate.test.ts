@@ -5,12 +5,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
-import { startNode } from '../../../broker/main/node.ts';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { connect } from '../../../client/connect.ts';
 import type { ClientTls } from '../../../proto/rpc/grpc/connector.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { loneNodeSettings } from '../../broker/main/lone-node.ts';
+import { singleNodeConfig } from '../../broker/main/lone-node.ts';
 
 const path = (name: string): string =>
   fileURLToPath(new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url));
@@ -23,7 +22,7 @@ const folder = mkdtempSync(join(tmpdir(), 'highwater-renewed-'));
 let node: RunningNode;
 
 beforeAll(async () => {
-  const settings = loneNodeSettings(folder, {
+  const settings = singleNodeConfig(folder, {
     'tls-cert': path('both-uses'),
     'tls-key': path('both-uses.key'),
     'tls-ca': path('uses-authority'),

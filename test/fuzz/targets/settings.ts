@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { readNodeSettings } from '../../../proto/model/node-settings.ts';
+import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import {
   effectiveSemiSyncReplicas,
   readTopicSettings,
@@ -20,8 +20,8 @@ export const settingsTarget: FuzzTarget = {
   },
   check(input) {
     const given = linesOf(input);
-    const read = readNodeSettings(given);
-    assert.ok('settings' in read || read.refusals.length > 0, 'a refusal says what is wrong');
+    const read = parseNodeConfig(given);
+    assert.ok('config' in read || read.errors.length > 0, 'a refusal says what is wrong');
     const topic = readTopicSettings(given);
     const numbers = Object.values(topic).filter((value) => typeof value === 'number');
     assert.ok(

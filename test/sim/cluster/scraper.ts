@@ -1,7 +1,7 @@
 /** Reads the metrics of simulated nodes, which have no HTTP side. */
-import { metricsSource, sourceOfNewNode } from '../../../broker/main/metrics-source.ts';
 import { nodeMetrics } from '../../../broker/observability/metrics/node-metrics.ts';
 import type { MetricsRegistry } from '../../../broker/observability/metrics/registry.ts';
+import { createNodeView } from '../../../broker/observability/node-view.ts';
 import type { World } from '../world.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -13,9 +13,7 @@ export function scraperOf({
   return async ({ id, running }, name) => {
     const registry =
       registries.get(running) ??
-      nodeMetrics(
-        running === undefined ? sourceOfNewNode(id, time.clock) : metricsSource(running, time),
-      );
+      nodeMetrics(createNodeView({ ...running, nodeId: id, clock: time.clock }));
     registries.set(running, registry);
     const lines = (await time.complete(registry.render(), 5_000)).split('\n');
     const line = lines.find((one) => one.startsWith(`highwater_${name} `));

@@ -4,12 +4,11 @@
  * killed, stopped and continued, stopped in order, lose power, and find an empty disk.
  */
 import type { Machine, NodeRules } from '../../../broker/main/machine.ts';
-import { startNode } from '../../../broker/main/node.ts';
-import type { RunningNode } from '../../../broker/main/running-node.ts';
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
-import { readNodeSettings } from '../../../proto/model/node-settings.ts';
+import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
@@ -240,10 +239,10 @@ export class SimNode {
   }
 
   async #run(machine: Machine, clock: VirtualClock): Promise<void> {
-    const read = readNodeSettings(this.#settings());
-    if ('refusals' in read) throw new Error(read.refusals.join('; '));
+    const read = parseNodeConfig(this.#settings());
+    if ('errors' in read) throw new Error(read.errors.join('; '));
     try {
-      const running = await startNode(read.settings, machine, new AbortController().signal);
+      const running = await startNode(read.config, machine, new AbortController().signal);
       if (clock.isStopped) return;
       this.running = running;
       this.#fails(await running.failed, clock);
@@ -297,7 +296,7 @@ export class SimNode {
       bootId: `boot-${this.id}-${this.#boots}`,
       absolutePath: (path) => path,
       readText: () => '',
-      onRenewal: () => undefined,
+      onReload: () => undefined,
       flushLog: () => undefined,
     };
   }

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { createHttpServer } from '../../../../broker/listeners/http/http-server.ts';
-import { serveMetrics } from '../../../../broker/listeners/http/metrics-route.ts';
+import { serveMetrics } from '../../../../broker/listeners/http/monitoring-routes.ts';
 import { MetricsRegistry } from '../../../../broker/observability/metrics/registry.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';

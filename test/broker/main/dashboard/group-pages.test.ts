@@ -1,5 +1,8 @@
 import { expect, it } from 'vitest';
-import { readGroups, sharedGroups } from '../../../../broker/observability/console/group-pages.ts';
+import {
+  createGroupsReader,
+  readGroups,
+} from '../../../../broker/observability/console/group-pages.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
@@ -36,7 +39,7 @@ it('all who ask at once share one reading, which outlives the first of them', as
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
   await client.groups.reset('first', { topic: 'orders', to: 'earliest' });
-  const groupsOf = sharedGroups(nodeClock);
+  const groupsOf = createGroupsReader(nodeClock);
   const askers = Array.from({ length: 20 }, () => new AbortController());
   const answers = askers.map(({ signal }) => groupsOf(client, signal));
   askers[0]?.abort();

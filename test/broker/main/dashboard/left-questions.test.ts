@@ -1,47 +1,59 @@
 import { get } from 'node:http';
 import { expect, it } from 'vitest';
-import { Dashboard } from '../../../../broker/listeners/http/console-routes.ts';
-import { createHttpServer } from '../../../../broker/listeners/http/http-server.ts';
+import { serveConsole } from '../../../../broker/listeners/http/console-routes.ts';
+import {
+  createHttpServer,
+  type HttpServer,
+} from '../../../../broker/listeners/http/http-server.ts';
+import { consoleClientFactory } from '../../../../broker/main/node-http.ts';
+import { ClientPool } from '../../../../broker/observability/console/client-pool.ts';
 import type { LiveFeed } from '../../../../broker/observability/console/live-feed.ts';
 import { allowAllAuthorizer } from '../../../../broker/security/authorizer.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { connect } from '../../../../client/index.ts';
+import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';
 
-it('a question for groups or records is given up when whoever asked has left', async () => {
+it('cancels a groups or records request when the browser disconnects', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
   await client.producer().send({ topic: 'orders', value: 'one' });
-  const dashboard = new Dashboard({
-    ...{ clock: nodeClock, random: nodeRandom, certificates: undefined },
-    brokers: () => cluster.brokers,
-    settings: new Map([['http-listen', '127.0.0.1:0']]),
-    authorizer: allowAllAuthorizer,
-    feed: { close: () => undefined } as LiveFeed,
+  const open = consoleClientFactory({ clock: nodeClock, random: nodeRandom });
+  const clients = new ClientPool({
+    clock: nodeClock,
+    certificates: undefined,
+    connect: () => open(cluster.brokers),
   });
   const http = createHttpServer(silentLogger);
-  let onAnswered = (_status: number): void => undefined;
-  // The connection ends as soon as the question is there.
-  dashboard.serve({
+  let onHandled = (_status: number): void => undefined;
+  // Drop the connection as soon as a request arrives.
+  const dropping: HttpServer = {
     ...http,
     route: (path, handler) =>
       http.route(path, async (request, response) => {
         request.socket.destroy();
         await handler(request, response);
-        onAnswered(response.statusCode);
+        onHandled(response.statusCode);
       }),
+  };
+  serveConsole(dropping, {
+    config: createNodeConfig({}),
+    clock: nodeClock,
+    authorizer: allowAllAuthorizer,
+    feed: {} as LiveFeed,
+    clients,
   });
   const port = await http.listen('127.0.0.1', 0);
   const statusOf = (path: string): Promise<number> =>
     new Promise((resolve) => {
-      onAnswered = resolve;
+      onHandled = resolve;
       get(`http://127.0.0.1:${port}${path}`).on('error', () => undefined);
     });
   const statuses = [await statusOf('/api/groups'), await statusOf('/api/records?topic=orders')];
-  await dashboard.close();
+  await clients.close();
   await http.close();
   expect(statuses).toEqual([503, 503]);
 });

@@ -2,11 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { startLoneNode } from '../lone-node.ts';
+import { startSingleNode } from '../lone-node.ts';
 
 it('who asks for the head of the live feed gets it, and takes no place of a browser', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
-  const node = await startLoneNode(data);
+  const node = await startSingleNode(data);
   const signal = AbortSignal.timeout(3_000);
   for (let time = 0; time < 40; time++) {
     const url = `http://${node.addresses.http}/api/live`;

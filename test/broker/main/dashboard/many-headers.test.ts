@@ -2,8 +2,8 @@
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
 import {
-  recordPages,
-  recordsQuestion,
+  createRecordPageReader,
+  parseRecordsQuery,
 } from '../../../../broker/observability/console/record-pages.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
 import { compressionId } from '../../../../proto/records/compression-id.ts';
@@ -33,9 +33,13 @@ it('takes no memory for the headers that a page does not show', async () => {
   const cluster = new FakeCluster();
   cluster.createTopic('orders').partitions[0]?.append(mostlyHeaders());
   const client = await cluster.connect();
-  const question = recordsQuestion(new URLSearchParams('topic=orders'));
+  const question = parseRecordsQuery(new URLSearchParams('topic=orders'));
   const before = liveHeapBytes();
-  const page = recordPages(cluster.clientClock)(client, question, new AbortController().signal);
+  const page = createRecordPageReader(cluster.clientClock)(
+    client,
+    question,
+    new AbortController().signal,
+  );
   const { records } = await cluster.run(page);
   // With the garbage: what matters is what was there at once.
   expect((process.memoryUsage().heapUsed - before) / count).toBeLessThan(30);

@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import {
-  recordPages,
-  recordsQuestion,
+  createRecordPageReader,
+  parseRecordsQuery,
 } from '../../../../broker/observability/console/record-pages.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../../../client/index.ts';
@@ -9,8 +9,8 @@ import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
 function page(client: Client, query: string, clock = nodeClock, left = new AbortController()) {
-  const question = recordsQuestion(new URLSearchParams(`topic=orders&${query}`));
-  return recordPages(clock)(client, question, left.signal);
+  const question = parseRecordsQuery(new URLSearchParams(`topic=orders&${query}`));
+  return createRecordPageReader(clock)(client, question, left.signal);
 }
 
 it('says that there are more records only where there are', async () => {
@@ -94,9 +94,9 @@ it('reads few pages of a partition at a time, and those of another meanwhile (F7
   cluster.elect(orders, 0, undefined);
   const client = await cluster.connect();
   const readers = vi.spyOn(client, 'reader');
-  const read = recordPages(cluster.clientClock);
+  const read = createRecordPageReader(cluster.clientClock);
   const ask = (partition: number) => {
-    const question = recordsQuestion(new URLSearchParams(`topic=orders&partition=${partition}`));
+    const question = parseRecordsQuery(new URLSearchParams(`topic=orders&partition=${partition}`));
     return read(client, question, new AbortController().signal);
   };
   const waiting = Promise.all(Array.from({ length: 20 }, () => ask(0)));

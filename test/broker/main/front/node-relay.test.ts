@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, get, request, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { startFront } from '../../../../broker/testing/dev/console-proxy.ts';
+import { startConsoleProxy } from '../../../../broker/testing/dev/console-proxy.ts';
 
 async function listening() {
   const server = createServer();
@@ -20,7 +20,7 @@ async function frontOfOne() {
     http: () => at,
     act: () => Promise.resolve(),
   };
-  const front = await startFront(control, 0);
+  const front = await startConsoleProxy(control, 0);
   onTestFinished(() => front.close());
   return { node, address: front.address };
 }

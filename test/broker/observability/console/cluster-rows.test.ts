@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import {
-  type ClusterMoment,
   ClusterRows,
+  type ClusterSample,
 } from '../../../../broker/observability/console/cluster-rows.ts';
 import { applyMessage, emptyState } from '../../../../client/console/core/cluster-state.ts';
 import { healthOf } from '../../../../client/console/core/partition-health.ts';
@@ -22,7 +22,7 @@ const created = topics.map((id) =>
   }),
 );
 const zeros = partitions.map(() => offset(0));
-const figures: ReadTelemetryResponse = {
+const report: ReadTelemetryResponse = {
   ...{ http: '', ready: true, residentBytes: 0, loopDelayUs: 0, traffic: undefined },
   topics: topics.map((id) => ({
     ...{ topicId: id, partitions, leading: zeros, logStarts: zeros },
@@ -30,29 +30,29 @@ const figures: ReadTelemetryResponse = {
   })),
 };
 
-function momentOf(image: MetadataImage): ClusterMoment {
-  const heard = () => ({ heardAt: image.revision, figures });
-  return { image, wallMs: 0, nowMs: 0, isStale: false, controller: undefined, term: 1, heard };
+function sampleOf(image: MetadataImage): ClusterSample {
+  const telemetry = () => ({ receivedAt: image.revision, report });
+  return { image, wallMs: 0, nowMs: 0, isStale: false, controller: undefined, term: 1, telemetry };
 }
 
-/** Steps through all maps. */
-function stepsOf(work: () => void): number {
+/** Counts Map iteration steps during `work`. */
+function countMapSteps(work: () => void): number {
   return callsOf(Object.getPrototypeOf(new Map().keys()) as Iterator<unknown>, 'next', work);
 }
 
-it('topics that go cost a few steps each, however many there are', () => {
+it('removes each deleted topic in constant time', () => {
   const rows = new ClusterRows();
   const empty = clusterOf(1);
   const full = after(empty, ...created);
   const deleted = topics.slice(1).map((id) => record('topicDeleted', { topicId: id }));
-  const [came, gone] = [momentOf(full), momentOf(after(full, ...deleted))];
-  expect(rows.delta(came).replicas).toHaveLength(20_000);
-  const going = stepsOf(() => expect(rows.delta(gone).goneTopics).toHaveLength(1_999));
-  expect(rows.whole(gone).replicas).toHaveLength(10);
-  expect(going).toBeLessThan(10 * topics.length);
+  const [beforeDelete, afterDelete] = [sampleOf(full), sampleOf(after(full, ...deleted))];
+  expect(rows.delta(beforeDelete).replicas).toHaveLength(20_000);
+  const steps = countMapSteps(() => expect(rows.delta(afterDelete).goneTopics).toHaveLength(1_999));
+  expect(rows.snapshot(afterDelete).replicas).toHaveLength(10);
+  expect(steps).toBeLessThan(10 * topics.length);
 });
 
-it('a partition is judged by its own minimum, where those of a topic differ in their replicas', () => {
+it('reports min ISR per partition when replica counts differ within a topic', () => {
   const config = new Map<string, string>();
   const mixed = record('topicCreated', {
     ...{ topicId: topicId(uuid(1)), name: 'mixed', isInternal: false, config },
@@ -62,20 +62,25 @@ it('a partition is judged by its own minimum, where those of a topic differ in t
     ],
   });
   const page = emptyState();
-  applyMessage(page, new ClusterRows().delta(momentOf(after(clusterOf(1, 2, 3), mixed))));
+  applyMessage(page, new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed))));
   expect(page.ordered.map(healthOf)).toEqual(['in-sync', 'below-minimum']);
 });
 
-it('figures that are heard before their partition is known are shown once it is', () => {
-  const made = { topicId: topicId(uuid(100)), name: 'grows', isInternal: false, config: new Map() };
-  const small = after(clusterOf(1), record('topicCreated', { ...made, partitions: [state([1])] }));
+it('sends telemetry that arrived before its partition once the partition is known', () => {
+  const topic = {
+    topicId: topicId(uuid(100)),
+    name: 'grows',
+    isInternal: false,
+    config: new Map(),
+  };
+  const small = after(clusterOf(1), record('topicCreated', { ...topic, partitions: [state([1])] }));
   const added = [state([1], { partition: partitionNumber(1) })];
   const grown = after(
     small,
-    record('partitionsAdded', { topicId: made.topicId, partitions: added }),
+    record('partitionsAdded', { topicId: topic.topicId, partitions: added }),
   );
   const rows = new ClusterRows();
   const page = emptyState();
-  for (const image of [small, grown]) applyMessage(page, rows.delta(momentOf(image)));
+  for (const image of [small, grown]) applyMessage(page, rows.delta(sampleOf(image)));
   expect(page.ordered.map(({ replicas }) => replicas.size)).toEqual([1, 1]);
 });

@@ -9,24 +9,24 @@ import { revision } from '../../../../proto/model/offset.ts';
 
 let active: NodeId;
 let term: number;
-let asked: { from: NodeId; fromSequence: number }[];
+let requests: { from: NodeId; fromSequence: number }[];
 let follower: EventFollower;
 
 beforeEach(() => {
   active = nodeId(1);
   term = 1;
-  asked = [];
+  requests = [];
   follower = new EventFollower({
     activeController: () => active,
     term: () => term,
     read: (from, { fromSequence }) => {
-      asked.push({ from, fromSequence });
+      requests.push({ from, fromSequence });
       return Promise.resolve(page(fromSequence));
     },
   });
 });
 
-/** One event for each read, behind those that the former controllers recorded. */
+/** Returns one new event per read, after those recorded by previous controllers. */
 function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
   const event = (at: number) => ({
     sequence: from + 1,
@@ -37,8 +37,8 @@ function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
     evidence: new Map(),
     revision: revision(at),
   });
-  const former = Array.from({ length: from === 0 ? term - 1 : 0 }, (_, one) =>
-    event(10 * (one + 1)),
+  const former = Array.from({ length: from === 0 ? term - 1 : 0 }, (_, index) =>
+    event(10 * (index + 1)),
   );
   const events = [...former, event(10 * term + from)];
   return {
@@ -47,21 +47,21 @@ function page(from: ReadEventsRequest['fromSequence']): ReadEventsResponse {
   };
 }
 
-it('reads on where it stopped', async () => {
+it('continues from the last sequence that it read', async () => {
   await follower.poll();
   await follower.poll();
-  expect(asked.map(({ fromSequence }) => fromSequence)).toEqual([0, 2]);
+  expect(requests.map(({ fromSequence }) => fromSequence)).toEqual([0, 2]);
   expect(follower.take().map(({ sequence }) => sequence)).toEqual([1, 3]);
   expect(follower.take()).toEqual([]);
 });
 
-it('begins anew with the journal of another active controller, and tells nothing twice', async () => {
+it('restarts on a new active controller without duplicating events', async () => {
   await follower.poll();
   active = nodeId(2);
   term = 2;
   await follower.poll();
-  expect(asked.at(-1)).toEqual({ from: 2, fromSequence: 0 });
-  expect(follower.kept.map(({ kind, subject, term }) => `${kind} ${subject} ${term}`)).toEqual([
+  expect(requests.at(-1)).toEqual({ from: 2, fromSequence: 0 });
+  expect(follower.recent.map(({ kind, subject, term }) => `${kind} ${subject} ${term}`)).toEqual([
     'leader-elected orders/10 1',
     'leader-elected orders/20 2',
   ]);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { FeedClient } from '../../../../broker/observability/console/feed-client.ts';
+import { FeedClient } from '../../../../broker/observability/console/live-feed.ts';
 
-/** As a response of the HTTP side: an end waits for what the browser has not taken. */
+/** Like an HTTP response, `end` only closes once the buffered data has been read. */
 class Sink {
   writableLength = 0;
   isClosed = false;
@@ -19,36 +19,38 @@ class Sink {
 
 const MiB = 1024 * 1024;
 
-it('a browser that does not read gets nothing more, and a snapshot once it reads again', () => {
+it('skips deltas for a slow browser and sends a snapshot once it catches up', () => {
   const sink = new Sink();
   const client = new FeedClient(sink);
-  client.needsWhole = false;
+  const update = () => client.update(['delta'], () => ['snapshot']);
+  update();
   sink.writableLength = 5 * MiB;
-  expect(client.canTake(0)).toBe(false);
-  expect(client.canTake(1_000)).toBe(false);
+  expect(client.isWritable(0)).toBe(false);
+  expect(client.isWritable(1_000)).toBe(false);
   sink.writableLength = 0;
-  expect(client.canTake(2_000)).toBe(true);
-  expect(client.needsWhole).toBe(true);
+  expect(client.isWritable(2_000)).toBe(true);
+  update();
+  expect(sink.writableLength).toBe('snapshot'.length);
   expect(sink.isClosed).toBe(false);
 });
 
-it('a browser that reads nothing for half a minute is let go', () => {
+it('disconnects a browser that reads nothing for 30 s', () => {
   const sink = new Sink();
   const client = new FeedClient(sink);
   sink.writableLength = 5 * MiB;
-  expect(client.canTake(0)).toBe(false);
-  expect(client.canTake(31_000)).toBe(false);
+  expect(client.isWritable(0)).toBe(false);
+  expect(client.isWritable(31_000)).toBe(false);
   expect(sink.isClosed).toBe(true);
 });
 
-it('a browser that takes long for a large snapshot is not let go while it reads', () => {
+it('keeps a browser that is slowly reading a large snapshot', () => {
   const sink = new Sink();
   const client = new FeedClient(sink);
   for (let second = 0; second < 100; second++) {
     sink.writableLength = (50 - second / 2) * MiB;
-    expect(client.canTake(second * 1_000)).toBe(false);
+    expect(client.isWritable(second * 1_000)).toBe(false);
   }
   expect(sink.isClosed).toBe(false);
   sink.writableLength = 0;
-  expect(client.canTake(100_000)).toBe(true);
+  expect(client.isWritable(100_000)).toBe(true);
 });

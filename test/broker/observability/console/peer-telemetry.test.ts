@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { PeerTelemetry } from '../../../../broker/observability/console/peer-telemetry.ts';
+import { PeerTelemetry } from '../../../../broker/observability/console/telemetry.ts';
 import { ReadTelemetryResponse } from '../../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import { acceptRequests } from '../../../../proto/link/requests.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../../proto/link/memory-world.ts';
 
-const figures: ReadTelemetryResponse = {
+const report: ReadTelemetryResponse = {
   http: '',
   ready: true,
   residentBytes: 7,
@@ -14,40 +14,41 @@ const figures: ReadTelemetryResponse = {
   topics: [],
 };
 
-it('the figures of a node that has left the cluster are forgotten', async () => {
+it('forgets a node that has left the cluster', async () => {
   const world = createMemoryWorld();
-  const [asking, asked] = [await world.node(1), await world.node(2)];
-  const options = { clock: world.time.clock, logger: silentLogger, own: () => figures };
-  const [telemetry] = [asking, asked].map(
+  const [local, remote] = [await world.node(1), await world.node(2)];
+  const options = { clock: world.time.clock, logger: silentLogger, readLocal: () => report };
+  const [telemetry] = [local, remote].map(
     ({ identity: { nodeId }, endpoint }) => new PeerTelemetry({ nodeId, endpoint, ...options }),
   );
-  const heard = () => [asking, asked].map(({ identity }) => telemetry?.heard(identity.nodeId));
-  telemetry?.ask([asked.address]);
-  await world.until(() => !heard().includes(undefined));
-  telemetry?.ask([]);
-  expect(heard()).toMatchObject([{ figures }, undefined]);
+  const latest = () => [local, remote].map(({ identity }) => telemetry?.latest(identity.nodeId));
+  telemetry?.poll([remote.address]);
+  await world.until(() => !latest().includes(undefined));
+  telemetry?.poll([]);
+  expect(latest()).toMatchObject([{ report }, undefined]);
   await world.close();
 });
 
-it('figures that cannot be read are none, and the node is asked again', async () => {
+it('ignores a malformed report and polls the node again', async () => {
   const world = createMemoryWorld();
-  const [asking, asked] = [await world.node(1), await world.node(2)];
+  const [local, remote] = [await world.node(1), await world.node(2)];
   const options = { clock: world.time.clock, logger: silentLogger };
-  const answers = [[Buffer.of(0xff)], ReadTelemetryResponse.encode(figures)];
-  const answer = () => Promise.resolve({ header: Buffer.alloc(0), payload: answers.shift() ?? [] });
-  acceptRequests(asked.endpoint, 'telemetry', () => ({ calls: new Map([[1, answer]]) }), options);
-  const { nodeId } = asking.identity;
-  const endpoint = asking.endpoint;
-  const telemetry = new PeerTelemetry({ nodeId, endpoint, own: () => figures, ...options });
+  const payloads = [[Buffer.of(0xff)], ReadTelemetryResponse.encode(report)];
+  const respond = () =>
+    Promise.resolve({ header: Buffer.alloc(0), payload: payloads.shift() ?? [] });
+  acceptRequests(remote.endpoint, 'telemetry', () => ({ calls: new Map([[1, respond]]) }), options);
+  const { nodeId } = local.identity;
+  const endpoint = local.endpoint;
+  const telemetry = new PeerTelemetry({ nodeId, endpoint, readLocal: () => report, ...options });
   const unhandled: unknown[] = [];
   const onUnhandled = (error: unknown): void => void unhandled.push(error);
   process.on('unhandledRejection', onUnhandled);
-  telemetry.ask([asked.address]);
-  await world.until(() => answers.length === 1);
+  telemetry.poll([remote.address]);
+  await world.until(() => payloads.length === 1);
   await world.settle();
-  telemetry.ask([asked.address]);
-  await world.until(() => telemetry.heard(asked.address.nodeId) !== undefined);
-  expect(telemetry.heard(asked.address.nodeId)?.figures.residentBytes).toBe(7);
+  telemetry.poll([remote.address]);
+  await world.until(() => telemetry.latest(remote.address.nodeId) !== undefined);
+  expect(telemetry.latest(remote.address.nodeId)?.report.residentBytes).toBe(7);
   process.off('unhandledRejection', onUnhandled);
   expect(unhandled).toEqual([]);
   await world.close();

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { LossyFileSystem } from '../../../../proto/runtime/lossy/lossy-file-system.ts';
-import { lossyKeyValueOpener } from '../../../../proto/runtime/lossy/lossy-key-value.ts';
 import { lmdbKeyValueOpener } from '../../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../../../proto/runtime/node/node-file-system.ts';
+import { LossyFileSystem } from '../../../support/lossy/lossy-file-system.ts';
+import { lossyKeyValueOpener } from '../../../support/lossy/lossy-key-value.ts';
 import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
 import { MemoryKeyValueStorage } from '../../../support/runtime/memory-key-value.ts';
 import { contentOf, fileSystemConformance } from '../file-system.conformance.ts';

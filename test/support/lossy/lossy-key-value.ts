@@ -1,13 +1,18 @@
 /**
- * Key-value stores for real test processes in which kill -9 is a power loss: a commit is visible at
- * once in memory and reaches the store below when it is flushed; an `unsynced` store reaches it only
- * at a clean close. Holds whole stores in memory: for tests only.
+ * Key-value stores that make kill -9 of a real process act like a power loss. Commits are visible
+ * immediately from a copy in memory. A `synced` store also writes them through; an `unsynced` store
+ * writes them only when it is closed.
  */
 
-import { SortedTables } from '../../../test/support/runtime/sorted-tables.ts';
-import { HighwaterError } from '../../model/errors.ts';
-import type { KeyRange, KeyValueChange, KeyValueOpener, KeyValueStore } from '../key-value.ts';
-import { checkKey } from '../key-value.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type {
+  KeyRange,
+  KeyValueChange,
+  KeyValueOpener,
+  KeyValueStore,
+} from '../../../proto/runtime/key-value.ts';
+import { checkKey } from '../../../proto/runtime/key-value.ts';
+import { SortedTables } from '../runtime/sorted-tables.ts';
 
 export function lossyKeyValueOpener(inner: KeyValueOpener): KeyValueOpener {
   return {
@@ -28,7 +33,7 @@ class LossyKeyValueStore implements KeyValueStore {
   readonly #inner: KeyValueStore;
   readonly #visible: SortedTables;
   readonly #isSynced: boolean;
-  /** Of an unsynced store: what a clean close writes. */
+  /** Changes to an `unsynced` store, written by `close`. */
   readonly #unflushed: KeyValueChange[] = [];
   #isClosed = false;
 

@@ -1,8 +1,7 @@
 /**
- * A file system for real test processes in which kill -9 is a power loss: bytes that were not synced
- * are only in the memory of the process. Creates, renames and removes take effect at once; losing
- * those is what the in-memory disk is for. Never used in production: it holds unsynced bytes without
- * a bound.
+ * A file system that makes kill -9 of a real process act like a power loss: unsynced bytes exist
+ * only in the process's memory, without limit. Creates, renames and removes take effect
+ * immediately; use the in-memory disk to lose those too.
  */
 import {
   type DirectoryLock,
@@ -10,8 +9,8 @@ import {
   type FileStat,
   type FileSystem,
   FileSystemError,
-} from '../file-system.ts';
-import { LossyFile } from './lossy-file.ts';
+  writeAll,
+} from '../../../proto/runtime/file-system.ts';
 
 /** Wraps the real file system. All users of the files in this process have to share the wrapper. */
 export class LossyFileSystem implements FileSystem {
@@ -147,4 +146,93 @@ class LossyFileHandle implements FileHandle {
   #check(operation: string, isAllowed: boolean): void {
     if (this.#isClosed || !isAllowed) throw new FileSystemError('EBADF', operation, this.#path);
   }
+}
+
+interface UnsyncedChange {
+  readonly kind: 'write' | 'resize';
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
+const nothing = new Uint8Array(0);
+
+/** The real file holds the synced data. Later changes are overlaid from memory. */
+class LossyFile {
+  readonly #inner: FileHandle;
+  /** Open handles. The real file is closed with the last one, if everything is synced. */
+  openCount = 0;
+  #size: number;
+  #unsynced: UnsyncedChange[] = [];
+  #lastSync: Promise<void> = Promise.resolve();
+
+  constructor(inner: FileHandle, size: number) {
+    this.#inner = inner;
+    this.#size = size;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get hasUnsynced(): boolean {
+    return this.#unsynced.length > 0;
+  }
+
+  async read(target: Uint8Array, position: number): Promise<number> {
+    // Copy first, because a sync may finish during the read. Replaying its changes is harmless.
+    const changes = [...this.#unsynced];
+    const count = Math.max(0, Math.min(target.length, this.#size - position));
+    const view = target.subarray(0, count);
+    const read = await this.#inner.read(view, position);
+    view.fill(0, read);
+    for (const change of changes) replay(view, position, change);
+    return count;
+  }
+
+  write(buffers: readonly Uint8Array[], position: number): number {
+    const bytes = Buffer.concat(buffers);
+    if (bytes.length > 0) this.#unsynced.push({ kind: 'write', position, bytes });
+    if (bytes.length > 0) this.#size = Math.max(this.#size, position + bytes.length);
+    return bytes.length;
+  }
+
+  resize(length: number): void {
+    this.#unsynced.push({ kind: 'resize', position: length, bytes: nothing });
+    this.#size = length;
+  }
+
+  /** Writes the changes made so far to disk, in order. */
+  sync(): Promise<void> {
+    const changes = [...this.#unsynced];
+    const previous = this.#lastSync;
+    const synced = (async () => {
+      await previous;
+      for (const change of changes) {
+        if (!this.#unsynced.includes(change)) continue; // An earlier sync has written it.
+        if (change.kind === 'resize') await this.#inner.truncate(change.position);
+        else await writeAll(this.#inner, [change.bytes], change.position);
+      }
+      await this.#inner.sync();
+      const done = new Set(changes);
+      this.#unsynced = this.#unsynced.filter((change) => !done.has(change));
+    })();
+    this.#lastSync = synced;
+    return synced;
+  }
+
+  close(): Promise<void> {
+    return this.#inner.close();
+  }
+}
+
+/** Applies a change to `view`, which holds the file's bytes from position `start`. */
+function replay(view: Uint8Array, start: number, change: UnsyncedChange): void {
+  if (change.kind === 'resize') {
+    view.fill(0, Math.max(0, Math.min(view.length, change.position - start)));
+    return;
+  }
+  const from = Math.max(start, change.position);
+  const to = Math.min(start + view.length, change.position + change.bytes.length);
+  if (from >= to) return;
+  view.set(change.bytes.subarray(from - change.position, to - change.position), from - start);
 }

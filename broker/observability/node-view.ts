@@ -1,0 +1,118 @@
+/** Read-only access to a running node, for its metrics and its web console. */
+import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { LogMaintenance } from '../replication/log-maintenance.ts';
+import type { Partition } from '../replication/partition.ts';
+import { ReplicaManager } from '../replication/replica-manager.ts';
+import type { NodeCertificates } from '../security/certificates.ts';
+import { TrafficStats } from './metrics/traffic.ts';
+import { NodeReadiness } from './readiness.ts';
+
+export interface ObservedNode {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  /** Undefined on a controller-only node. */
+  readonly broker?: ObservedBroker | undefined;
+  /** Undefined on a broker-only node. */
+  readonly controller?: ObservedController | undefined;
+  readonly readiness?: NodeReadiness;
+  readonly certificates?: NodeCertificates | undefined;
+}
+
+interface ObservedBroker {
+  readonly image: MetadataImage;
+  readonly isInTouch: boolean;
+  readonly traffic: TrafficStats;
+  /** Undefined until the broker has registered and caught up with the metadata. */
+  readonly table: ReplicaManager | undefined;
+  readonly source: {
+    readonly activeController: NodeId | undefined;
+    readonly term: number;
+    readonly isStale: boolean;
+    watch(listener: () => void): unknown;
+  };
+}
+
+interface ObservedController {
+  readonly image: MetadataImage;
+  readonly isInTouch: boolean;
+  readonly quorum: {
+    readonly status: {
+      readonly leader: NodeId | undefined;
+      readonly term: number;
+      readonly isActive: boolean;
+    };
+  };
+  unresponsiveVoters(forMs: number): number;
+}
+
+/** The cluster as one node sees it. */
+export interface ClusterStatus {
+  readonly image: MetadataImage;
+  /** The node has lost contact with the controllers, so `image` may be out of date. */
+  readonly isStale: boolean;
+  readonly controller: NodeId | undefined;
+  readonly term: number;
+}
+
+/** Presents a node in the same way whichever roles it has. */
+export interface NodeView {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
+  /** All zeros on a controller-only node. */
+  readonly traffic: TrafficStats;
+  cluster(): ClusterStatus;
+  /** Undefined until the node has caught up. Before that its metadata can be arbitrarily old. */
+  image(): MetadataImage | undefined;
+  /** Calls `listener` with each image once the broker has caught up, skipping replayed history. */
+  watchImages(listener: (image: MetadataImage) => void): void;
+  replicas(): Iterable<Partition>;
+  /** Undefined until the node hosts replicas. */
+  maintenance(): Pick<LogMaintenance, 'counts' | 'space'> | undefined;
+  isReady(): boolean;
+  isActiveController(): boolean;
+  /** Counts voters that have been silent for `forMs`. Always 0 except on the quorum leader. */
+  unresponsiveVoters(forMs: number): number;
+  /** Whether the node is in contact with the controllers and receives metadata updates. */
+  isInTouch(): boolean;
+  /** Undefined if TLS is off. */
+  certificateExpiresMs(): number | undefined;
+}
+
+export function createNodeView(node: ObservedNode): NodeView {
+  const { nodeId, clock, broker, controller, readiness, certificates } = node;
+  const isReady = (): boolean => readiness?.isReady ?? false;
+  return {
+    nodeId,
+    clock,
+    traffic: broker?.traffic ?? new TrafficStats(),
+    cluster() {
+      const active = broker?.source.activeController ?? controller?.quorum.status.leader;
+      return {
+        image: broker?.image ?? controller?.image ?? emptyImage,
+        isStale: broker?.source.isStale ?? active === undefined,
+        controller: active,
+        term: broker?.source.term ?? controller?.quorum.status.term ?? 0,
+      };
+    },
+    image() {
+      if (broker !== undefined) return broker.table && broker.image;
+      return isReady() ? controller?.image : undefined;
+    },
+    watchImages(listener) {
+      const notify = (): void => {
+        if (broker?.table !== undefined) listener(broker.image);
+      };
+      broker?.source.watch(notify);
+      notify();
+    },
+    replicas: () => broker?.table?.replicas() ?? [],
+    maintenance: () => broker?.table?.maintenance,
+    isReady,
+    isActiveController: () => controller?.quorum.status.isActive ?? false,
+    unresponsiveVoters: (forMs) => controller?.unresponsiveVoters(forMs) ?? 0,
+    isInTouch: () => (broker ?? controller)?.isInTouch ?? false,
+    certificateExpiresMs: () => certificates?.current.expiresMs,
+  };
+}

@@ -1,0 +1,37 @@
+/** `highwater server` on a lossy disk, where killing the process loses all unflushed data. */
+
+import { loadConfig } from '../../../broker/main/config.ts';
+import { createNodeMachine, type Machine } from '../../../broker/main/machine.ts';
+import { serve, serverCommand } from '../../../broker/main/server-command.ts';
+import type { Command } from '../../../client/cli/command.ts';
+import { runCommandLine } from '../../../client/cli/command-line.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import { LossyFileSystem } from './lossy-file-system.ts';
+import { lossyKeyValueOpener } from './lossy-key-value.ts';
+
+/** Runs this process's command line. `customize` can add further faults to the machine. */
+export async function runLossyServer(
+  customize: (machine: Machine, config: NodeConfig) => Machine = (machine) => machine,
+): Promise<void> {
+  const stop = new AbortController();
+  for (const name of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(name, () => stop.abort(name));
+  process.channel?.unref();
+  const server: Command = {
+    ...serverCommand,
+    run(context) {
+      const config = loadConfig(context);
+      const real = createNodeMachine(config, process.env);
+      const lossy = {
+        ...real,
+        fileSystem: new LossyFileSystem(real.fileSystem),
+        keyValue: lossyKeyValueOpener(real.keyValue),
+      };
+      return serve(config, customize(lossy, config), context);
+    },
+  };
+  process.exitCode = await runCommandLine(
+    process.argv.slice(2),
+    [{ name: 'server', summary: 'Run one node.', load: () => Promise.resolve(server) }],
+    { out: process.stdout, err: process.stderr, signal: stop.signal, environment: process.env },
+  );
+}
