@@ -1,10 +1,12 @@
-/** Questions to the node, with the reader's token where the node asks for one. */
+/**
+ * HTTP requests to the node that serves the console, with the user's bearer token if one is set.
+ */
 
 const tokenKey = 'highwater-token';
 
-/** The node refused, or could not be asked. */
-export class AnswerError extends Error {
-  override readonly name = 'AnswerError';
+/** A failed request. `status` is 0 if no response arrived. */
+export class ApiError extends Error {
+  override readonly name = 'ApiError';
   readonly status: number;
 
   constructor(status: number, message: string) {
@@ -13,8 +15,8 @@ export class AnswerError extends Error {
   }
 }
 
-/** Kept for this window only. */
-export function keepToken(token: string): void {
+/** Stores the token for this browser tab only. */
+export function saveToken(token: string): void {
   sessionStorage.setItem(tokenKey, token);
 }
 
@@ -22,43 +24,41 @@ export function hasToken(): boolean {
   return sessionStorage.getItem(tokenKey) !== null;
 }
 
-export function authorization(): Record<string, string> {
+export function authHeaders(): Record<string, string> {
   const token = sessionStorage.getItem(tokenKey);
   return token === null ? {} : { authorization: `Bearer ${token}` };
 }
 
-interface Question {
+interface RequestOptions {
   readonly method?: 'GET' | 'POST';
   readonly headers?: Readonly<Record<string, string>>;
-  /** Aborted when nobody waits for the answer any more. */
   readonly signal?: AbortSignal;
 }
 
-/** Asks, and takes the answer for what the node says it is. */
-export async function ask<Answer>(path: string, init: Question = {}): Promise<Answer> {
-  const late = AbortSignal.timeout(10_000);
+/** Requests a JSON resource. The response is trusted to have type `Body` and is not validated. */
+export async function fetchJson<Body>(path: string, init: RequestOptions = {}): Promise<Body> {
+  const timeout = AbortSignal.timeout(10_000);
   let response: Response;
   try {
     response = await fetch(path, {
       ...init,
-      headers: { ...authorization(), ...init.headers },
-      signal: init.signal === undefined ? late : AbortSignal.any([late, init.signal]),
+      headers: { ...authHeaders(), ...init.headers },
+      signal: init.signal === undefined ? timeout : AbortSignal.any([timeout, init.signal]),
     });
   } catch {
-    throw new AnswerError(0, 'the node does not answer');
+    throw new ApiError(0, 'the node did not respond');
   }
-  if (!response.ok) throw await refusalIn(response);
-  return (await response.json().catch(() => undefined)) as Answer;
+  if (!response.ok) throw await readError(response);
+  return (await response.json().catch(() => undefined)) as Body;
 }
 
-/** In the words of the node, where it has some. */
-export async function refusalIn(response: Response): Promise<AnswerError> {
-  const answer: unknown = await response.json().catch(() => undefined);
-  return new AnswerError(response.status, messageOf(answer, response.status));
+/** Converts an error response, using the node's message if the body has one. */
+export async function readError(response: Response): Promise<ApiError> {
+  const body: unknown = await response.json().catch(() => undefined);
+  return new ApiError(response.status, errorMessage(body, response.status));
 }
 
-function messageOf(answer: unknown, status: number): string {
-  if (typeof answer === 'object' && answer !== null && 'message' in answer)
-    return String(answer.message);
-  return `the node answered with status ${status}`;
+function errorMessage(body: unknown, status: number): string {
+  if (typeof body === 'object' && body !== null && 'message' in body) return String(body.message);
+  return `the node responded with HTTP status ${status}`;
 }

@@ -1,125 +1,152 @@
-/** The page: one stream in, one view on, and whatever changed drawn once for each frame. */
+/**
+ * The web console's entry point. Applies the live feed to the page state, routes the URL hash to a
+ * view, and renders at most once per animation frame.
+ */
 import type { ControlsResponse } from '../../proto/console/messages.ts';
-import { ask } from './api.ts';
-import { ConnectionBanner } from './connection-banner.ts';
+import { fetchJson } from './api.ts';
+import { ConnectionBanner } from './components/connection-banner.ts';
 import { applyMessage } from './core/cluster-state.ts';
-import { remember } from './core/partition-history.ts';
-import { measure } from './core/rates.ts';
-import { fill, make, setAttribute, setText } from './element.ts';
-import { FeedStream, type StreamCondition } from './feed-stream.ts';
+import { recordHistory } from './core/partition-history.ts';
+import { sampleRates } from './core/rates.ts';
+import { make, setAttribute, setChildren, setText } from './dom.ts';
+import { type FeedStatus, FeedStream } from './feed-stream.ts';
 import { createPageState, type View } from './page-state.ts';
-import { viewOf } from './router.ts';
+import { createGroupsPage } from './pages/groups.ts';
+import { createOverview } from './pages/overview.ts';
+import { createPartitionPage } from './pages/partition.ts';
+import { createRecordsPage } from './pages/records.ts';
+import { createTimelinePage } from './pages/timeline.ts';
 import { themeButton } from './theme.ts';
 
-const controlsMs = 700;
+const controlsPollMs = 700;
 
 const state = createPageState();
-const main = place('main');
-const live = make('span', { class: 'live', role: 'status' }, 'connecting');
-const seenBy = make('select', { id: 'seen-by', 'aria-label': 'Whose view is shown' });
+const main = byId('main');
+const statusLabel = make('span', { class: 'live', role: 'status' }, 'connecting');
+const nodeSelector = make('select', {
+  id: 'seen-by',
+  'aria-label': 'Node to view the cluster from',
+});
 let view: View | undefined;
-let isDue = false;
+let isRenderScheduled = false;
 
-const banner = new ConnectionBanner(place('banner'), state, () => openStream());
+const banner = new ConnectionBanner(byId('banner'), state, () => openStream());
 const stream = new FeedStream({
   onMessage(message) {
     applyMessage(state.cluster, message);
     if (message.kind === 'state') {
-      measure(state.rates, message.nodes, message.wallMs);
-      remember(state.history, state.cluster, view?.lookedAt?.());
+      sampleRates(state.rates, message.nodes, message.wallMs);
+      recordHistory(state.history, state.cluster, view?.focusedPartition?.());
     }
-    drawSoon();
+    scheduleRender();
   },
-  onCondition(condition) {
-    banner.show(condition);
-    showCondition(condition);
+  onStatus(status) {
+    banner.show(status);
+    showStatus(status);
   },
 });
 
-function place(id: string): HTMLElement {
+function byId(id: string): HTMLElement {
   return document.querySelector<HTMLElement>(`#${id}`) ?? document.body;
 }
 
 function openStream(): void {
-  stream.open(seenBy.value === '' ? '' : `?via=${seenBy.value}`);
+  stream.open(nodeSelector.value === '' ? '' : `?via=${nodeSelector.value}`);
 }
 
-/** Hidden pages are not drawn; they catch up when they are seen again. */
-function drawSoon(): void {
-  if (isDue) return;
-  isDue = true;
+/** Browsers pause animation frames in hidden tabs, so those render only when shown again. */
+function scheduleRender(): void {
+  if (isRenderScheduled) return;
+  isRenderScheduled = true;
   requestAnimationFrame(() => {
-    isDue = false;
-    showChoice();
+    isRenderScheduled = false;
+    updateNodeSelector();
     view?.update();
   });
 }
 
-function showCondition(condition: StreamCondition): void {
-  const isLive = condition.kind === 'live';
-  setAttribute(live, 'data-condition', condition.kind);
-  setText(live, isLive ? `live from node ${state.cluster.node}` : 'no connection');
+function showStatus(status: FeedStatus): void {
+  const isLive = status.kind === 'live';
+  setAttribute(statusLabel, 'data-condition', status.kind);
+  setText(statusLabel, isLive ? `live from node ${state.cluster.node}` : 'disconnected');
 }
 
-/** Where somebody stands in front of all nodes, one chooses whose view is shown. */
-function showChoice(): void {
-  seenBy.hidden = state.controls.size === 0;
+/** The selector is shown only behind the `highwater dev` proxy, which can serve any node's feed. */
+function updateNodeSelector(): void {
+  nodeSelector.hidden = state.controls.size === 0;
   const nodes = state.cluster.nodes.map(({ id }) => id);
-  if (seenBy.dataset['nodes'] === nodes.join()) return;
-  seenBy.dataset['nodes'] = nodes.join();
-  const chosen = seenBy.value;
-  fill(
-    seenBy,
-    make('option', { value: '' }, 'seen by any node'),
-    ...nodes.map((id) => make('option', { value: id }, `seen by node ${id}`)),
+  if (nodeSelector.dataset['nodes'] === nodes.join()) return;
+  nodeSelector.dataset['nodes'] = nodes.join();
+  const chosen = nodeSelector.value;
+  setChildren(
+    nodeSelector,
+    make('option', { value: '' }, 'view from any node'),
+    ...nodes.map((id) => make('option', { value: id }, `view from node ${id}`)),
   );
-  seenBy.value = chosen;
+  nodeSelector.value = chosen;
 }
 
-function open(): void {
+function navigate(): void {
   view?.close?.();
-  view = viewOf(location.hash, state);
+  view = createView(location.hash);
   document.title = `${view.title} – Highwater`;
-  fill(main, view.element);
+  setChildren(main, view.element);
   for (const link of document.querySelectorAll('#views a')) {
     const [, kind = ''] = (link.getAttribute('href') ?? '').split('/');
-    const isHere = location.hash.replace(/^#\//, '').split('/')[0] === kind;
-    setAttribute(link, 'aria-current', isHere ? 'page' : undefined);
+    const isCurrent = location.hash.replace(/^#\//, '').split('/')[0] === kind;
+    setAttribute(link, 'aria-current', isCurrent ? 'page' : undefined);
   }
   scrollTo(0, 0);
   view.update();
 }
 
-/** Asks who offers what; a node by itself offers nothing and is asked rarely. */
-async function followControls(): Promise<void> {
-  for (;;) {
-    try {
-      const { nodes } = await ask<ControlsResponse>('/api/controls');
-      state.controls = new Map(nodes.map((node) => [node.id, node]));
-      drawSoon();
-    } catch {
-      // The stream tells that the node is gone; here it only means that nothing new is known.
-    }
-    const ms = state.controls.size === 0 ? controlsMs * 10 : controlsMs;
-    await new Promise((next) => setTimeout(next, ms));
+function createView(hash: string): View {
+  // Do not URL-decode: topic names never need escaping, and a malformed escape would throw.
+  const [kind = '', name = '', number = '0'] = hash.replace(/^#\//, '').split('/');
+  switch (kind) {
+    case 'partition':
+      return createPartitionPage(state, name, Number(number));
+    case 'records':
+      return createRecordsPage(state, name, Number(number));
+    case 'groups':
+      return createGroupsPage();
+    case 'timeline':
+      return createTimelinePage(state);
+    default:
+      return createOverview(state);
   }
 }
 
-seenBy.addEventListener('change', openStream);
-place('top-end').append(
-  live,
-  seenBy,
+/** Polls the fault injection controls. A plain node has none, so it is polled less often. */
+async function pollControls(): Promise<void> {
+  for (;;) {
+    try {
+      const { nodes } = await fetchJson<ControlsResponse>('/api/controls');
+      state.controls = new Map(nodes.map((node) => [node.id, node]));
+      scheduleRender();
+    } catch {
+      // Keep the last known controls. The feed reports connection problems.
+    }
+    const ms = state.controls.size === 0 ? controlsPollMs * 10 : controlsPollMs;
+    await new Promise((resolve) => setTimeout(resolve, ms));
+  }
+}
+
+nodeSelector.addEventListener('change', openStream);
+byId('top-end').append(
+  statusLabel,
+  nodeSelector,
   themeButton(() => view?.repaint?.()),
 );
 addEventListener('hashchange', () => {
-  open();
+  navigate();
   main.focus({ preventScroll: true });
 });
-addEventListener('resize', drawSoon);
+addEventListener('resize', scheduleRender);
 document.querySelector('.skip')?.addEventListener('click', (event) => {
   event.preventDefault();
   main.focus();
 });
-open();
+navigate();
 openStream();
-void followControls();
+void pollControls();

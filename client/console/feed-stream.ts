@@ -1,31 +1,31 @@
 /**
- * The live stream from the node: read as it comes, opened again when it ends, falls silent or lags. A node
- * that is alive sends some messages a second, so a few seconds without one are as good as an end.
+ * Reads the node's live feed, and reconnects when it ends, stalls or lags. A healthy node sends
+ * several messages per second, so a few seconds of silence count as a lost connection.
  */
 import type { FeedMessage } from '../../proto/console/messages.ts';
-import { AnswerError, authorization, refusalIn } from './api.ts';
+import { ApiError, authHeaders, readError } from './api.ts';
 import { StreamDelay } from './core/stream-delay.ts';
 
-export type StreamCondition =
+export type FeedStatus =
   | { readonly kind: 'connecting' }
   | { readonly kind: 'live' }
   | {
       readonly kind: 'lost';
       readonly sinceMs: number;
       readonly reason: string;
-      /** Of a node that answered, and refused. */
+      /** The HTTP status, if the node rejected the request. */
       readonly status?: number;
     };
 
 export interface FeedListener {
   onMessage(message: FeedMessage): void;
-  onCondition(condition: StreamCondition): void;
+  onStatus(status: FeedStatus): void;
 }
 
-const silentMsMax = 3_000;
-const againMs = 400;
+const idleTimeoutMs = 3_000;
+const reconnectDelayMs = 400;
 
-class FallenBehind extends Error {}
+class FeedLagError extends Error {}
 
 export class FeedStream {
   readonly #listener: FeedListener;
@@ -37,7 +37,7 @@ export class FeedStream {
     this.#listener = listener;
   }
 
-  /** Opens the stream, or opens it anew with another query. */
+  /** Opens the feed, or reopens it with a different query string. */
   open(query: string): void {
     this.#query = query;
     if (this.#abort === undefined) void this.#run();
@@ -51,30 +51,33 @@ export class FeedStream {
       let lost: { readonly reason: string; readonly status?: number };
       try {
         await this.#read(abort);
-        lost = { reason: 'it ended the stream' };
+        lost = { reason: 'the node closed the stream' };
       } catch (error) {
-        if (error instanceof AnswerError) lost = { reason: error.message, status: error.status };
-        else if (error instanceof FallenBehind) lost = { reason: 'the page has fallen behind' };
+        if (error instanceof ApiError) lost = { reason: error.message, status: error.status };
+        else if (error instanceof FeedLagError)
+          lost = { reason: 'the page fell too far behind the live feed' };
         else
-          lost = { reason: abort.signal.aborted ? 'it has fallen silent' : 'it does not answer' };
+          lost = {
+            reason: abort.signal.aborted ? 'the stream timed out' : 'the connection failed',
+          };
       }
-      // A stream that is only no longer read would keep its connection.
+      // Without an abort, an abandoned response would keep its connection open.
       abort.abort();
       this.#lostSince ??= Date.now();
-      this.#listener.onCondition({ kind: 'lost', sinceMs: this.#lostSince, ...lost });
-      await new Promise((next) => setTimeout(next, againMs));
+      this.#listener.onStatus({ kind: 'lost', sinceMs: this.#lostSince, ...lost });
+      await new Promise((resolve) => setTimeout(resolve, reconnectDelayMs));
     }
   }
 
-  /** Resolves when the node ends the stream; throws AnswerError if it gives none. */
+  /** Resolves when the node ends the stream. Throws `ApiError` if the request is rejected. */
   async #read(abort: AbortController): Promise<void> {
-    let watchdog = setTimeout(() => abort.abort(), silentMsMax);
+    let watchdog = setTimeout(() => abort.abort(), idleTimeoutMs);
     try {
       const response = await fetch(`/api/live${this.#query}`, {
-        headers: authorization(),
+        headers: authHeaders(),
         signal: abort.signal,
       });
-      if (!response.ok || response.body === null) throw await refusalIn(response);
+      if (!response.ok || response.body === null) throw await readError(response);
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       const delay = new StreamDelay();
       let text = '';
@@ -82,7 +85,7 @@ export class FeedStream {
         const { done, value } = await reader.read();
         if (done) return;
         clearTimeout(watchdog);
-        watchdog = setTimeout(() => abort.abort(), silentMsMax);
+        watchdog = setTimeout(() => abort.abort(), idleTimeoutMs);
         text = this.#deliver(text + value, delay);
       }
     } finally {
@@ -90,18 +93,20 @@ export class FeedStream {
     }
   }
 
-  /** Delivers what is whole; returns the rest. Throws where it is too old to be called live. */
+  /**
+   * Dispatches the complete messages and returns the remainder. Throws if the feed lags too much.
+   */
   #deliver(text: string, delay: StreamDelay): string {
-    const parts = text.split('\n\n');
-    const rest = parts.pop() ?? '';
-    for (const part of parts) {
-      if (!part.startsWith('data: ')) continue;
-      const message = JSON.parse(part.slice(6)) as FeedMessage;
-      if (delay.isBehind(message, Date.now())) throw new FallenBehind();
+    const events = text.split('\n\n');
+    const rest = events.pop() ?? '';
+    for (const event of events) {
+      if (!event.startsWith('data: ')) continue;
+      const message = JSON.parse(event.slice(6)) as FeedMessage;
+      if (delay.isBehind(message, Date.now())) throw new FeedLagError();
       this.#lostSince = undefined;
       this.#listener.onMessage(message);
     }
-    if (parts.length > 0) this.#listener.onCondition({ kind: 'live' });
+    if (events.length > 0) this.#listener.onStatus({ kind: 'live' });
     return rest;
   }
 }

@@ -1,4 +1,4 @@
-/** What the parts of the page share: the cluster as it is known, and what was measured from it. */
+/** The state shared by all views, and the interface that a view implements. */
 import type { ControlledNode } from '../../proto/console/messages.ts';
 import { type ClusterState, emptyState } from './core/cluster-state.ts';
 import { createHistory, type PartitionHistory } from './core/partition-history.ts';
@@ -8,7 +8,7 @@ export interface PageState {
   readonly cluster: ClusterState;
   readonly rates: RateMeter;
   readonly history: PartitionHistory;
-  /** Nodes that can be disturbed from here; none where nobody offers it. */
+  /** Fault injection controls by node ID. Empty if the server offers none. */
   controls: ReadonlyMap<number, ControlledNode>;
 }
 
@@ -21,14 +21,14 @@ export function createPageState(): PageState {
   };
 }
 
-/** One view of the page: made when it is opened, brought up to date with each message. */
+/** A page of the console. It is created on navigation and updated when the state changes. */
 export interface View {
   readonly element: HTMLElement;
   readonly title: string;
   update(): void;
-  /** The partition that it looks at, if it looks at one. */
-  readonly lookedAt?: () => string | undefined;
-  /** Colours have changed. */
+  /** Key of the partition on display, whose lag is sampled even in a large cluster. */
+  readonly focusedPartition?: () => string | undefined;
+  /** Called when the theme changes. */
   repaint?(): void;
   close?(): void;
 }

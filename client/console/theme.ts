@@ -1,27 +1,31 @@
-/** Light or dark: as the system says, until somebody chooses. */
-import { make, setAttribute, setText } from './element.ts';
+/** The colour theme. It follows the system setting until the user picks one. */
+import { make, setAttribute, setText } from './dom.ts';
 
 type Theme = 'system' | 'light' | 'dark';
 
-const key = 'highwater-theme';
-const next: Readonly<Record<Theme, Theme>> = { system: 'light', light: 'dark', dark: 'system' };
-const words: Readonly<Record<Theme, string>> = {
+const storageKey = 'highwater-theme';
+const nextTheme: Readonly<Record<Theme, Theme>> = {
+  system: 'light',
+  light: 'dark',
+  dark: 'system',
+};
+const labels: Readonly<Record<Theme, string>> = {
   system: 'Theme: system',
   light: 'Theme: light',
   dark: 'Theme: dark',
 };
 
-/** A button that goes through the three; `onChange` is for what takes its colours by script. */
+/** Creates a button that cycles through the themes. `onChange` lets canvas charts repaint. */
 export function themeButton(onChange: () => void): HTMLElement {
-  let theme = chosen();
+  let theme = loadTheme();
   const button = make('button', { type: 'button', class: 'plain', id: 'theme' });
   const show = (): void => {
     setAttribute(document.documentElement, 'data-theme', theme === 'system' ? undefined : theme);
-    setText(button, words[theme]);
+    setText(button, labels[theme]);
   };
   button.addEventListener('click', () => {
-    theme = next[theme];
-    localStorage.setItem(key, theme);
+    theme = nextTheme[theme];
+    localStorage.setItem(storageKey, theme);
     show();
     onChange();
   });
@@ -30,12 +34,12 @@ export function themeButton(onChange: () => void): HTMLElement {
   return button;
 }
 
-function chosen(): Theme {
-  const kept = localStorage.getItem(key);
-  return kept === 'light' || kept === 'dark' ? kept : 'system';
+function loadTheme(): Theme {
+  const saved = localStorage.getItem(storageKey);
+  return saved === 'light' || saved === 'dark' ? saved : 'system';
 }
 
-/** The value of a colour of the style sheet at present. */
-export function colour(name: string): string {
+/** Returns the current value of a CSS custom property. */
+export function themeColour(name: string): string {
   return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 }

@@ -2,10 +2,10 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
-/** Screenshots for whoever wants to look; not kept in the repository. */
-const shots = fileURLToPath(new URL('../../coverage/screenshots/', import.meta.url));
+/** Screenshots are saved for manual inspection and are not committed. */
+const screenshotDirectory = fileURLToPath(new URL('../../coverage/screenshots/', import.meta.url));
 
-/** A browser of this machine, or undefined where there is none. */
+/** Path of an installed Chromium or Chrome. Without one, the browser tests are skipped. */
 export const browserPath = [
   process.env['CHROME_PATH'],
   '/usr/bin/chromium',
@@ -21,10 +21,10 @@ export function launch(): Promise<Browser> {
   });
 }
 
-/** A page that remembers what it complained of and which hosts it asked. */
+/** A page with its script and CSP errors, and the hosts that it contacted. */
 export interface WatchedPage {
   readonly page: Page;
-  readonly complaints: string[];
+  readonly errors: string[];
   readonly hosts: Set<string>;
 }
 
@@ -39,23 +39,22 @@ export async function openPage(
     colorScheme: dark ? 'dark' : 'light',
     reducedMotion: 'reduce',
   });
-  const complaints: string[] = [];
+  const errors: string[] = [];
   const hosts = new Set<string>();
-  page.on('pageerror', (error) => complaints.push(error.message));
+  page.on('pageerror', (error) => errors.push(error.message));
   page.on('console', (message) => {
-    if (/Content Security Policy|Refused to/.test(message.text())) complaints.push(message.text());
+    if (/Content Security Policy|Refused to/.test(message.text())) errors.push(message.text());
   });
   page.on('request', (request) => hosts.add(new URL(request.url()).host));
   await page.goto(url);
-  return { page, complaints, hosts };
+  return { page, errors, hosts };
 }
 
-export async function shoot(page: Page, name: string, fullPage = false): Promise<void> {
-  mkdirSync(shots, { recursive: true });
-  await page.screenshot({ path: `${shots}${name}.png`, fullPage });
+export async function saveScreenshot(page: Page, name: string, fullPage = false): Promise<void> {
+  mkdirSync(screenshotDirectory, { recursive: true });
+  await page.screenshot({ path: `${screenshotDirectory}${name}.png`, fullPage });
 }
 
-/** The page scrolls in one direction only. */
-export function isWiderThanItsWindow(page: Page): Promise<boolean> {
+export function scrollsHorizontally(page: Page): Promise<boolean> {
   return page.evaluate<boolean>('document.documentElement.scrollWidth > innerWidth');
 }

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { clusterRemoveCommand } from '../../client/cli/commands/cluster-remove.ts';
 import { clusterSpreadCommand } from '../../client/cli/commands/cluster-spread.ts';
-import { runOn } from '../client/cli/commands/run-on.ts';
+import { runJson } from '../client/support/run-command.ts';
 import { leaderWithIsr, partitionInfo, until } from '../support/cluster-view.ts';
 import { expectKept } from '../support/expect-kept.ts';
 import { SteadyWriter } from '../support/steady-writer.ts';
@@ -79,7 +79,7 @@ test('a topic gets partitions and a broker is removed while records are written'
     writers.push(new SteadyWriter(client, { topic, partition: 1 }));
     await write();
     const removed = await leaderWithIsr(client, place, 3);
-    const { code, err } = await runOn(cluster.brokers, clusterRemoveCommand, String(removed));
+    const { code, err } = await runJson(cluster.brokers, clusterRemoveCommand, String(removed));
     expect(code, err).toBe(0);
     await write();
     await Promise.all(writers.map((writer) => writer.stop()));
@@ -109,7 +109,7 @@ test('a fourth broker takes its share of everything while records are written to
     await write();
     joining.start();
     await joining.ready();
-    const { code, err } = await runOn(cluster.brokers, clusterSpreadCommand, '--moves', '2');
+    const { code, err } = await runJson(cluster.brokers, clusterSpreadCommand, '--moves', '2');
     expect(code, err).toBe(0);
     await write();
     await Promise.all(writers.map((writer) => writer.stop()));

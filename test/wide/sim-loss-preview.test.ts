@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../client/cli/commands/cluster-elect.ts';
 import { topicAlterCommand } from '../../client/cli/commands/topic.ts';
-import { runTyped } from '../client/support/run-typed.ts';
+import { runSimulated } from '../client/support/run-command.ts';
 import { runningCluster } from '../sim/cluster/calm-cluster.ts';
 
 const partition = { topic: 't', partition: 0 };
@@ -35,7 +35,7 @@ async function threeReplicas(config: Readonly<Record<string, string>>) {
     ...{ time, first, second, third, write },
     storedAt: (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0,
     preview: async () => (await run(client.admin.elect(partition, { dryRun: true }))).candidates,
-    type: (line: string, verb = clusterElectCommand) => runTyped(place, verb, line),
+    type: (line: string, verb = clusterElectCommand) => runSimulated(place, verb, line),
   };
 }
 

@@ -1,7 +1,4 @@
-/**
- * The cluster as the page knows it: the fold of the messages of one stream. Rows are taken whole, so what is
- * drawn is what a node told.
- */
+/** The console's model of the cluster, built by applying feed messages in order. */
 import type {
   EventRow,
   FeedMessage,
@@ -16,21 +13,24 @@ export interface ReplicaProgress {
   readonly logEnd: number;
   readonly storedEnd: number;
   readonly watermark: number;
-  /** The epoch in which it leads, or -1. */
+  /** The leader epoch if this replica leads, otherwise -1. */
   readonly leadingEpoch: number;
 }
 
 export interface PartitionView {
-  /** `orders/3`: what the page remembers of a partition outlives the stream, and the handles with it. */
+  /** Such as `orders/3`. Unlike topic handles, this stays valid across reconnects. */
   readonly key: string;
   readonly topic: TopicRow;
   row: PartitionRow;
-  /** By node; also of those that have moved away, since a node that comes back with the same figures does not tell them again. */
+  /**
+   * By node ID. Former replicas are kept, because the feed would not resend unchanged offsets if
+   * the partition were assigned to that node again.
+   */
   readonly replicas: Map<number, ReplicaProgress>;
 }
 
 export interface ClusterState {
-  /** Whose view this is; 0 before a stream said so. */
+  /** The node that serves the feed, or 0 before the first hello. */
   node: number;
   clusterId: string;
   wallMs: number;
@@ -40,18 +40,17 @@ export interface ClusterState {
   term: number;
   nodes: readonly NodeRow[];
   readonly topics: Map<number, TopicRow>;
-  /** By the handle of the topic and the number. */
+  /** Keyed by `topicHandle/partition`. */
   readonly partitions: Map<string, PartitionView>;
-  /** All partitions by topic name and number; made anew when some came or went. */
+  /** Sorted by topic name and partition, with internal topics last. */
   ordered: readonly PartitionView[];
-  /** Oldest first; a bounded number. */
+  /** The most recent events, oldest first. */
   events: readonly EventRow[];
-  /** Grows whenever partitions came or went. */
-  shape: number;
+  /** Incremented whenever partitions are added or removed. */
+  partitionSetVersion: number;
 }
 
-/** Events kept in the page; the oldest goes first. */
-const eventsMax = 3_000;
+const maxEvents = 3_000;
 
 export function emptyState(): ClusterState {
   return {
@@ -67,18 +66,18 @@ export function emptyState(): ClusterState {
     partitions: new Map(),
     ordered: [],
     events: [],
-    shape: 0,
+    partitionSetVersion: 0,
   };
 }
 
-/** Folds one message in. */
 export function applyMessage(state: ClusterState, message: FeedMessage): void {
   switch (message.kind) {
     case 'hello':
       state.node = message.node;
       // A node that has just started does not know its cluster yet.
       if (message.clusterId === '') return;
-      // Revisions of two clusters have no order: what happens now would stand below what is over.
+      // Revisions of different clusters are not comparable, so old events would sort above new
+      // ones.
       if (state.clusterId !== '' && state.clusterId !== message.clusterId) state.events = [];
       state.clusterId = message.clusterId;
       return;
@@ -93,22 +92,23 @@ export function applyMessage(state: ClusterState, message: FeedMessage): void {
 function applyRows(state: ClusterState, message: StateMessage): void {
   const { wallMs, revision, isStale, controller, term, nodes } = message;
   Object.assign(state, { wallMs, revision, isStale, controller, term, nodes });
-  let isReshaped = message.isFull || message.goneTopics.length > 0;
+  let hasSetChanged = message.isFull || message.goneTopics.length > 0;
   if (message.isFull) {
     state.topics.clear();
     state.partitions.clear();
   }
   for (const topic of message.topics) state.topics.set(topic.handle, topic);
   dropTopics(state, message.goneTopics);
-  for (const row of message.partitions) isReshaped = placePartition(state, row) || isReshaped;
-  for (const [topic, partition, node, ...figures] of message.replicas) {
-    const [logStart, logEnd, storedEnd, watermark, leadingEpoch] = figures;
+  for (const row of message.partitions)
+    hasSetChanged = upsertPartition(state, row) || hasSetChanged;
+  for (const [topic, partition, node, ...offsets] of message.replicas) {
+    const [logStart, logEnd, storedEnd, watermark, leadingEpoch] = offsets;
     state.partitions
       .get(`${topic}/${partition}`)
       ?.replicas.set(node, { logStart, logEnd, storedEnd, watermark, leadingEpoch });
   }
-  if (!isReshaped) return;
-  state.shape++;
+  if (!hasSetChanged) return;
+  state.partitionSetVersion++;
   state.ordered = [...state.partitions.values()].sort(byName);
 }
 
@@ -118,10 +118,10 @@ function dropTopics({ topics, partitions }: ClusterState, gone: readonly number[
   for (const [key, { topic }] of partitions) if (!topics.has(topic.handle)) partitions.delete(key);
 }
 
-/** Returns whether it was not there before. */
-function placePartition(state: ClusterState, row: PartitionRow): boolean {
-  const place = `${row.topic}/${row.partition}`;
-  const known = state.partitions.get(place);
+/** Returns true if the partition is new. */
+function upsertPartition(state: ClusterState, row: PartitionRow): boolean {
+  const id = `${row.topic}/${row.partition}`;
+  const known = state.partitions.get(id);
   if (known !== undefined) {
     known.row = row;
     return false;
@@ -129,7 +129,7 @@ function placePartition(state: ClusterState, row: PartitionRow): boolean {
   const topic = state.topics.get(row.topic);
   if (topic === undefined) return false;
   const key = `${topic.name}/${row.partition}`;
-  state.partitions.set(place, { key, topic, row, replicas: new Map() });
+  state.partitions.set(id, { key, topic, row, replicas: new Map() });
   return true;
 }
 
@@ -140,24 +140,24 @@ function byName(a: PartitionView, b: PartitionView): number {
 }
 
 /**
- * What a browser has already is not added again. Standby controllers copy the journal, number and time
- * included, so an event that the next active one tells again has another term and is the same event.
+ * Adds events, skipping duplicates. Standby controllers copy the journal with its sequence numbers
+ * and times, so after a failover the same event arrives again with a different term.
  */
 export function mergeEvents(
-  had: readonly EventRow[],
-  more: readonly EventRow[],
+  existing: readonly EventRow[],
+  incoming: readonly EventRow[],
 ): readonly EventRow[] {
-  const known = new Set(had.map(nameOf));
-  const fresh = more.filter((event) => !known.has(nameOf(event)));
-  if (fresh.length === 0) return had;
-  return [...had, ...fresh].sort(inOrder).slice(-eventsMax);
+  const known = new Set(existing.map(eventKey));
+  const fresh = incoming.filter((event) => !known.has(eventKey(event)));
+  if (fresh.length === 0) return existing;
+  return [...existing, ...fresh].sort(byRevision).slice(-maxEvents);
 }
 
-/** Not by their times: controllers have clocks of their own, and each may be set back. */
-function inOrder(a: EventRow, b: EventRow): number {
+/** Orders by revision, because controller clocks can differ or jump backwards. */
+function byRevision(a: EventRow, b: EventRow): number {
   return a.revision - b.revision || a.sequence - b.sequence;
 }
 
-function nameOf({ wallMs, sequence, kind, subject }: EventRow): string {
+function eventKey({ wallMs, sequence, kind, subject }: EventRow): string {
   return `${wallMs}/${sequence}/${kind}/${subject}`;
 }

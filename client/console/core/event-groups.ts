@@ -1,6 +1,6 @@
 /**
- * The flight recorder as a timeline: what happened to many partitions for one reason within a moment is
- * one line with a count, so that a failover of a thousand partitions is read in a glance.
+ * Groups and describes cluster events. Events with the same kind and reason in quick succession
+ * become one entry, so that a failover of a thousand partitions takes one line.
  */
 
 import { isSummarySubject } from '../../../proto/console/event-subjects.ts';
@@ -13,43 +13,43 @@ export interface EventGroup {
   readonly subjects: readonly string[];
 }
 
-/** What an event is about, for its mark and its weight. */
+/** Selects an event's icon and colour. */
 export type EventTone = 'election' | 'loss' | 'recovery' | 'warning' | 'fact';
 
-const togetherMs = 1_500;
-const subjectsMax = 50;
+const groupWindowMs = 1_500;
+const maxSubjects = 50;
 
-/** Newest first. */
-export function groupEvents(events: readonly EventRow[], groupsMax: number): EventGroup[] {
+/** Returns the groups newest first. */
+export function groupEvents(events: readonly EventRow[], maxGroups: number): EventGroup[] {
   const groups: EventGroup[] = [];
   const open = new Map<string, number>();
   for (const event of events.toReversed()) {
-    const key = `${event.kind}\n${event.reason}\n${toneOf(event)}`;
-    const at = open.get(key);
-    const group = at === undefined ? undefined : groups[at];
-    if (at !== undefined && group !== undefined && areTogether(group.first, event)) {
-      groups[at] = {
+    const key = `${event.kind}\n${event.reason}\n${eventTone(event)}`;
+    const index = open.get(key);
+    const group = index === undefined ? undefined : groups[index];
+    if (index !== undefined && group !== undefined && areClose(group.first, event)) {
+      groups[index] = {
         first: event,
         last: group.last,
         count: group.count + 1,
         subjects:
-          group.subjects.length < subjectsMax ? [event.subject, ...group.subjects] : group.subjects,
+          group.subjects.length < maxSubjects ? [event.subject, ...group.subjects] : group.subjects,
       };
       continue;
     }
-    if (groups.length >= groupsMax) break;
+    if (groups.length >= maxGroups) break;
     open.set(key, groups.length);
     groups.push({ first: event, last: event, count: 1, subjects: [event.subject] });
   }
   return groups;
 }
 
-function areTogether(one: EventRow, other: EventRow): boolean {
-  return Math.abs(one.wallMs - other.wallMs) < togetherMs;
+function areClose(a: EventRow, b: EventRow): boolean {
+  return Math.abs(a.wallMs - b.wallMs) < groupWindowMs;
 }
 
-/** By the name of its kind; an in-sync set that changed grew or shrank, as its evidence says. */
-export function toneOf({ kind, evidence }: EventRow): EventTone {
+/** Classifies an event by its kind, and an ISR change by whether the ISR grew. */
+export function eventTone({ kind, evidence }: EventRow): EventTone {
   if (kind === 'isr-changed') return isrGrew(evidence) ? 'recovery' : 'loss';
   if (/^(round-waiting|address-shared|controller-cut-off|unclean)/.test(kind)) return 'warning';
   if (kind.endsWith('-elected')) return 'election';
@@ -58,39 +58,42 @@ export function toneOf({ kind, evidence }: EventRow): EventTone {
   return /(expanded|unfenced|registered|elected)$/.test(kind) ? 'recovery' : 'fact';
 }
 
-/** Whether it is of this partition, or of many or of a node, which may have to do with any; no topic has a space in its name. */
-export function concerns({ subject }: EventRow, partition: string): boolean {
+/**
+ * Whether the event names the partition, or is a summary or node event that may involve it. Topic
+ * names contain no spaces, so they cannot be mistaken for `broker 2`.
+ */
+export function mayAffect({ subject }: EventRow, partition: string): boolean {
   return (
     subject === partition || isSummarySubject(subject) || /^(broker|controller) /.test(subject)
   );
 }
 
-/** What happened in two or three words: `leader-elected` → Leader elected. */
-export function kindWords({ kind, evidence }: EventRow): string {
+/** Turns `leader-elected` into "Leader elected". */
+export function formatEventKind({ kind, evidence }: EventRow): string {
   if (kind === 'isr-changed') return isrGrew(evidence) ? 'ISR grew' : 'ISR shrank';
-  const words = kind.replaceAll('-', ' ').replace(/\bisr\b/, 'ISR');
-  return words.charAt(0).toUpperCase() + words.slice(1);
+  const text = kind.replaceAll('-', ' ').replace(/\bisr\b/, 'ISR');
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** One event in a sentence: the reason, and for the sets what became of them. */
-export function reasonWords({ kind, subject, reason, evidence }: EventRow): string {
-  if (isSummarySubject(subject)) return reasons[reason] ?? reason;
+/** Formats the reason, with the old and new ISR or the elected leader where applicable. */
+export function formatEventReason({ kind, subject, reason, evidence }: EventRow): string {
+  if (isSummarySubject(subject)) return reasonLabels[reason] ?? reason;
   if (kind === 'isr-changed')
     return `${reason === '' ? '' : `${reason}: `}${evidence['before'] ?? ''} → ${evidence['isr'] ?? ''}`;
   const leader = evidence['leader'];
-  const words = reasons[reason] ?? reason;
+  const text = reasonLabels[reason] ?? reason;
   const elapsed = evidence['elapsedMs'];
-  if (kind !== 'leader-elected' || leader === undefined) return words;
-  return `node ${leader}: ${words}${elapsed === undefined ? '' : `, decided in ${Math.round(Number(elapsed))} ms`}`;
+  if (kind !== 'leader-elected' || leader === undefined) return text;
+  return `node ${leader}: ${text}${elapsed === undefined ? '' : `, decided in ${Math.round(Number(elapsed))} ms`}`;
 }
 
-/** Words of the controllers that want a sentence here. */
-const reasons: Readonly<Record<string, string>> = {
+/** Display text for the controller's reason codes. */
+const reasonLabels: Readonly<Record<string, string>> = {
   'leader-lost': 'the leader was lost',
 };
 
 function isrGrew(evidence: Readonly<Record<string, string>>): boolean {
-  // Of many partitions several are told; those that stand first are of the same one.
+  // A summary event lists alternatives. The first of each list belongs to the same partition.
   const size = (lists = ''): number => {
     const [list = ''] = lists.split(' or ');
     return list === '' ? 0 : list.split(',').length;

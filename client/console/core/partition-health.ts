@@ -1,31 +1,32 @@
-/** How a partition is, in the order in which somebody should look at it. */
+/** Derives a partition's health, offsets and replica roles for display. */
 import type { ClusterState, PartitionView, ReplicaProgress } from './cluster-state.ts';
 
-export type Health = 'leaderless' | 'below-minimum' | 'under-replicated' | 'in-sync';
+export type Health = 'leaderless' | 'under-min-isr' | 'under-replicated' | 'in-sync';
 
-/** Worst first. */
-export const healths: readonly Health[] = [
+export const healthWorstFirst: readonly Health[] = [
   'leaderless',
-  'below-minimum',
+  'under-min-isr',
   'under-replicated',
   'in-sync',
 ];
 
-export const healthWords: Readonly<Record<Health, string>> = {
+export const healthLabels: Readonly<Record<Health, string>> = {
   leaderless: 'no leader',
-  'below-minimum': 'below minimum',
+  'under-min-isr': 'under min ISR',
   'under-replicated': 'under-replicated',
   'in-sync': 'in sync',
 };
 
-export function healthOf({ row }: PartitionView): Health {
+export function partitionHealth({ row }: PartitionView): Health {
   if (row.leader === null) return 'leaderless';
-  if (row.isr.length < row.minInsyncReplicas) return 'below-minimum';
+  if (row.isr.length < row.minInsyncReplicas) return 'under-min-isr';
   return row.isUnderReplicated ? 'under-replicated' : 'in-sync';
 }
 
-/** Where the partition stands: by its leader, or by the replica that has most while there is none. */
-export function standingOf({ row, replicas }: PartitionView): ReplicaProgress | undefined {
+/**
+ * Returns the leader's offsets, or those of the longest replica if the leader's are unavailable.
+ */
+export function partitionProgress({ row, replicas }: PartitionView): ReplicaProgress | undefined {
   const leading = row.leader === null ? undefined : replicas.get(row.leader);
   if (leading !== undefined) return leading;
   let best: ReplicaProgress | undefined;
@@ -36,30 +37,29 @@ export function standingOf({ row, replicas }: PartitionView): ReplicaProgress | 
   return best;
 }
 
-/** Records above the watermark: appended, and not yet safe everywhere they have to be. */
-export function gapOf(view: PartitionView): number {
-  const standing = standingOf(view);
-  return standing === undefined ? 0 : Math.max(0, standing.logEnd - standing.watermark);
+/** Counts the records between the high watermark and the log end. */
+export function uncommittedCount(view: PartitionView): number {
+  const progress = partitionProgress(view);
+  return progress === undefined ? 0 : Math.max(0, progress.logEnd - progress.watermark);
 }
 
-export type ReplicaStanding = 'leader' | 'in-sync' | 'eligible' | 'out';
+export type ReplicaRole = 'leader' | 'in-sync' | 'eligible' | 'out';
 
-export function replicaStanding({ row }: PartitionView, node: number): ReplicaStanding {
+export function replicaRole({ row }: PartitionView, node: number): ReplicaRole {
   if (row.leader === node) return 'leader';
   if (row.isr.includes(node)) return 'in-sync';
   return row.elr.includes(node) ? 'eligible' : 'out';
 }
 
-export const replicaWords: Readonly<Record<ReplicaStanding, string>> = {
-  leader: 'leads',
+export const roleLabels: Readonly<Record<ReplicaRole, string>> = {
+  leader: 'leader',
   'in-sync': 'in sync',
   eligible: 'eligible, out of sync',
   out: 'out of sync',
 };
 
-/** How many partitions are in each state. */
 export function countHealth(state: ClusterState): Record<Health, number> {
-  const counts = { leaderless: 0, 'below-minimum': 0, 'under-replicated': 0, 'in-sync': 0 };
-  for (const view of state.ordered) counts[healthOf(view)]++;
+  const counts = { leaderless: 0, 'under-min-isr': 0, 'under-replicated': 0, 'in-sync': 0 };
+  for (const view of state.ordered) counts[partitionHealth(view)]++;
   return counts;
 }

@@ -1,91 +1,93 @@
-/**
- * What happened to the partitions in the last minutes, as this page saw it: who led and who was in sync
- * in which stretch of time, and for one partition how far everybody was behind.
- */
+/** Recent leader, ISR and lag history per partition, as observed since the page was opened. */
 import type { ClusterState, PartitionView } from './cluster-state.ts';
 
-/** From a moment on the partition was so. */
-export interface Stretch {
+/** A period with an unchanged leader and ISR. It lasts until the next period starts. */
+export interface LeadershipPeriod {
   readonly fromMs: number;
   readonly leader: number | null;
   readonly isr: readonly number[];
 }
 
-/** How far behind the log end everybody was. */
-export interface GapSample {
+/** Distances from the log end, in records. */
+export interface LagSample {
   readonly wallMs: number;
   readonly watermarkBehind: number;
-  /** Stored end behind the log end, by node. */
+  /** Lag of each node's stored end. */
   readonly storedBehind: ReadonlyMap<number, number>;
 }
 
 export interface PartitionHistory {
-  readonly stretches: Map<string, Stretch[]>;
-  readonly gaps: Map<string, GapSample[]>;
-  /** Widths of the pictures drawn last, by partition. */
+  readonly periods: Map<string, LeadershipPeriod[]>;
+  readonly lag: Map<string, LagSample[]>;
+  /** The offset range last drawn for each partition, as a width. */
   readonly scales: Map<string, number>;
-  /** Of the state that was taken in last, as is its time. */
-  shape: number;
+  /** This and `wallMs` are copied from the last recorded state. */
+  partitionSetVersion: number;
   wallMs: number;
 }
 
 export const historyMs = 120_000;
-const stretchesMax = 100;
-/** Beyond so many partitions only the one that is looked at is sampled. */
-const sampledMax = 64;
+const maxPeriods = 100;
+/** With more partitions than this, lag is sampled only for the one on display. */
+const maxSampledPartitions = 64;
 
 export function createHistory(): PartitionHistory {
-  return { stretches: new Map(), gaps: new Map(), scales: new Map(), shape: 0, wallMs: 0 };
+  return {
+    periods: new Map(),
+    lag: new Map(),
+    scales: new Map(),
+    partitionSetVersion: 0,
+    wallMs: 0,
+  };
 }
 
-/** Takes the present state in; `lookedAt` is sampled whatever the number of partitions. */
-export function remember(
+/** Records the current state. The lag of `focusedKey` is always sampled. */
+export function recordHistory(
   history: PartitionHistory,
   state: ClusterState,
-  lookedAt: string | undefined,
+  focusedKey: string | undefined,
 ): void {
-  if (history.shape !== state.shape) forgetDeleted(history, state);
+  if (history.partitionSetVersion !== state.partitionSetVersion) pruneDeleted(history, state);
   if (state.wallMs < history.wallMs) {
-    // The clock of the node was set back: what is of a time to come would never grow old.
-    history.stretches.clear();
-    history.gaps.clear();
+    // The node's clock went backwards. Samples from the future would not expire.
+    history.periods.clear();
+    history.lag.clear();
   }
   history.wallMs = state.wallMs;
   for (const view of state.ordered) {
-    rememberStretch(history, view, state.wallMs);
-    if (state.ordered.length <= sampledMax || view.key === lookedAt)
-      rememberGap(history, view, state.wallMs);
+    recordPeriod(history, view, state.wallMs);
+    if (state.ordered.length <= maxSampledPartitions || view.key === focusedKey)
+      recordLag(history, view, state.wallMs);
   }
 }
 
-/** A page that is open for days sees many topics go. */
-function forgetDeleted(history: PartitionHistory, { shape, ordered }: ClusterState): void {
-  // A node that has just started knows of none for a moment.
+/** Prevents unbounded growth in a page that stays open for days. */
+function pruneDeleted(
+  history: PartitionHistory,
+  { partitionSetVersion, ordered }: ClusterState,
+): void {
+  // A node that has just started briefly reports no partitions at all.
   if (ordered.length === 0) return;
-  history.shape = shape;
+  history.partitionSetVersion = partitionSetVersion;
   const present = new Set(ordered.map(({ key }) => key));
-  for (const kept of [history.stretches, history.gaps, history.scales])
-    for (const key of kept.keys()) if (!present.has(key)) kept.delete(key);
+  for (const map of [history.periods, history.lag, history.scales])
+    for (const key of map.keys()) if (!present.has(key)) map.delete(key);
 }
 
-function rememberStretch(
-  { stretches }: PartitionHistory,
-  view: PartitionView,
-  wallMs: number,
-): void {
+function recordPeriod({ periods }: PartitionHistory, view: PartitionView, wallMs: number): void {
   const { leader, isr } = view.row;
-  const known = stretches.get(view.key);
+  const known = periods.get(view.key);
   const last = known?.at(-1);
   if (last !== undefined && last.leader === leader && sameMembers(last.isr, isr)) return;
-  if (known === undefined) stretches.set(view.key, [{ fromMs: wallMs, leader, isr }]);
+  if (known === undefined) periods.set(view.key, [{ fromMs: wallMs, leader, isr }]);
   else {
     known.push({ fromMs: wallMs, leader, isr });
-    known.splice(0, Math.max(0, known.length - stretchesMax));
+    known.splice(0, Math.max(0, known.length - maxPeriods));
   }
 }
 
-function rememberGap({ gaps }: PartitionHistory, view: PartitionView, wallMs: number): void {
-  // Of a node that gave its replica away the last figures are still known.
+function recordLag({ lag }: PartitionHistory, view: PartitionView, wallMs: number): void {
+  // Ignore the retained offsets of former replicas.
   const replicas = [...view.replicas].filter(([node]) => view.row.replicas.includes(node));
   let end = 0;
   for (const [, replica] of replicas) end = Math.max(end, replica.logEnd);
@@ -96,11 +98,11 @@ function rememberGap({ gaps }: PartitionHistory, view: PartitionView, wallMs: nu
   const storedBehind = new Map(
     replicas.map(([node, replica]) => [node, end - replica.storedEnd] as const),
   );
-  const samples = gaps.get(view.key) ?? [];
-  gaps.set(view.key, samples);
+  const samples = lag.get(view.key) ?? [];
+  lag.set(view.key, samples);
   samples.push({ wallMs, watermarkBehind: end - watermark, storedBehind });
-  const tooOld = samples.findIndex((sample) => sample.wallMs > wallMs - historyMs);
-  if (tooOld > 0) samples.splice(0, tooOld);
+  const expiredCount = samples.findIndex((sample) => sample.wallMs > wallMs - historyMs);
+  if (expiredCount > 0) samples.splice(0, expiredCount);
 }
 
 function sameMembers(a: readonly number[], b: readonly number[]): boolean {

@@ -1,6 +1,6 @@
 /**
- * Rates and latencies of the cluster from the totals that nodes tell. A node that restarted begins its
- * totals anew: what shrank counts from zero.
+ * Computes cluster throughput and latency from the nodes' cumulative counters. A counter that
+ * decreases is treated as reset by a restart.
  */
 import { latencyPercentile } from '../../../proto/console/latency-buckets.ts';
 import type { NodeRow, NodeStats } from '../../../proto/console/messages.ts';
@@ -11,7 +11,7 @@ export interface RateSample {
   readonly writtenBytesPerSecond: number;
   readonly writtenRecordsPerSecond: number;
   readonly readBytesPerSecond: number;
-  /** Of produce requests answered since the sample before; undefined if there were none. */
+  /** Median produce latency since the previous sample, or undefined if there were no requests. */
   readonly p50Ms: number | undefined;
   readonly p99Ms: number | undefined;
 }
@@ -23,38 +23,39 @@ export interface RateMeter {
 }
 
 /** Two minutes, a sample each second. */
-const samplesMax = 120;
+const maxSamples = 120;
 const sampleMs = 950;
-/** A node that was silent for longer is measured anew: what it did meanwhile was not done in one second. */
-const silentMsMax = 2_000;
+/** After a longer gap a node's baseline is reset, or its backlog would appear as a spike. */
+const maxStatsAgeMs = 2_000;
 
 export function createRateMeter(): RateMeter {
   return { samples: [], lastWallMs: 0, last: new Map() };
 }
 
-/** Takes the present totals; returns whether a sample was added. */
-export function measure(meter: RateMeter, nodes: readonly NodeRow[], wallMs: number): boolean {
+/** Records the current counters. Returns whether a sample was added. */
+export function sampleRates(meter: RateMeter, nodes: readonly NodeRow[], wallMs: number): boolean {
   const elapsed = wallMs - meter.lastWallMs;
-  // The clock of the node was set back: samples of a time to come would stand in the way.
-  const isBack = elapsed < 0;
-  if (isBack) meter.samples = [];
+  // If the node's clock went backwards, drop the samples that now lie in the future.
+  const hasClockRewound = elapsed < 0;
+  if (hasClockRewound) meter.samples = [];
   else if (elapsed < sampleMs) return false;
-  const isFirst = meter.lastWallMs === 0 || isBack || elapsed > 10_000;
+  const isFirst = meter.lastWallMs === 0 || hasClockRewound || elapsed > 10_000;
   meter.lastWallMs = wallMs;
   const sum = { bytes: 0, records: 0, read: 0, counts: [] as number[] };
   for (const { id, figures, heardMs } of nodes) {
-    if (figures === null || heardMs === null || heardMs > silentMsMax) {
+    if (figures === null || heardMs === null || heardMs > maxStatsAgeMs) {
       meter.last.delete(id);
       continue;
     }
-    const was = meter.last.get(id);
+    const previous = meter.last.get(id);
     meter.last.set(id, figures);
-    if (was === undefined) continue;
-    sum.bytes += grown(figures.producedBytes, was.producedBytes);
-    sum.records += grown(figures.producedRecords, was.producedRecords);
-    sum.read += grown(figures.fetchedBytes, was.fetchedBytes);
+    if (previous === undefined) continue;
+    sum.bytes += counterDelta(figures.producedBytes, previous.producedBytes);
+    sum.records += counterDelta(figures.producedRecords, previous.producedRecords);
+    sum.read += counterDelta(figures.fetchedBytes, previous.fetchedBytes);
     figures.produceMs.forEach((count, index) => {
-      sum.counts[index] = (sum.counts[index] ?? 0) + grown(count, was.produceMs[index] ?? 0);
+      sum.counts[index] =
+        (sum.counts[index] ?? 0) + counterDelta(count, previous.produceMs[index] ?? 0);
     });
   }
   if (isFirst) return false;
@@ -67,10 +68,10 @@ export function measure(meter: RateMeter, nodes: readonly NodeRow[], wallMs: num
     p50Ms: latencyPercentile(sum.counts, 0.5),
     p99Ms: latencyPercentile(sum.counts, 0.99),
   });
-  meter.samples.splice(0, Math.max(0, meter.samples.length - samplesMax));
+  meter.samples.splice(0, Math.max(0, meter.samples.length - maxSamples));
   return true;
 }
 
-function grown(is: number, was: number): number {
-  return is >= was ? is - was : is;
+function counterDelta(current: number, previous: number): number {
+  return current >= previous ? current - previous : current;
 }

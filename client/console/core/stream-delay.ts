@@ -1,22 +1,26 @@
 /**
- * How far a page has fallen behind its stream. Sockets and proxies hold megabytes that the node takes for sent, so
- * on a slow line messages keep coming and are minutes old. The clocks of node and browser need not agree: only what
- * their difference has grown by counts. A clock that jumps looks the same, and costs one snapshot.
+ * Detects a feed that lags behind real time. Sockets and proxies can buffer megabytes, so on a slow
+ * connection messages keep arriving but are minutes old.
+ *
+ * Only growth in the delay counts, so the node's and browser's clocks need not agree. A clock jump
+ * looks like lag, which costs one extra snapshot.
  */
 import type { FeedMessage } from '../../../proto/console/messages.ts';
 
-const behindMsMax = 5_000;
+const maxLagMs = 5_000;
 
-/** For one stream. */
+/** Use one instance per connection. */
 export class StreamDelay {
-  #leastMs = Number.POSITIVE_INFINITY;
+  #minDelayMs = Number.POSITIVE_INFINITY;
 
-  /** Takes a message that arrives now; true if a new stream would be nearer to the present. */
+  /**
+   * Records a message received at `wallMs`. Returns true if reconnecting would give fresher data.
+   */
   isBehind(message: FeedMessage, wallMs: number): boolean {
-    // Counted from the first change: a new stream would take as long for its snapshot and its events again.
+    // Ignore the snapshot and events, which would take just as long on a new connection.
     if (message.kind !== 'state' || message.isFull) return false;
     const delayMs = wallMs - message.wallMs;
-    this.#leastMs = Math.min(this.#leastMs, delayMs);
-    return delayMs - this.#leastMs > behindMsMax;
+    this.#minDelayMs = Math.min(this.#minDelayMs, delayMs);
+    return delayMs - this.#minDelayMs > maxLagMs;
   }
 }

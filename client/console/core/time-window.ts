@@ -1,22 +1,21 @@
 /**
- * How much time a picture shows: as much as there is to see, up to the whole history. It grows in steps,
- * so that a page that was just opened is not an empty frame with a sliver at its edge, and the scale does
- * not move with every sample.
+ * The time span of the history charts. It grows in steps, so that a newly opened page is not mostly
+ * empty and the axis does not rescale on every sample.
  */
 import { historyMs } from './partition-history.ts';
 
 const stepsMs = [15_000, 30_000, 60_000, historyMs] as const;
 
-/** The narrowest window that holds what was seen since. */
-export function windowMs(seenMs: number): number {
-  return stepsMs.find((step) => step >= seenMs) ?? historyMs;
+/** Returns the smallest window that covers `observedMs`. */
+export function windowMs(observedMs: number): number {
+  return stepsMs.find((step) => step >= observedMs) ?? historyMs;
 }
 
-/** Words below a picture of so much time: its beginning, its middle, its end. */
-export function windowWords(shownMs: number): readonly [string, string, string] {
-  return [`${agoWords(shownMs)} ago`, agoWords(shownMs / 2), 'now'];
+/** Returns the axis labels for the start, middle and end of a window. */
+export function windowLabels(shownMs: number): readonly [string, string, string] {
+  return [`${formatSpan(shownMs)} ago`, formatSpan(shownMs / 2), 'now'];
 }
 
-function agoWords(ms: number): string {
+function formatSpan(ms: number): string {
   return ms >= 60_000 ? `${ms / 60_000} min` : `${ms / 1_000} s`;
 }

@@ -19,7 +19,7 @@ async function setUp() {
   onTestFinished(() => world.close());
   const { endpoint, address, lines: linkLines } = await world.node(1);
   const lines: LogLine[] = [];
-  const at = (number: number) => ({ ...world.nobody(number), port: address.port });
+  const at = (number: number) => ({ ...world.unusedAddress(number), port: address.port });
   const quorum = [1, 2, 3].map(at);
   const { nodeId } = address;
   const check = new ClusterIdCheck({ nodeId, endpoint, quorum, logger: recordingLogger(lines) });
@@ -50,7 +50,7 @@ it("ignores incoming connections from another cluster that use the voters' IDs",
   const { world, address, check } = await setUp();
   const seen = recorder();
   for (const number of [2, 3]) {
-    const identity = { ...otherCluster.identity, nodeId: world.nobody(number).nodeId };
+    const identity = { ...otherCluster.identity, nodeId: world.unusedAddress(number).nodeId };
     (await world.node(number + 10, { identity })).endpoint.open(address, 'control', seen);
   }
   await world.until(() => seen.closed.length === 2);

@@ -1,8 +1,8 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { createOutput } from '../../../client/cli/output.ts';
 
-/** Output whose standard error is a terminal of this width, or none. */
-function outputOn(columns?: number) {
+/** Captures output. With `columns`, the sinks act as a terminal. */
+function captureOutput(columns?: number) {
   const written: string[] = [];
   const sink = {
     write: (chunk: Uint8Array | string) => written.push(chunk.toString()) > 0,
@@ -12,19 +12,21 @@ function outputOn(columns?: number) {
   return { output: createOutput({ out: sink, err: sink }, false), written };
 }
 
-it('a status stays below the notes of a terminal, on one line, until it is taken away', () => {
-  const { output, written } = outputOn(10);
-  output.status('a long status');
-  output.note('done');
-  output.status('');
-  output.note('end');
-  const anew = '\r\u001b[K';
-  expect(written).toEqual([`${anew}a long st`, `${anew}done\na long st`, anew, 'end\n']);
-});
+describe('Output.status', () => {
+  it('keeps a truncated status line below the notes until it is cleared', () => {
+    const { output, written } = captureOutput(10);
+    output.status('a long status');
+    output.note('done');
+    output.status('');
+    output.note('end');
+    const clear = '\r\u001b[K';
+    expect(written).toEqual([`${clear}a long st`, `${clear}done\na long st`, clear, 'end\n']);
+  });
 
-it('elsewhere there is no status', () => {
-  const { output, written } = outputOn();
-  output.status('3 left');
-  output.note('done');
-  expect(written).toEqual(['done\n']);
+  it('prints nothing when stderr is not a terminal', () => {
+    const { output, written } = captureOutput();
+    output.status('3 left');
+    output.note('done');
+    expect(written).toEqual(['done\n']);
+  });
 });

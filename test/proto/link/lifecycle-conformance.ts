@@ -1,4 +1,4 @@
-/** What every implementation of the peer link does alike: who is let in, and how links end. */
+/** Handshake and shutdown tests that run against every peer link transport. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { noCluster } from '../../../proto/link/hello.ts';
 import { clusterId, incarnationId, nodeId } from '../../../proto/model/ids.ts';
@@ -10,7 +10,7 @@ export function describeLifecycle(
   name: string,
   create: () => LinkWorld | Promise<LinkWorld>,
 ): void {
-  describe(`the life of a peer link over ${name}`, () => {
+  describe(`peer link lifecycle over ${name}`, () => {
     let world: LinkWorld;
     beforeEach(async () => {
       world = await create();
@@ -19,7 +19,7 @@ export function describeLifecycle(
       await world.close();
     });
 
-    test('nobody listening is refused, and re-opened streams are paced', async () => {
+    test('reports each attempt as refused while nothing is listening', async () => {
       const a = await world.node(1, { timings: { minBackoffMs: 5, maxBackoffMs: 40 } });
       const reasons: string[] = [];
       const open = (): void => {
@@ -28,24 +28,24 @@ export function describeLifecycle(
           reasons.push(reason);
           if (reasons.length < 5) open();
         };
-        a.endpoint.open(world.nobody(2), 'raft', { ...seen, onClose });
+        a.endpoint.open(world.unusedAddress(2), 'raft', { ...seen, onClose });
       };
       open();
       await world.until(() => reasons.length === 5);
       expect(reasons).toEqual(['refused', 'refused', 'refused', 'refused', 'refused']);
     });
 
-    test('a node that moved is found where the settings name it; only its own address says that it is gone', async () => {
+    test('falls back to the configured address, where a refused connection counts as unreachable', async () => {
       const b = await world.node(2);
       const accepted = acceptAll(b, 'raft');
-      const a = await world.node(1, { named: [b.address] });
+      const a = await world.node(1, { configuredPeers: [b.address] });
       const reasons: string[] = [];
       const open = (): void => {
         const onClose = (reason: string): void => {
           reasons.push(reason);
           if (reasons.length < 4) open();
         };
-        a.endpoint.open(world.nobody(2), 'raft', { ...recorder(), onClose });
+        a.endpoint.open(world.unusedAddress(2), 'raft', { ...recorder(), onClose });
       };
       open();
       await world.until(() => accepted.length === 1);
@@ -55,7 +55,7 @@ export function describeLifecycle(
       expect(reasons).toEqual(['refused', 'closed', 'unreachable', 'refused']);
     });
 
-    test('a kind that nobody accepts is refused, without harm to the link', async () => {
+    test('rejects a stream kind without an acceptor and keeps the link', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'control');
       const [refused, fine] = [recorder(), recorder()];
@@ -67,31 +67,39 @@ export function describeLifecycle(
     });
 
     test.each([
-      ['another cluster', { clusterId: otherCluster }, 2, 'the data directory of this node is of'],
-      ['another node than meant', {}, 3, 'node 2 listens there, not node 3'],
+      [
+        'cluster ID mismatch',
+        { clusterId: otherCluster },
+        2,
+        "this node's data directory belongs to",
+      ],
+      ['node ID mismatch', {}, 3, 'expected node 3 at that address, but found node 2'],
       [
         'no common feature level',
         { featureMin: 5, featureMax: 9 },
         2,
-        'node 2 speaks 5..9, this node',
+        'node 2 supports 5..9, but this node',
       ],
-    ])('%s is a mismatch on both sides', async (what, identity, meant, difference) => {
-      const a = await world.node(1);
-      const b = await world.node(2, { identity });
-      const accepted = acceptAll(b, 'control');
-      const seen = recorder();
-      const address = { ...b.address, nodeId: nodeId(meant) };
-      a.endpoint.open(address, 'control', seen).send(Buffer.from('secret'));
-      await world.until(() => seen.closed.length === 1);
-      await world.until(() => b.lines.some((line) => line.event === 'link-rejected'));
-      expect(seen.closed).toEqual(['mismatch']);
-      expect(accepted).toEqual([]);
-      const failed = a.lines.find((line) => line.event === 'link-failed');
-      expect(failed?.fields['detail']).toContain(what.split(' than')[0]);
-      expect(failed?.fields['detail']).toContain(difference);
-    });
+    ])(
+      'rejects the handshake on both sides: %s',
+      async (mismatch, identity, expectedNode, difference) => {
+        const a = await world.node(1);
+        const b = await world.node(2, { identity });
+        const accepted = acceptAll(b, 'control');
+        const seen = recorder();
+        const address = { ...b.address, nodeId: nodeId(expectedNode) };
+        a.endpoint.open(address, 'control', seen).send(Buffer.from('secret'));
+        await world.until(() => seen.closed.length === 1);
+        await world.until(() => b.lines.some((line) => line.event === 'link-rejected'));
+        expect(seen.closed).toEqual(['mismatch']);
+        expect(accepted).toEqual([]);
+        const failed = a.lines.find((line) => line.event === 'link-failed');
+        expect(failed?.fields['detail']).toContain(mismatch);
+        expect(failed?.fields['detail']).toContain(difference);
+      },
+    );
 
-    test('a node without a cluster may open control streams and nothing else', async () => {
+    test('allows only control streams from a node without a cluster', async () => {
       const a = await world.node(1, { identity: { clusterId: noCluster } });
       const b = await world.node(2);
       const control = acceptAll(b, 'control');
@@ -104,7 +112,7 @@ export function describeLifecycle(
       expect(replication).toEqual([]);
     });
 
-    test('a closed endpoint ends its links at both sides, and the next dial is refused', async () => {
+    test('closes the links of a closed endpoint on both sides and refuses new connections', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'raft');
       const downs: string[] = [];
@@ -126,7 +134,7 @@ export function describeLifecycle(
       expect(again.closed).toEqual(['refused']);
     });
 
-    test('a restarted peer is another incarnation and gets a fresh link', async () => {
+    test('reports a restarted peer as a new incarnation', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const events: string[] = [];
       a.endpoint.watch({

@@ -1,4 +1,4 @@
-/** What the link's tests need of a network: endpoints, a way to let things happen, and an end. */
+/** The transport-independent fixture for peer link tests. */
 
 import type { LinkTimings } from '../../../proto/link/timings.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
@@ -24,17 +24,16 @@ export interface WorldNode {
 interface NodeOptions {
   readonly identity?: Partial<PeerIdentity>;
   readonly timings?: Partial<LinkTimings>;
-  readonly named?: readonly PeerAddress[];
+  readonly configuredPeers?: readonly PeerAddress[];
 }
 
 export interface LinkWorld {
-  /** A node that listens. */
+  /** Starts a listening node. */
   node(number: number, options?: NodeOptions): Promise<WorldNode>;
-  /** An address at which nobody listens. */
-  nobody(number: number): PeerAddress;
-  /** Lets things happen until the predicate holds, or fails. */
+  unusedAddress(number: number): PeerAddress;
+  /** Runs until the predicate holds, or throws after a timeout. */
   until(predicate: () => boolean): Promise<void>;
-  /** Lets whatever is under way happen. */
+  /** Lets in-flight work complete. */
   settle(): Promise<void>;
   close(): Promise<void>;
 }
@@ -44,7 +43,7 @@ export interface LogLine {
   readonly fields: LogFields;
 }
 
-/** Keeps every line. */
+/** A logger that appends to `lines`. */
 export function recordingLogger(lines: LogLine[]): Logger {
   const note = (event: string, _message: string, fields: LogFields = {}): void => {
     lines.push({ event, fields });
@@ -55,7 +54,7 @@ export function recordingLogger(lines: LogLine[]): Logger {
 
 const testCluster = clusterId('c0000000-0000-4000-8000-000000000001');
 
-export function testIdentity(number: number, own: Partial<PeerIdentity> = {}): PeerIdentity {
+export function testIdentity(number: number, overrides: Partial<PeerIdentity> = {}): PeerIdentity {
   const tail = String(number).padStart(12, '0');
   return {
     clusterId: testCluster,
@@ -64,11 +63,11 @@ export function testIdentity(number: number, own: Partial<PeerIdentity> = {}): P
     incarnationId: incarnationId(`10000000-0000-4000-8000-${tail}`),
     featureMin: 1,
     featureMax: 1,
-    ...own,
+    ...overrides,
   };
 }
 
-export interface Seen {
+export interface RecordedEvents {
   readonly frames: { readonly header: string; readonly payload: Buffer }[];
   readonly closed: LinkCloseReason[];
   readonly opened: PeerIdentity[];
@@ -76,9 +75,11 @@ export interface Seen {
   payloadBytes: number;
 }
 
-/** Handlers that write down what they are told. `consume` gives every payload back at once. */
-export function recorder(consume?: () => LinkStream | undefined): Seen & LinkStreamHandlers {
-  const seen: Seen = { frames: [], closed: [], opened: [], drains: 0, payloadBytes: 0 };
+/** Creates handlers that record their calls. With `consume`, credit is returned immediately. */
+export function recorder(
+  consume?: () => LinkStream | undefined,
+): RecordedEvents & LinkStreamHandlers {
+  const seen: RecordedEvents = { frames: [], closed: [], opened: [], drains: 0, payloadBytes: 0 };
   return Object.assign(seen, {
     onOpen: (peer: PeerIdentity) => {
       seen.opened.push(peer);
@@ -100,10 +101,10 @@ export function recorder(consume?: () => LinkStream | undefined): Seen & LinkStr
 export interface Accepted {
   readonly stream: LinkStream;
   readonly peer: PeerIdentity;
-  readonly seen: Seen;
+  readonly seen: RecordedEvents;
 }
 
-/** Accepts streams of a kind and keeps them. */
+/** Accepts and records all streams of a kind. */
 export function acceptAll(
   node: WorldNode,
   kind: LinkStreamKind,

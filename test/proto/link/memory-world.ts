@@ -37,7 +37,7 @@ export function createMemoryWorld(seed: number | string = 1): MemoryWorld {
         random: random.fork(`node ${number} ${incarnations}`),
         logger: recordingLogger(lines),
         timings: options.timings ?? {},
-        configuredPeers: options.named ?? [],
+        configuredPeers: options.configuredPeers ?? [],
       });
       // A crashed process closes nothing.
       closing.push(() => (clock.isStopped ? Promise.resolve() : endpoint.close()));
@@ -45,9 +45,10 @@ export function createMemoryWorld(seed: number | string = 1): MemoryWorld {
       const port = await endpoint.listen(host, 9093);
       return { endpoint, identity, lines, address: { nodeId: identity.nodeId, host, port } };
     },
-    nobody: (number) => ({ nodeId: nodeId(number), host: `host-${number}`, port: 9 }),
+    unusedAddress: (number) => ({ nodeId: nodeId(number), host: `host-${number}`, port: 9 }),
     until: async (predicate) => {
-      if (!(await time.runUntil(predicate, 60_000))) throw new Error('it never happened');
+      if (!(await time.runUntil(predicate, 60_000)))
+        throw new Error('condition not met within 60 s of virtual time');
     },
     settle: () => time.advance(50),
     close: async () => {

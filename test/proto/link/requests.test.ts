@@ -18,7 +18,7 @@ import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 
 const text = (value: string) => ({ header: Buffer.from(value) });
 
-describe('requests over a stream of the link', () => {
+describe('LinkRequests', () => {
   let world: MemoryWorld;
   const callbacks: LinkRequests[] = [];
   beforeEach(() => {
@@ -29,7 +29,10 @@ describe('requests over a stream of the link', () => {
     await world.close();
   });
 
-  async function pair(service: LinkService, own: LinkService = {}): Promise<LinkRequests> {
+  async function connect(
+    service: LinkService,
+    callerService: LinkService = {},
+  ): Promise<LinkRequests> {
     const [a, b] = [await world.node(1), await world.node(2)];
     const options = { clock: world.time.clock, logger: silentLogger };
     const serve = (requests: LinkRequests): LinkService => {
@@ -37,7 +40,7 @@ describe('requests over a stream of the link', () => {
       return service;
     };
     acceptRequests(b.endpoint, 'control', serve, options);
-    return openRequests(a.endpoint, { to: b.address, kind: 'control' }, own, options);
+    return openRequests(a.endpoint, { to: b.address, kind: 'control' }, callerService, options);
   }
 
   const failure = async (call: Promise<unknown>): Promise<HighwaterError> => {
@@ -49,11 +52,11 @@ describe('requests over a stream of the link', () => {
       60_000,
     );
     if (caught instanceof HighwaterError) return caught;
-    throw new Error('the call did not fail as it should');
+    throw new Error('expected the call to fail with a HighwaterError');
   };
 
-  test('a call is answered with header and payload', async () => {
-    const requests = await pair({
+  test('returns the header and payload of a response', async () => {
+    const requests = await connect({
       calls: new Map([
         [
           7,
@@ -65,13 +68,13 @@ describe('requests over a stream of the link', () => {
       ]),
     });
     const call = requests.call(7, { ...text('hello'), payload: [Buffer.from('ab')] }, 1_000);
-    const answer = await world.time.complete(call, 1_000);
-    expect(answer.header.toString()).toBe('hello from 1');
-    expect(answer.payload.toString()).toBe('abab');
+    const reply = await world.time.complete(call, 1_000);
+    expect(reply.header.toString()).toBe('hello from 1');
+    expect(reply.payload.toString()).toBe('abab');
   });
 
-  test('the accepting side may call as well', async () => {
-    const requests = await pair({}, { calls: new Map([[1, async () => text('called back')]]) });
+  test('lets the accepting side make calls', async () => {
+    const requests = await connect({}, { calls: new Map([[1, async () => text('called back')]]) });
     requests.notify(1, text('x'));
     await world.until(() => callbacks.length === 1);
     const call = callbacks[0]?.call(1, text('you'), 1_000);
@@ -79,8 +82,8 @@ describe('requests over a stream of the link', () => {
     expect((await world.time.complete(call, 1_000)).header.toString()).toBe('called back');
   });
 
-  test('an error of the handler arrives with code, message, facts and outcome', async () => {
-    const requests = await pair({
+  test('propagates the code, message, facts and outcome of a handler error', async () => {
+    const requests = await connect({
       calls: new Map([
         [
           1,
@@ -102,8 +105,8 @@ describe('requests over a stream of the link', () => {
     });
   });
 
-  test('a defect of the handler is INTERNAL without details', async () => {
-    const requests = await pair({
+  test('reports an unexpected handler error as INTERNAL without details', async () => {
+    const requests = await connect({
       calls: new Map([
         [
           1,
@@ -118,23 +121,23 @@ describe('requests over a stream of the link', () => {
     expect(error.message).not.toContain('secret');
   });
 
-  test('a call or an answer that no frame takes fails alone, and says so', async () => {
+  test('fails only the affected call when a request or response exceeds the frame limit', async () => {
     const large = { header: Buffer.alloc(limits.maxLinkHeaderBytes) };
-    const requests = await pair({ calls: new Map([[1, async () => large]]) });
-    const [asked, answered] = [requests.call(1, large, 1_000), requests.call(1, text(''), 1_000)];
+    const requests = await connect({ calls: new Map([[1, async () => large]]) });
+    const [request, response] = [requests.call(1, large, 1_000), requests.call(1, text(''), 1_000)];
     const expected = { code: 'MESSAGE_TOO_LARGE' };
-    expect(await failure(asked)).toMatchObject({ ...expected, outcome: 'not-written' });
-    expect(await failure(answered)).toMatchObject({ ...expected, outcome: 'maybe-written' });
+    expect(await failure(request)).toMatchObject({ ...expected, outcome: 'not-written' });
+    expect(await failure(response)).toMatchObject({ ...expected, outcome: 'maybe-written' });
   });
 
-  test('an error arrives with its code, however long its facts are', async () => {
+  test('preserves the code of an error with oversized facts', async () => {
     const facts = { name: 'x'.repeat(limits.maxLinkHeaderBytes) };
-    const refuse = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
-    const requests = await pair({ calls: new Map([[1, refuse]]) });
+    const reject = () => Promise.reject(new HighwaterError('INVALID_CONFIG', 'no', { facts }));
+    const requests = await connect({ calls: new Map([[1, reject]]) });
     expect((await failure(requests.call(1, text(''), 1_000))).code).toBe('INVALID_CONFIG');
   });
 
-  test('a call ends that is answered with an error which cannot be read', async () => {
+  test('fails with CONNECTION_LOST when an error response cannot be decoded', async () => {
     const [a, b] = [await world.node(1), await world.node(2)];
     b.endpoint.accept('control', (stream) => ({
       onFrame(header) {
@@ -149,31 +152,31 @@ describe('requests over a stream of the link', () => {
     expect([error.code, error.outcome]).toEqual(['CONNECTION_LOST', 'maybe-written']);
   });
 
-  test('a method that is not known is UNSUPPORTED_VERSION', async () => {
-    const requests = await pair({});
+  test('rejects an unknown method with UNSUPPORTED_VERSION', async () => {
+    const requests = await connect({});
     expect((await failure(requests.call(9, text(''), 1_000))).code).toBe('UNSUPPORTED_VERSION');
   });
 
-  test('a call ends at its deadline, and the late answer harms nothing', async () => {
-    let answer: (() => void) | undefined;
+  test('times out a call and ignores its late response', async () => {
+    let reply: (() => void) | undefined;
     const slow = () =>
       new Promise<{ header: Buffer }>((resolve) => {
-        answer = () => resolve(text('late'));
+        reply = () => resolve(text('late'));
       });
-    const requests = await pair({
+    const requests = await connect({
       calls: new Map([
         [1, slow],
         [2, async () => text('fine')],
       ]),
     });
     expect((await failure(requests.call(1, text(''), 200))).code).toBe('DEADLINE_EXCEEDED');
-    answer?.();
+    reply?.();
     const next = await world.time.complete(requests.call(2, text(''), 1_000), 1_000);
     expect(next.header.toString()).toBe('fine');
   });
 
-  test('a lost link fails what waits, maybe applied', async () => {
-    const requests = await pair({ calls: new Map([[1, () => new Promise(() => {})]]) });
+  test('fails pending calls as maybe-written when the link is lost', async () => {
+    const requests = await connect({ calls: new Map([[1, () => new Promise(() => {})]]) });
     const call = requests.call(1, text(''), 30_000);
     await world.settle();
     world.network.lose(nodeId(1), nodeId(2));
@@ -183,10 +186,10 @@ describe('requests over a stream of the link', () => {
     expect([after.code, after.outcome]).toEqual(['CONNECTION_LOST', 'not-written']);
   });
 
-  test('a call to a peer that cannot be reached was definitely not applied', async () => {
+  test('fails as not-written when the peer is unreachable', async () => {
     const a = await world.node(1);
     const options = { clock: world.time.clock, logger: silentLogger };
-    const target = { to: world.nobody(2), kind: 'control' } as const;
+    const target = { to: world.unusedAddress(2), kind: 'control' } as const;
     const requests = openRequests(a.endpoint, target, {}, options);
     const error = await failure(requests.call(1, text(''), 1_000));
     expect([error.code, error.outcome, error.facts['reason']]).toEqual([
@@ -196,12 +199,12 @@ describe('requests over a stream of the link', () => {
     ]);
   });
 
-  test('notices and calls arrive in the order they were made', async () => {
+  test('delivers notices and calls in order', async () => {
     const seen: string[] = [];
     const note = (header: Buffer): void => {
       seen.push(header.toString());
     };
-    const requests = await pair({
+    const requests = await connect({
       calls: new Map([
         [
           1,
@@ -223,8 +226,8 @@ describe('requests over a stream of the link', () => {
     expect(seen).toEqual(Array.from({ length: 20 }, (_, index) => `${index}`));
   });
 
-  test('more calls than may wait are refused at once', async () => {
-    const requests = await pair({ calls: new Map([[1, () => new Promise(() => {})]]) });
+  test('rejects calls above the concurrency limit with OVERLOADED', async () => {
+    const requests = await connect({ calls: new Map([[1, () => new Promise(() => {})]]) });
     const calls = Array.from({ length: limits.maxLinkRequests }, () =>
       requests.call(1, text(''), 5_000).catch((error: unknown) => error),
     );
@@ -234,33 +237,109 @@ describe('requests over a stream of the link', () => {
 
   test.each([
     ['calls', 'not-written'],
-    ['answers', 'maybe-written'],
-  ])('more large %s at once than a link holds are refused, and it stays', async (what, outcome) => {
-    const large = { header: Buffer.alloc(limits.maxLinkHeaderBytes / 2) };
-    const [asked, answer] = what === 'calls' ? [large, text('')] : [text(''), large];
-    const requests = await pair({
-      calls: new Map([
-        [1, async () => answer],
-        [2, async () => text('heard')],
-      ]),
-    });
-    const count = limits.maxLinkBufferBytes / large.header.length + 1;
-    const calls = Array.from({ length: count }, () => requests.call(1, asked, 5_000));
-    const small = requests.call(2, text(''), 5_000);
-    const ends = await world.time.complete(Promise.allSettled([...calls, small]), 10_000);
-    expect(ends.at(-2)).toMatchObject({ reason: { code: 'OVERLOADED', outcome } });
-    expect([ends.at(0)?.status, ends.at(-1)?.status]).toEqual(['fulfilled', 'fulfilled']);
-    await world.time.complete(requests.call(1, asked, 5_000), 10_000);
-  });
+    ['responses', 'maybe-written'],
+  ])(
+    'rejects large %s that would overflow the link, and keeps the link up',
+    async (what, outcome) => {
+      const large = { header: Buffer.alloc(limits.maxLinkHeaderBytes / 2) };
+      const [request, reply] = what === 'calls' ? [large, text('')] : [text(''), large];
+      const requests = await connect({
+        calls: new Map([
+          [1, async () => reply],
+          [2, async () => text('heard')],
+        ]),
+      });
+      const count = limits.maxLinkBufferBytes / large.header.length + 1;
+      const calls = Array.from({ length: count }, () => requests.call(1, request, 5_000));
+      const small = requests.call(2, text(''), 5_000);
+      const results = await world.time.complete(Promise.allSettled([...calls, small]), 10_000);
+      expect(results.at(-2)).toMatchObject({ reason: { code: 'OVERLOADED', outcome } });
+      expect([results.at(0)?.status, results.at(-1)?.status]).toEqual(['fulfilled', 'fulfilled']);
+      await world.time.complete(requests.call(1, request, 5_000), 10_000);
+    },
+  );
 
-  test('bulk in calls and answers gives its credit back', async () => {
+  test('returns flow-control credit for request and response payloads', async () => {
     const bulk = [Buffer.alloc(3 * 1024 * 1024)];
-    const requests = await pair({
+    const requests = await connect({
       calls: new Map([[1, async () => ({ header: Buffer.of(1), payload: bulk })]]),
     });
     for (let count = 0; count < 20; count++) {
       const call = requests.call(1, { header: Buffer.of(1), payload: bulk }, 1_000);
       expect((await world.time.complete(call, 2_000)).payload.length).toBe(bulk[0]?.length);
     }
+  });
+
+  describe('with a slow peer', () => {
+    const header = Buffer.of(1);
+    const fullWindow = [Buffer.alloc(limits.linkStreamCreditBytes)];
+
+    /** Method 1 responds when released, and method 2 immediately. */
+    async function slowPeer() {
+      const [a, b] = [await world.node(1), await world.node(2)];
+      const releases: (() => void)[] = [];
+      const service: LinkService = {
+        calls: new Map([
+          [1, () => new Promise((resolve) => releases.push(() => resolve({ header })))],
+          [2, async () => ({ header })],
+        ]),
+      };
+      const options = { clock: world.time.clock, logger: silentLogger };
+      acceptRequests(b.endpoint, 'control', () => service, options);
+      const open = () => openRequests(a.endpoint, { to: b.address, kind: 'control' }, {}, options);
+      return { open, answers: releases };
+    }
+
+    const settle = (call: Promise<unknown>): Promise<unknown> =>
+      world.time.complete(
+        call.then(
+          () => 'answered',
+          (error: unknown) => error,
+        ),
+        5_000,
+      );
+
+    test('rejects payloads while out of credit and accepts them again after a response', async () => {
+      const { open, answers: releases } = await slowPeer();
+      const requests = open();
+      const bulk = { header, payload: [header] };
+      const first = requests.call(1, { header, payload: fullWindow }, 1_000);
+      await world.until(() => releases.length === 1);
+      const overloaded = { code: 'OVERLOADED', outcome: 'not-written' };
+      expect(await settle(requests.call(2, bulk, 1_000))).toMatchObject(overloaded);
+      expect(await settle(requests.call(2, { header, payload: [] }, 1_000))).toBe('answered');
+      releases[0]?.();
+      expect(await settle(first)).toBe('answered');
+      expect(await settle(requests.call(2, bulk, 1_000))).toBe('answered');
+    });
+
+    test('counts timed-out calls against the limit until their handlers finish', async () => {
+      const { open, answers: releases } = await slowPeer();
+      const requests = open();
+      const calls = Array.from({ length: limits.maxLinkRequests }, () =>
+        requests.call(1, { header }, 100),
+      );
+      await settle(Promise.allSettled(calls));
+      expect(await settle(requests.call(2, { header }, 1_000))).toMatchObject({
+        code: 'OVERLOADED',
+      });
+      releases[0]?.();
+      await world.settle();
+      expect(await settle(requests.call(2, { header }, 1_000))).toBe('answered');
+    });
+
+    test.each(['is being dialled', 'is up'])(
+      'delivers a call, and reports maybe-written, if its stream is closed while the link %s',
+      async (state) => {
+        const { open, answers: releases } = await slowPeer();
+        if (state === 'is up') await settle(open().call(2, { header }, 1_000));
+        const requests = open();
+        const call = requests.call(1, { header }, 1_000);
+        requests.close();
+        const result = await settle(call);
+        await world.until(() => releases.length === 1);
+        expect(result).toMatchObject({ code: 'CONNECTION_LOST', outcome: 'maybe-written' });
+      },
+    );
   });
 });

@@ -1,4 +1,4 @@
-/** What every implementation of the peer link does alike: frames, streams and credit. */
+/** Framing and flow control tests that run against every peer link transport. */
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { limits } from '../../../proto/model/limits.ts';
@@ -7,7 +7,7 @@ import { acceptAll, type LinkWorld, recorder } from './link-world.ts';
 const MiB = 1024 * 1024;
 
 export function describeStreams(name: string, create: () => LinkWorld | Promise<LinkWorld>): void {
-  describe(`streams of the peer link over ${name}`, () => {
+  describe(`peer link streams over ${name}`, () => {
     let world: LinkWorld;
     beforeEach(async () => {
       world = await create();
@@ -16,7 +16,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       await world.close();
     });
 
-    test('a stream carries frames both ways, in order and whole', async () => {
+    test('delivers frames intact and in order in both directions', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'control');
       const seen = recorder(() => stream);
@@ -24,19 +24,19 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       const payloads = [0, 1, 100, 5_000, 70_000, 600_000].map((size) => randomBytes(size));
       payloads.forEach((payload, index) => stream.send(Buffer.from(`h${index}`), [payload]));
       await world.until(() => accepted[0]?.seen.frames.length === payloads.length);
-      const far = accepted[0];
-      expect(far?.seen.frames.map((frame) => frame.header)).toEqual(
+      const remote = accepted[0];
+      expect(remote?.seen.frames.map((frame) => frame.header)).toEqual(
         payloads.map((_, index) => `h${index}`),
       );
-      far?.seen.frames.forEach((frame, index) => {
+      remote?.seen.frames.forEach((frame, index) => {
         expect(frame.payload.equals(payloads[index] ?? Buffer.alloc(0))).toBe(true);
       });
-      far?.stream.send(Buffer.from('answer'), [Buffer.from('in '), Buffer.from('parts')]);
+      remote?.stream.send(Buffer.from('answer'), [Buffer.from('in '), Buffer.from('parts')]);
       await world.until(() => seen.frames.length === 1);
       expect(seen.frames[0]?.payload.toString()).toBe('in parts');
     });
 
-    test('a sender is told when a frame has left: its memory may hold something else then', async () => {
+    test('lets the sender reuse a buffer once its sent callback has run', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'replication');
       const stream = a.endpoint.open(b.address, 'replication', recorder());
@@ -55,7 +55,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       }
     });
 
-    test('both sides learn who the other is', async () => {
+    test('gives each side the identity of its peer', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'raft');
       const seen = recorder();
@@ -65,7 +65,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(seen.opened[0]).toEqual(b.identity);
     });
 
-    test('who opens a stream of a link that is up hears so before the peer can have answered', async () => {
+    test('calls onOpen in a microtask when the link is already up', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       acceptAll(b, 'raft');
       const first = recorder();
@@ -73,12 +73,12 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       await world.until(() => first.opened.length === 1);
       const second = recorder();
       a.endpoint.open(b.address, 'raft', second);
-      expect(second.opened, 'not in the middle of the call').toEqual([]);
+      expect(second.opened, 'onOpen must not be synchronous').toEqual([]);
       await Promise.resolve();
       expect(second.opened).toEqual([b.identity]);
     });
 
-    test('a payload is private: it keeps no more memory alive than its own', async () => {
+    test('gives each payload over 4 KiB its own backing buffer', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'replication');
       const stream = a.endpoint.open(b.address, 'replication', recorder());
@@ -89,7 +89,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       }
     });
 
-    test('streams opened while the link is down wait for it and share it', async () => {
+    test('shares one link between streams opened before it is up', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = { raft: acceptAll(b, 'raft'), control: acceptAll(b, 'control') };
       const ups: number[] = [];
@@ -104,7 +104,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(ups).toEqual([1]);
     });
 
-    test('two nodes that dial each other at once both get their streams', async () => {
+    test('supports two nodes dialling each other simultaneously', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const [atA, atB] = [acceptAll(a, 'raft'), acceptAll(b, 'raft')];
       a.endpoint.open(b.address, 'raft', recorder()).send(Buffer.from('from a'));
@@ -114,7 +114,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(atB[0]?.seen.frames[0]?.header).toBe('from a');
     });
 
-    test('a node talks to itself over the same port', async () => {
+    test('supports a stream from a node to itself', async () => {
       const a = await world.node(1);
       const accepted = acceptAll(a, 'control');
       const seen = recorder();
@@ -126,7 +126,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(seen.closed).toEqual(['closed']);
     });
 
-    test('credit stops the sender until the receiver has consumed', async () => {
+    test('blocks a sender without credit until the receiver consumes data', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'replication', { consume: false });
       const seen = recorder();
@@ -144,7 +144,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       await world.until(() => accepted[0]?.seen.frames.length === sent + 4 && seen.drains === 1);
     });
 
-    test('what is sent before a new stream is told open counts against its credit', async () => {
+    test('counts data sent before onOpen against the credit', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'replication', { consume: false });
       const first = recorder();
@@ -162,7 +162,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(seen.closed).toEqual([]);
     });
 
-    test('a stream without credit does not hold up another one of the link', async () => {
+    test('does not let a stream without credit block another stream', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const stuck = acceptAll(b, 'replication', { consume: false });
       const accepted = acceptAll(b, 'raft');
@@ -177,11 +177,11 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       await world.until(() => stuck[0]?.seen.frames.length === pieces);
     });
 
-    test('16 MiB in flight each way on one connection finish', async () => {
+    test('does not deadlock with 16 MiB in flight in each direction', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = [acceptAll(b, 'replication'), acceptAll(b, 'metadata')];
       const kinds = ['replication', 'metadata'] as const;
-      const near = kinds.map((kind) => {
+      const local = kinds.map((kind) => {
         const seen = recorder(() => stream);
         const stream = a.endpoint.open(b.address, kind, seen);
         return { seen, stream };
@@ -190,17 +190,17 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       const piece = randomBytes(512 * 1024);
       const total = 16 * MiB; // On each of two streams, all queued before any of it is read.
       for (let bytes = 0; bytes < total; bytes += piece.length) {
-        for (const { stream } of near) stream.send(Buffer.of(1), [piece]);
+        for (const { stream } of local) stream.send(Buffer.of(1), [piece]);
         for (const list of accepted) list[0]?.stream.send(Buffer.of(1), [piece]);
       }
       await world.until(
         () =>
-          near.every(({ seen }) => seen.payloadBytes === total) &&
+          local.every(({ seen }) => seen.payloadBytes === total) &&
           accepted.every((list) => list[0]?.seen.payloadBytes === total),
       );
     });
 
-    test('closing a stream tells the other side, keeps the link and the other streams', async () => {
+    test('notifies the peer of a closed stream and keeps other streams open', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'control');
       const [first, second] = [recorder(), recorder()];
@@ -218,7 +218,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       expect(second.closed).toEqual([]);
     });
 
-    test('more streams than a link carries are not opened, the others are unharmed', async () => {
+    test('rejects a stream above the limit without affecting the others', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       const accepted = acceptAll(b, 'control');
       const many = Array.from({ length: limits.maxLinkStreams }, () => recorder());
@@ -234,7 +234,7 @@ export function describeStreams(name: string, create: () => LinkWorld | Promise<
       );
     });
 
-    test('a user that sends on without credit loses the link instead of the memory', async () => {
+    test('closes the link when a sender that ignores backpressure overflows the buffer', async () => {
       const [a, b] = [await world.node(1), await world.node(2)];
       acceptAll(b, 'replication', { consume: false });
       const seen = recorder();

@@ -6,8 +6,8 @@ import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { type LinkWorld, type LogLine, recordingLogger, testIdentity } from './link-world.ts';
 
-/** Longer than any of these tests takes, shorter than the runner's own limit. */
-const patienceMs = 15_000;
+/** Shorter than the test runner's timeout, so that the failure points at the condition. */
+const timeoutMs = 15_000;
 
 export function createTcpWorld(credentials?: (node: number) => LinkCredentials): LinkWorld {
   const closing: (() => Promise<void>)[] = [];
@@ -16,26 +16,25 @@ export function createTcpWorld(credentials?: (node: number) => LinkCredentials):
       const lines: LogLine[] = [];
       const identity = testIdentity(number, options.identity);
       const logger = recordingLogger(lines);
-      const own = credentials === undefined ? {} : { credentials: credentials(number) };
+      const tls = credentials === undefined ? {} : { credentials: credentials(number) };
       const endpoint = createLinkEndpoint({
         identity,
-        network: createTcpNetwork({ clock: nodeClock, logger, ...own }),
+        network: createTcpNetwork({ clock: nodeClock, logger, ...tls }),
         clock: nodeClock,
         random: new SeededRandom(number),
         logger,
         timings: options.timings ?? {},
-        configuredPeers: options.named ?? [],
+        configuredPeers: options.configuredPeers ?? [],
       });
       closing.push(() => endpoint.close());
       const host = '127.0.0.1';
       const port = await endpoint.listen(host, 0);
       return { endpoint, identity, lines, address: { nodeId: identity.nodeId, host, port } };
     },
-    // Port 1 of the loopback interface: nobody listens there.
-    nobody: (number) => ({ nodeId: nodeId(number), host: '127.0.0.1', port: 1 }),
+    unusedAddress: (number) => ({ nodeId: nodeId(number), host: '127.0.0.1', port: 1 }),
     until,
     settle: async () => {
-      for (let turn = 0; turn < 200; turn++) await nextTurn();
+      for (let tick = 0; tick < 200; tick++) await nextTick();
     },
     close: async () => {
       await Promise.all(closing.map((close) => close()));
@@ -43,16 +42,17 @@ export function createTcpWorld(credentials?: (node: number) => LinkCredentials):
   };
 }
 
-/** Turns the event loop until the predicate holds. */
+/** Runs the event loop until the predicate holds. */
 export async function until(predicate: () => boolean): Promise<void> {
   const start = performance.now();
   while (!predicate()) {
-    if (performance.now() - start > patienceMs) throw new Error('it never happened');
-    await nextTurn();
+    if (performance.now() - start > timeoutMs)
+      throw new Error(`condition not met within ${timeoutMs} ms`);
+    await nextTick();
   }
 }
 
-function nextTurn(): Promise<void> {
+function nextTick(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);
   });

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { clusterDrainCommand } from '../../../client/cli/commands/cluster-drain.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 async function withTopic(replicas: readonly number[]) {
@@ -12,7 +12,7 @@ async function withTopic(replicas: readonly number[]) {
   await run(client.admin.createTopic({ name: 't', assignment: [replicas] }));
   const clientRuntime = () => cluster.clientRuntime('operator');
   const drain = (through: number) =>
-    runTyped(
+    runSimulated(
       { addresses: [`host-${through}:9092`], clientRuntime: clientRuntime, run },
       clusterDrainCommand,
       '2',

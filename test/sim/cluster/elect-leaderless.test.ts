@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { sleep } from '../../../client/waiting.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 async function threeBrokers() {
@@ -16,7 +16,7 @@ async function threeBrokers() {
     const machine = cluster.clientRuntime(`operator-${commands++}`);
     const clientRuntime = () => ({ ...machine, connector: through(machine.connector) });
     const place = { addresses: [...cluster.addresses], clientRuntime, run };
-    return runTyped(place, clusterElectCommand, `--leaderless ${line}`);
+    return runSimulated(place, clusterElectCommand, `--leaderless ${line}`);
   };
   return { time, cluster, client, run, type };
 }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('gives up no node that was not named', async () => {
@@ -18,7 +18,7 @@ it('gives up no node that was not named', async () => {
   const clientRuntime = () => ({ ...machine, connector: dropping(machine.connector) });
   const operator = { addresses: ['host-1:9092'], clientRuntime, run };
   const elect = (lost: string) =>
-    runTyped(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
+    runSimulated(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
   expect((await elect('2')).err).toContain('broker 3,4 has not answered');
   cluster.node(4)?.start();
   await world.time.advance(4_000);

@@ -7,7 +7,7 @@ import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.
 import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remove.ts';
 import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { calmCluster, clientOf } from './calm-cluster.ts';
 
 /** A controller, and brokers 2 to 4 with a partition that has a record. */
@@ -26,7 +26,7 @@ async function clusterWith(replicas: readonly number[]) {
     clientRuntime: () => cluster.clientRuntime(`operator-${commands++}`),
     run,
   };
-  const type = (verb: Command, line: string) => runTyped(place, verb, line);
+  const type = (verb: Command, line: string) => runSimulated(place, verb, line);
   return { time: world.time, cluster, admin: client.admin, run, type };
 }
 

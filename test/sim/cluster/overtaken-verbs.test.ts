@@ -5,7 +5,7 @@ import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.
 import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remove.ts';
 import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 const first = { topic: 't', partition: 0 };
@@ -18,7 +18,7 @@ async function withTopic(assignment: readonly (readonly number[])[]) {
   await run(client.admin.createTopic({ name: 't', assignment }));
   const clientRuntime = () => cluster.clientRuntime('operator');
   const typed = (verb: Command, line: string) =>
-    runTyped({ addresses: ['host-4:9092'], clientRuntime: clientRuntime, run }, verb, line);
+    runSimulated({ addresses: ['host-4:9092'], clientRuntime: clientRuntime, run }, verb, line);
   const delay = (from: number, to: number, latencyMs: number) =>
     network.setDelay(nodeId(from), nodeId(to), { latencyMs, jitterMs: 0 });
   const states = () => cluster.partitions().map(({ state }) => state);

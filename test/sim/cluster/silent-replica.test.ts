@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 /** Broker 2 dies in its hand-over to 3, which is silent; 4 alone may lack writes at semi-sync. */
@@ -24,7 +24,7 @@ async function withSilentSuccessor() {
   await time.advance(2_000);
   const clientRuntime = () => cluster.clientRuntime('operator');
   const operator = { addresses: ['host-4:9092'], clientRuntime, run };
-  const elect = (line: string) => runTyped(operator, clusterElectCommand, line);
+  const elect = (line: string) => runSimulated(operator, clusterElectCommand, line);
   return { time, cluster, state, elect };
 }
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it.each(['t/0 --unclean', 't --leaderless --without 2,3 --unclean'])(
@@ -26,7 +26,7 @@ it.each(['t/0 --unclean', 't --leaderless --without 2,3 --unclean'])(
 
     const clientRuntime = () => cluster.clientRuntime('operator');
     const operator = { addresses: ['host-4:9092'], clientRuntime, run };
-    expect(await runTyped(operator, clusterElectCommand, line)).toMatchObject({ code: 0 });
+    expect(await runSimulated(operator, clusterElectCommand, line)).toMatchObject({ code: 0 });
     expect((await send()).offset).toBe(2n);
     expect(state()).toMatchObject({ leader: 3, uncleanEpoch: undefined });
   },

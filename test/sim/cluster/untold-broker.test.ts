@@ -4,7 +4,7 @@ import { clusterDescribeCommand } from '../../../client/cli/commands/cluster.ts'
 import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import { runTyped } from '../../client/support/run-typed.ts';
+import { runSimulated } from '../../client/support/run-command.ts';
 import { runningCluster } from './calm-cluster.ts';
 
 it('it does not describe a cluster in which no partition is offline', async () => {
@@ -60,7 +60,7 @@ it('a verb does not conclude from it that no controller is active', async () => 
     clientRuntime: () => cluster.clientRuntime('operator'),
     run: <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000),
   };
-  const { err } = await runTyped(place, clusterDescribeCommand, '');
+  const { err } = await runSimulated(place, clusterDescribeCommand, '');
   expect(err).not.toContain('No controller is active');
   expect(err).toContain('/readyz');
 });

@@ -1,10 +1,9 @@
 /**
- * One simulated connection: two ends and a pipe for each direction. It behaves as TCP does: bytes in
- * order or a closed connection, an end that is destroyed loses what it had under way, an end that is
- * ended does not.
+ * A simulated connection: two ends, with a pipe for each direction. Like TCP, it delivers bytes in
+ * order or closes. `destroy` discards in-flight data, while `end` delivers it.
  */
 import type { Wire, WireCloseReason, WireHandlers } from '../../../proto/link/wire.ts';
-import type { MemoryPipe } from './memory-pipe.ts';
+import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 
 export class MemoryEnd implements Wire {
   readonly remote: string;
@@ -13,7 +12,7 @@ export class MemoryEnd implements Wire {
   #peer: MemoryEnd | undefined;
   #handlers: WireHandlers | undefined;
   #isClosed = false;
-  /** What a stopped process would have done and will do when it goes on. */
+  /** Actions deferred while the process is paused. */
   #pending: (() => void)[] = [];
 
   constructor(remote: string, out: MemoryPipe, isStopped: () => boolean) {
@@ -42,12 +41,12 @@ export class MemoryEnd implements Wire {
     this.#handlers?.onBytes(bytes);
   }
 
-  /** The machine's answer to a dial: the connection is open, whatever the process does. */
+  /** Completes the peer's connect, which the OS does even for a paused process. */
   confirm(): void {
     this.#out.put({ arrive: () => this.#peer?.confirmed() });
   }
 
-  /** Tells the other end of the end, with what is under way before it. */
+  /** Closes this end. The peer is notified after any in-flight data. */
   hangUp(reason: WireCloseReason): void {
     this.#isClosed = true;
     this.#handlers = undefined;
@@ -57,7 +56,7 @@ export class MemoryEnd implements Wire {
   write(parts: readonly Uint8Array[], written: () => void): void {
     if (this.#isClosed) return;
     const bytes = Buffer.concat(parts);
-    this.#act(() => {
+    this.#runOrDefer(() => {
       this.#out.put({
         arrive: () => {
           this.#peer?.arrived(bytes);
@@ -68,38 +67,38 @@ export class MemoryEnd implements Wire {
   }
 
   end(): void {
-    this.#leave(() => this.hangUp('closed'));
+    this.#close(() => this.hangUp('closed'));
   }
 
   destroy(): void {
-    this.#leave(() => {
+    this.#close(() => {
       this.#out.keep(0);
       this.hangUp('closed');
     });
   }
 
-  /** The process is gone and its machine closes: of what is under way the first `kept` arrive. */
-  die(kept: number): void {
+  /** Simulates a process crash. Only the first `kept` in-flight items arrive before the close. */
+  crash(kept: number): void {
     this.#pending = [];
     this.#out.keep(kept);
     this.hangUp('closed');
   }
 
-  /** The connection broke on the way: the other end is told, what was under way is lost. */
-  breakOff(): void {
+  /** Simulates a connection reset: in-flight data is lost and the peer is notified. */
+  reset(): void {
     this.#out.keep(0);
     this.#out.put({ arrive: () => this.#peer?.closedByPeer('closed') });
   }
 
-  /** The machine is gone: nothing arrives any more, and nobody is told. */
-  fallSilent(): void {
+  /** Simulates a machine failure: in-flight data is lost and the peer is not notified. */
+  powerOff(): void {
     this.#pending = [];
     this.#isClosed = true;
     this.#handlers = undefined;
     this.#out.keep(0);
   }
 
-  /** The process goes on. */
+  /** Runs the actions deferred during a pause. */
   resume(): void {
     const pending = this.#pending;
     this.#pending = [];
@@ -111,18 +110,18 @@ export class MemoryEnd implements Wire {
     this.#out.pump();
   }
 
-  get underWay(): number {
+  get inFlightCount(): number {
     return this.#out.length;
   }
 
-  #leave(action: () => void): void {
+  #close(action: () => void): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#handlers = undefined;
-    this.#act(action);
+    this.#runOrDefer(action);
   }
 
-  #act(action: () => void): void {
+  #runOrDefer(action: () => void): void {
     if (this.#isStopped()) this.#pending.push(action);
     else action();
   }
@@ -132,5 +131,70 @@ export class MemoryEnd implements Wire {
     this.#handlers = undefined;
     this.#isClosed = true;
     handlers?.onClose(reason);
+  }
+}
+
+interface PipeItem {
+  /** Handled by the OS, so it is delivered even while the receiving process is paused. */
+  readonly isForMachine?: boolean;
+  arrive(): void;
+}
+
+interface Route {
+  /** Drawn once for each item. */
+  delayMs(): number;
+  isBlocked(item: PipeItem): boolean;
+}
+
+/**
+ * One direction of a connection. Delivers items in order after the route's delay. While the route
+ * is blocked it holds them, as TCP would keep retransmitting.
+ */
+export class MemoryPipe {
+  readonly #clock: Clock;
+  readonly #route: Route;
+  #items: { readonly item: PipeItem; readonly dueAt: number }[] = [];
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, route: Route) {
+    this.#clock = clock;
+    this.#route = route;
+  }
+
+  put(item: PipeItem): void {
+    const last = this.#items.at(-1)?.dueAt ?? 0;
+    const dueAt = Math.max(last, this.#clock.now() + this.#route.delayMs());
+    this.#items.push({ item, dueAt });
+    this.pump();
+  }
+
+  get length(): number {
+    return this.#items.length;
+  }
+
+  /** Drops all in-flight items after the first `count`. */
+  keep(count: number): void {
+    this.#items = this.#items.slice(0, count);
+  }
+
+  /** Schedules the next delivery, one item per timer. Call it when the route is unblocked. */
+  pump(): void {
+    const next = this.#items[0];
+    if (next === undefined || this.#timer !== undefined || this.#route.isBlocked(next.item)) return;
+    const waitMs = Math.max(0, next.dueAt - this.#clock.now());
+    this.#timer = this.#clock.after(waitMs, () => {
+      this.#timer = undefined;
+      this.#deliver();
+      this.pump();
+    });
+  }
+
+  /** Checks again, because the item may have been dropped or blocked since it was scheduled. */
+  #deliver(): void {
+    const next = this.#items[0];
+    if (next === undefined || next.dueAt > this.#clock.now()) return;
+    if (this.#route.isBlocked(next.item)) return;
+    this.#items.shift();
+    next.item.arrive();
   }
 }

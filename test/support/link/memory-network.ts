@@ -1,10 +1,9 @@
 /**
- * The simulated network between the nodes of one process, on virtual time. Each ordered pair of nodes
- * has its own delay and can be cut by itself; processes can die, stop and vanish; connections can be
- * lost at any moment with what is under way. What travels are the real encoded bytes.
+ * A simulated network that carries the real encoded bytes on virtual time. Each direction between
+ * two nodes has its own delay and can be cut. Processes can crash or pause, machines can fail, and
+ * connections can be reset.
  *
- * It draws all chance from its `Random` and does nothing but by its `Clock`: the same seed and the
- * same calls give the same deliveries.
+ * It uses only its `Random` and `Clock`, so the same seed and calls give the same deliveries.
  */
 
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../../../proto/link/wire.ts';
@@ -13,12 +12,11 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
-import { MemoryEnd } from './memory-connection.ts';
-import { MemoryPipe } from './memory-pipe.ts';
+import { MemoryEnd, MemoryPipe } from './memory-connection.ts';
 
 export interface MemoryDelay {
   readonly latencyMs: number;
-  /** Added at random, up to this; the order of bytes stays. */
+  /** Maximum random extra delay. Jitter never reorders bytes. */
   readonly jitterMs: number;
 }
 
@@ -27,13 +25,12 @@ interface Listener {
   accept(wire: Wire): WireHandlers;
 }
 
-/** A connection with the nodes at its ends, which a fault chooses it by. */
 interface Connection {
   readonly nodes: readonly [NodeId, NodeId];
   readonly ends: readonly [MemoryEnd, MemoryEnd];
 }
 
-const portFirst = 20_000;
+const firstPort = 20_000;
 
 export class MemoryNetwork {
   readonly #clock: Clock;
@@ -45,14 +42,14 @@ export class MemoryNetwork {
   readonly #vanished = new Set<NodeId>();
   readonly #listeners = new Map<string, Listener>();
   #connections: Connection[] = [];
-  #portNext = portFirst;
+  #nextPort = firstPort;
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
     this.#random = random;
   }
 
-  /** The network as one node sees it. */
+  /** Returns the transport for one node. */
   of(node: NodeId): WireNetwork {
     return {
       listen: (host, port, accept) => this.#listen(node, { host, port }, accept),
@@ -60,18 +57,17 @@ export class MemoryNetwork {
     };
   }
 
-  /** The delay of every pair that has none of its own. */
   setDefaultDelay(delay: MemoryDelay): void {
     this.#delay = delay;
   }
 
   setDelay(from: NodeId, to: NodeId, delay: MemoryDelay): void {
-    this.#delays.set(way(from, to), delay);
+    this.#delays.set(routeKey(from, to), delay);
   }
 
-  /** Nothing gets from one node to the other; what is sent is held until the cut heals. */
+  /** Blocks one direction. Data is held until the cut is healed. */
   cut(from: NodeId, to: NodeId): void {
-    this.#cuts.add(way(from, to));
+    this.#cuts.add(routeKey(from, to));
   }
 
   cutBoth(a: NodeId, b: NodeId): void {
@@ -80,7 +76,7 @@ export class MemoryNetwork {
   }
 
   heal(from: NodeId, to: NodeId): void {
-    this.#cuts.delete(way(from, to));
+    this.#cuts.delete(routeKey(from, to));
     this.#pump();
   }
 
@@ -89,36 +85,36 @@ export class MemoryNetwork {
     this.#pump();
   }
 
-  /** Every connection between the two nodes breaks with all that is under way; both are told. */
+  /** Resets all connections between two nodes, discarding in-flight data. */
   lose(a: NodeId, b: NodeId): void {
     for (const { nodes, ends } of this.#connections) {
-      if (nodes.includes(a) && nodes.includes(b)) for (const end of ends) end.breakOff();
+      if (nodes.includes(a) && nodes.includes(b)) for (const end of ends) end.reset();
     }
   }
 
   /**
-   * The process is killed and its machine closes its connections: peers see them closed, after a part
-   * of what it had sent, and new dials are refused until it listens again.
+   * Crashes a process. Peers receive a random prefix of its in-flight data and then a close. New
+   * connections are refused until it listens again.
    */
   kill(node: NodeId): void {
     this.#stopped.delete(node);
-    this.#forgetListeners(node);
+    this.#removeListeners(node);
     for (const end of this.#endsOf(node)) {
-      end.die(this.#random.below(end.underWay + 1));
+      end.crash(this.#random.below(end.inFlightCount + 1));
     }
   }
 
-  /** The machine is gone: peers hear nothing, dials are not answered, until `bringBack`. */
+  /** Powers off a machine. Peers get no close, and dials time out until `bringBack`. */
   vanish(node: NodeId): void {
     this.#stopped.delete(node);
     this.#vanished.add(node);
-    this.#forgetListeners(node);
-    for (const end of this.#endsOf(node)) end.fallSilent();
+    this.#removeListeners(node);
+    for (const end of this.#endsOf(node)) end.powerOff();
   }
 
   /**
-   * The machine is there again: connections that peers still believe in are closed. What a killed
-   * process had written is still under way, and may arrive after what the next one says.
+   * Powers a machine on, which resets its peers' half-open connections. Data from a killed process
+   * stays in flight and may arrive after data from its successor.
    */
   bringBack(node: NodeId): void {
     this.#vanished.delete(node);
@@ -126,12 +122,12 @@ export class MemoryNetwork {
     this.#pump();
   }
 
-  /** The process stands still: its machine keeps its connections and answers dials for it. */
+  /** Pauses a process. Its OS keeps connections open and accepts new ones. */
   stop(node: NodeId): void {
     this.#stopped.add(node);
   }
 
-  /** The process goes on with all that has come meanwhile. */
+  /** Resumes a paused process and delivers the data that was waiting for it. */
   resume(node: NodeId): void {
     this.#stopped.delete(node);
     for (const end of this.#endsOf(node)) end.resume();
@@ -143,7 +139,7 @@ export class MemoryNetwork {
     at: { readonly host: string; readonly port: number },
     accept: Listener['accept'],
   ): Promise<WireListener> {
-    const port = at.port === 0 ? this.#portNext++ : at.port;
+    const port = at.port === 0 ? this.#nextPort++ : at.port;
     const key = `${at.host}:${port}`;
     if (this.#listeners.has(key)) {
       const error = new HighwaterError('INVALID_CONFIG', `${key} is in use`);
@@ -160,43 +156,46 @@ export class MemoryNetwork {
 
   #dial(from: NodeId, to: PeerAddress, handlers: WireHandlers): Wire {
     const key = `${to.host}:${to.port}`;
-    const far = this.#listeners.get(key)?.node ?? to.nodeId;
-    const forth = this.#pipe(from, far);
-    const near = new MemoryEnd(key, forth, () => this.#stopped.has(from));
-    const back = this.#pipe(far, from);
-    const farEnd = new MemoryEnd(`node ${from}`, back, () => this.#stopped.has(far));
-    near.join(farEnd);
-    farEnd.join(near);
-    near.handle(handlers);
-    this.#forgetEnded();
-    this.#connections.push({ nodes: [from, far], ends: [near, farEnd] });
-    forth.put({ isForMachine: true, arrive: () => this.#arrived({ far, key, farEnd, forth }) });
-    return near;
+    const target = this.#listeners.get(key)?.node ?? to.nodeId;
+    const outbound = this.#pipe(from, target);
+    const clientEnd = new MemoryEnd(key, outbound, () => this.#stopped.has(from));
+    const inbound = this.#pipe(target, from);
+    const serverEnd = new MemoryEnd(`node ${from}`, inbound, () => this.#stopped.has(target));
+    clientEnd.join(serverEnd);
+    serverEnd.join(clientEnd);
+    clientEnd.handle(handlers);
+    this.#pruneClosed();
+    this.#connections.push({ nodes: [from, target], ends: [clientEnd, serverEnd] });
+    outbound.put({
+      isForMachine: true,
+      arrive: () => this.#onConnect({ target, key, serverEnd, outbound }),
+    });
+    return clientEnd;
   }
 
-  /** A dial has reached the other machine. */
-  #arrived(dial: {
-    readonly far: NodeId;
+  /** Handles a connect request at the target machine. */
+  #onConnect(dial: {
+    readonly target: NodeId;
     readonly key: string;
-    readonly farEnd: MemoryEnd;
-    readonly forth: MemoryPipe;
+    readonly serverEnd: MemoryEnd;
+    readonly outbound: MemoryPipe;
   }): void {
-    if (this.#vanished.has(dial.far)) return;
-    if (this.#listeners.get(dial.key)?.node !== dial.far) {
-      dial.farEnd.hangUp('refused');
+    if (this.#vanished.has(dial.target)) return;
+    if (this.#listeners.get(dial.key)?.node !== dial.target) {
+      dial.serverEnd.hangUp('refused');
       return;
     }
-    dial.farEnd.confirm();
+    dial.serverEnd.confirm();
     const accept = (): void => {
       const listener = this.#listeners.get(dial.key);
-      if (listener === undefined) dial.farEnd.die(0);
-      else dial.farEnd.handle(listener.accept(dial.farEnd));
+      if (listener === undefined) dial.serverEnd.crash(0);
+      else dial.serverEnd.handle(listener.accept(dial.serverEnd));
     };
-    dial.forth.put({ arrive: accept });
+    dial.outbound.put({ arrive: accept });
   }
 
   #pipe(from: NodeId, to: NodeId): MemoryPipe {
-    const key = way(from, to);
+    const key = routeKey(from, to);
     return new MemoryPipe(this.#clock, {
       delayMs: () => {
         const { latencyMs, jitterMs } = this.#delays.get(key) ?? this.#delay;
@@ -213,15 +212,15 @@ export class MemoryNetwork {
     );
   }
 
-  #forgetListeners(node: NodeId): void {
+  #removeListeners(node: NodeId): void {
     for (const [key, listener] of this.#listeners) {
       if (listener.node === node) this.#listeners.delete(key);
     }
   }
 
-  #forgetEnded(): void {
+  #pruneClosed(): void {
     this.#connections = this.#connections.filter(({ ends }) =>
-      ends.some((end) => !end.isClosed || end.underWay > 0),
+      ends.some((end) => !end.isClosed || end.inFlightCount > 0),
     );
   }
 
@@ -230,6 +229,6 @@ export class MemoryNetwork {
   }
 }
 
-function way(from: NodeId, to: NodeId): string {
+function routeKey(from: NodeId, to: NodeId): string {
   return `${from}>${to}`;
 }

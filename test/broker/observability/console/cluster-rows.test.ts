@@ -4,7 +4,7 @@ import {
   type ClusterSample,
 } from '../../../../broker/observability/console/cluster-rows.ts';
 import { applyMessage, emptyState } from '../../../../client/console/core/cluster-state.ts';
-import { healthOf } from '../../../../client/console/core/partition-health.ts';
+import { partitionHealth } from '../../../../client/console/core/partition-health.ts';
 import type { ReadTelemetryResponse } from '../../../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
@@ -63,7 +63,7 @@ it('reports min ISR per partition when replica counts differ within a topic', ()
   });
   const page = emptyState();
   applyMessage(page, new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed))));
-  expect(page.ordered.map(healthOf)).toEqual(['in-sync', 'below-minimum']);
+  expect(page.ordered.map(partitionHealth)).toEqual(['in-sync', 'under-min-isr']);
 });
 
 it('sends telemetry that arrived before its partition once the partition is known', () => {

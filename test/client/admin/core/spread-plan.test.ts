@@ -8,63 +8,63 @@ import {
 } from '../../../../client/admin/core/spread-plan.ts';
 import { type NodeId, nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
 
-interface Place {
+interface LayoutSpec {
   readonly racks: readonly string[];
-  /** Nodes that are fenced, drained or on their way out. */
-  readonly away?: readonly number[];
+  /** Nodes that are fenced, drained or being removed. */
+  readonly inactive?: readonly number[];
   /** The replicas of each partition of each topic. */
   readonly topics: readonly (readonly (readonly number[])[])[];
-  readonly still?: readonly number[];
+  /** Partition numbers that cannot be reassigned. */
+  readonly pinned?: readonly number[];
 }
 
-function clusterOf({ racks, topics, away = [], still = [] }: Place): DescribedCluster {
+function buildCluster({ racks, topics, inactive = [], pinned = [] }: LayoutSpec): DescribedCluster {
   return {
     brokers: racks.map((rack, i) => ({
       node: nodeId(i + 1),
       rack,
-      isServing: !away.includes(i + 1),
+      isServing: !inactive.includes(i + 1),
     })),
     topics: topics.map((partitions, topic) =>
       partitions.map((replicas, partition) => ({
         topic: `t${topic}`,
         partition: partitionNumber(partition),
         replicas: replicas.map(nodeId),
-        canMove: !still.includes(partition),
+        canMove: !pinned.includes(partition),
       })),
     ),
   };
 }
 
-/** The cluster once these moves are made. */
-function moved(cluster: DescribedCluster, moves: readonly PlannedMove[]): DescribedCluster {
+function applyMoves(cluster: DescribedCluster, moves: readonly PlannedMove[]): DescribedCluster {
   const to = new Map(moves.map((move) => [`${move.topic}/${move.partition}`, move.to]));
-  const after = (one: DescribedPartition): DescribedPartition => ({
-    ...one,
-    replicas: to.get(`${one.topic}/${one.partition}`) ?? one.replicas,
+  const after = (item: DescribedPartition): DescribedPartition => ({
+    ...item,
+    replicas: to.get(`${item.topic}/${item.partition}`) ?? item.replicas,
   });
   return { ...cluster, topics: cluster.topics.map((partitions) => partitions.map(after)) };
 }
 
-/** The greatest difference between serving brokers in how often they occur. */
-function apart({ brokers }: DescribedCluster, nodes: readonly (NodeId | undefined)[]): number {
+/** The difference between the most and least frequent active broker in `nodes`. */
+function imbalance({ brokers }: DescribedCluster, nodes: readonly (NodeId | undefined)[]): number {
   const counts = brokers
     .filter(({ isServing }) => isServing)
-    .map(({ node }) => nodes.filter((one) => one === node).length);
+    .map(({ node }) => nodes.filter((item) => item === node).length);
   return counts.length === 0 ? 0 : Math.max(...counts) - Math.min(...counts);
 }
 
 function rackCount({ brokers }: DescribedCluster, replicas: readonly NodeId[]): number {
-  return new Set(replicas.map((node) => brokers.find((one) => one.node === node)?.rack)).size;
+  return new Set(replicas.map((node) => brokers.find((item) => item.node === node)?.rack)).size;
 }
 
-/** Any layout, sensible or not; each topic has its own number of replicas unless one is given. */
-function places(rack: fc.Arbitrary<string>, factorOfAll?: number): fc.Arbitrary<Place> {
-  return fc.array(rack, { minLength: factorOfAll ?? 1, maxLength: 8 }).chain((racks) => {
+/** Arbitrary layouts. The replication factor varies by topic unless `fixedFactor` is given. */
+function layouts(rack: fc.Arbitrary<string>, fixedFactor?: number): fc.Arbitrary<LayoutSpec> {
+  return fc.array(rack, { minLength: fixedFactor ?? 1, maxLength: 8 }).chain((racks) => {
     const nodes = racks.map((_, i) => i + 1);
     const factors =
-      factorOfAll === undefined
+      fixedFactor === undefined
         ? fc.integer({ min: 1, max: Math.min(4, nodes.length) })
-        : fc.constant(factorOfAll);
+        : fc.constant(fixedFactor);
     const topic = factors.chain((factor) =>
       fc.array(fc.shuffledSubarray(nodes, { minLength: factor, maxLength: factor }), {
         minLength: 1,
@@ -74,45 +74,46 @@ function places(rack: fc.Arbitrary<string>, factorOfAll?: number): fc.Arbitrary<
     return fc.record({
       racks: fc.constant(racks),
       topics: fc.array(topic, { maxLength: 8 }),
-      away: fc.subarray(nodes),
-      still: fc.subarray([0, 1, 2, 3]),
+      inactive: fc.subarray(nodes),
+      pinned: fc.subarray([0, 1, 2, 3]),
     });
   });
 }
 
-const anyPlaces = places(fc.constantFrom('a', 'b', 'c'));
+const anyLayout = layouts(fc.constantFrom('a', 'b', 'c'));
 const oneRack = fc.constant('');
-const turns = [
+const roundRobin = [
   [1, 2, 3],
   [2, 3, 1],
   [3, 1, 2],
 ];
 
-describe('a plan to spread', () => {
-  it('keeps the number of replicas, on distinct brokers and in as many racks, and gives to serving ones alone', () => {
+describe('planSpread', () => {
+  it('preserves replication factor and rack diversity, and adds replicas only to active brokers', () => {
     fc.assert(
-      fc.property(anyPlaces, (place) => {
-        const cluster = clusterOf(place);
+      fc.property(anyLayout, (spec) => {
+        const cluster = buildCluster(spec);
         for (const { from, to, partition } of planSpread(cluster).moves) {
-          expect(place.still).not.toContain(partition);
+          expect(spec.pinned).not.toContain(partition);
           expect(to.length).toBe(from.length);
           expect(new Set(to).size).toBe(to.length);
           expect(rackCount(cluster, to)).toBeGreaterThanOrEqual(rackCount(cluster, from));
-          for (const node of to) if (!from.includes(node)) expect(place.away).not.toContain(node);
+          for (const node of to)
+            if (!from.includes(node)) expect(spec.inactive).not.toContain(node);
         }
       }),
       { numRuns: 500 },
     );
   });
 
-  it('leaves brokers within one replica of each other, in each topic and in all', () => {
+  it('balances replica counts to within one, per topic and cluster-wide', () => {
     fc.assert(
-      fc.property(places(oneRack), (place) => {
-        const cluster = clusterOf({ ...place, away: [], still: [] });
-        const { topics } = moved(cluster, planSpread(cluster).moves);
+      fc.property(layouts(oneRack), (spec) => {
+        const cluster = buildCluster({ ...spec, inactive: [], pinned: [] });
+        const { topics } = applyMoves(cluster, planSpread(cluster).moves);
         for (const partitions of [...topics, topics.flat()])
           expect(
-            apart(
+            imbalance(
               cluster,
               partitions.flatMap(({ replicas }) => replicas),
             ),
@@ -123,15 +124,15 @@ describe('a plan to spread', () => {
   });
 
   it.each([1, 2, 3])(
-    'leaves brokers within one preferred leadership of each other where all topics have %i replicas',
+    'balances preferred leaders to within one at replication factor %i',
     (factor) => {
       fc.assert(
-        fc.property(places(oneRack, factor), (place) => {
-          const cluster = clusterOf({ ...place, away: [], still: [] });
-          const { topics } = moved(cluster, planSpread(cluster).moves);
+        fc.property(layouts(oneRack, factor), (spec) => {
+          const cluster = buildCluster({ ...spec, inactive: [], pinned: [] });
+          const { topics } = applyMoves(cluster, planSpread(cluster).moves);
           for (const partitions of [...topics, topics.flat()])
             expect(
-              apart(
+              imbalance(
                 cluster,
                 partitions.map(({ replicas }) => replicas[0]),
               ),
@@ -142,70 +143,70 @@ describe('a plan to spread', () => {
     },
   );
 
-  it('is empty once it is made', () => {
+  it('returns no moves after its plan has been applied', () => {
     fc.assert(
-      fc.property(anyPlaces, (place) => {
-        const cluster = clusterOf(place);
-        expect(planSpread(moved(cluster, planSpread(cluster).moves)).moves).toEqual([]);
+      fc.property(anyLayout, (spec) => {
+        const cluster = buildCluster(spec);
+        expect(planSpread(applyMoves(cluster, planSpread(cluster).moves)).moves).toEqual([]);
       }),
       { numRuns: 500 },
     );
   });
 
-  it('copies to a new broker its share of each topic, to no other, and lets it lead as much as they do', () => {
-    const four = { racks: ['', '', '', ''], topics: [[...turns, ...turns], turns, turns] };
-    const { moves, brokers } = planSpread(clusterOf(four));
+  it('gives a new broker its share of replicas and leaders without copying to other brokers', () => {
+    const four = {
+      racks: ['', '', '', ''],
+      topics: [[...roundRobin, ...roundRobin], roundRobin, roundRobin],
+    };
+    const { moves, brokers } = planSpread(buildCluster(four));
     const copies = moves.filter(copiesData);
     expect(copies).toHaveLength(9);
     for (const { from, to } of copies)
       expect(to.filter((node) => !from.includes(node))).toEqual([4]);
-    expect(brokers.map((one) => one.replicasAfter)).toEqual([9, 9, 9, 9]);
-    expect(brokers.map((one) => one.preferredAfter)).toEqual([3, 3, 3, 3]);
+    expect(brokers.map((item) => item.replicasAfter)).toEqual([9, 9, 9, 9]);
+    expect(brokers.map((item) => item.preferredAfter)).toEqual([3, 3, 3, 3]);
   });
 
   it.each([
     { racks: 'aaabbb', inRacks: 2, copies: 90 },
     { racks: 'aaabbbccc', inRacks: 3, copies: 120 },
-  ])(
-    'brings each partition into the racks that have joined: $racks',
-    ({ racks, inRacks, copies }) => {
-      const all = evenOn(3, 60);
-      for (const topics of [[all], all.map((replicas) => [replicas])]) {
-        const cluster = clusterOf({ racks: racks.split(''), topics });
-        const { moves, brokers } = planSpread(cluster);
-        const partitions = moved(cluster, moves).topics.flat();
-        expect(partitions.filter(({ replicas }) => rackCount(cluster, replicas) < inRacks)).toEqual(
-          [],
-        );
-        expect(new Set(brokers.map((one) => one.replicasAfter)).size).toBe(1);
-        const copied = moves.flatMap(({ from, to }) => to.filter((node) => !from.includes(node)));
-        expect(copied).toHaveLength(copies);
-      }
-    },
-  );
+  ])('spreads every partition onto newly added racks: $racks', ({ racks, inRacks, copies }) => {
+    const all = balancedLayout(3, 60);
+    for (const topics of [[all], all.map((replicas) => [replicas])]) {
+      const cluster = buildCluster({ racks: racks.split(''), topics });
+      const { moves, brokers } = planSpread(cluster);
+      const partitions = applyMoves(cluster, moves).topics.flat();
+      expect(partitions.filter(({ replicas }) => rackCount(cluster, replicas) < inRacks)).toEqual(
+        [],
+      );
+      expect(new Set(brokers.map((item) => item.replicasAfter)).size).toBe(1);
+      const copied = moves.flatMap(({ from, to }) => to.filter((node) => !from.includes(node)));
+      expect(copied).toHaveLength(copies);
+    }
+  });
 
-  it('parts replicas that share a rack, also where each broker holds its share', () => {
+  it('separates replicas that share a rack even if the counts are balanced', () => {
     const topics = [
       [
         [1, 2],
         [3, 4],
       ],
     ];
-    const cluster = clusterOf({ racks: ['a', 'a', 'b', 'b'], topics });
-    const partitions = moved(cluster, planSpread(cluster).moves).topics.flat();
+    const cluster = buildCluster({ racks: ['a', 'a', 'b', 'b'], topics });
+    const partitions = applyMoves(cluster, planSpread(cluster).moves).topics.flat();
     expect(partitions.map(({ replicas }) => rackCount(cluster, replicas))).toEqual([2, 2]);
-    expect(planSpread(clusterOf({ racks: ['', '', 'b', 'b'], topics })).moves).toEqual([]);
+    expect(planSpread(buildCluster({ racks: ['', '', 'b', 'b'], topics })).moves).toEqual([]);
   });
 
-  it('leaves brokers apart that only a rack keeps apart', () => {
-    const place = { racks: ['a', 'b', 'b'], topics: [Array.from({ length: 4 }, () => [1, 2])] };
-    const { brokers } = planSpread(clusterOf(place));
-    expect(brokers.map((one) => one.replicasAfter)).toEqual([4, 2, 2]);
+  it('keeps an imbalance that rack diversity requires', () => {
+    const spec = { racks: ['a', 'b', 'b'], topics: [Array.from({ length: 4 }, () => [1, 2])] };
+    const { brokers } = planSpread(buildCluster(spec));
+    expect(brokers.map((item) => item.replicasAfter)).toEqual([4, 2, 2]);
   });
 });
 
-/** Partitions on a multiple of three brokers that lead equally many; deputies are even over the other two of three racks. */
-function evenOn(brokers: number, partitions: number): number[][] {
+/** A layout with balanced leaders and second replicas. `brokers` must be a multiple of three. */
+function balancedLayout(brokers: number, partitions: number): number[][] {
   return Array.from({ length: partitions }, (_, i) => {
     const round = Math.floor(i / brokers);
     const steps = [1, 2].map((step) => step + 3 * (Math.floor(round / 2) % (brokers / 3)));
@@ -214,8 +215,8 @@ function evenOn(brokers: number, partitions: number): number[][] {
   });
 }
 
-describe('what a lost broker led, after a plan to spread', () => {
-  const each = 60;
+describe('planSpread failover order', () => {
+  const leadersPerBroker = 60;
   const growths = [1, 3].flatMap((racks) => [
     { before: 3, after: 4, racks, copies: racks === 1 ? 180 : 120 },
     { before: 3, after: 6, racks, copies: 540 },
@@ -223,35 +224,35 @@ describe('what a lost broker led, after a plan to spread', () => {
   ]);
 
   it.each(growths)(
-    'gives none twice its share, for no more copies: $before to $after brokers in $racks racks',
+    'gives no broker twice its share of a failover, without extra copies: $before to $after brokers in $racks racks',
     ({ before, after, racks, copies }) => {
-      const all = evenOn(before, after * each);
+      const all = balancedLayout(before, after * leadersPerBroker);
       for (const topics of [[all], all.map((replicas) => [replicas])]) {
         const names = Array.from({ length: after }, (_, i) => `rack-${i % racks}`);
-        const cluster = clusterOf({ racks: names, topics });
+        const cluster = buildCluster({ racks: names, topics });
         const { moves } = planSpread(cluster);
         const copied = moves.flatMap(({ from, to }) => to.filter((node) => !from.includes(node)));
         expect(copied).toHaveLength(copies);
-        const partitions = moved(cluster, moves).topics.flat();
+        const partitions = applyMoves(cluster, moves).topics.flat();
         for (const lost of cluster.brokers) {
           const led = partitions.filter(({ replicas }) => replicas[0] === lost.node);
           const counts = cluster.brokers
-            .filter((one) => (racks === 1 ? one !== lost : one.rack !== lost.rack))
+            .filter((item) => (racks === 1 ? item !== lost : item.rack !== lost.rack))
             .map(({ node }) => led.filter(({ replicas }) => replicas[1] === node).length);
-          expect(Math.max(...counts)).toBeLessThan((2 * each) / counts.length);
+          expect(Math.max(...counts)).toBeLessThan((2 * leadersPerBroker) / counts.length);
         }
       }
     },
   );
 
-  it('is not meant for a broker that does not serve, where the partition moves', () => {
+  it('puts an inactive broker last in the partitions that move', () => {
     const topics = [Array.from({ length: 6 }, () => [1, 2, 3])];
-    const { moves } = planSpread(clusterOf({ racks: ['', '', '', ''], away: [2], topics }));
+    const { moves } = planSpread(buildCluster({ racks: ['', '', '', ''], inactive: [2], topics }));
     expect(new Set(moves.map(({ to }) => to[2]))).toEqual(new Set([2]));
   });
 
-  it('is no reason to move anything in a cluster that is even', () => {
-    const even = clusterOf({ racks: ['', '', ''], topics: [[...turns, ...turns]] });
+  it('does not reorder replicas in a balanced cluster', () => {
+    const even = buildCluster({ racks: ['', '', ''], topics: [[...roundRobin, ...roundRobin]] });
     expect(planSpread(even).moves).toEqual([]);
   });
 });

@@ -1,8 +1,8 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { StreamDelay } from '../../../../client/console/core/stream-delay.ts';
 import type { StateMessage } from '../../../../proto/console/messages.ts';
 
-/** What is said of messages that are sent each second, a snapshot first, and arrive so much later. */
+/** Calls `isBehind` for a snapshot and then one delta per second, with the given delays. */
 function verdicts(...delaysMs: number[]): boolean[] {
   const delay = new StreamDelay();
   return delaysMs.map((delayMs, at) => {
@@ -15,13 +15,15 @@ function verdicts(...delaysMs: number[]): boolean[] {
   });
 }
 
-it.each([0, 3_600_000, -3_600_000])(
-  'a delay that grows is found, with clocks %i ms apart',
-  (ms) => {
-    expect(verdicts(ms, ms, ms + 4_000, ms + 8_000)).toEqual([false, false, false, true]);
-  },
-);
+describe('StreamDelay', () => {
+  it.each([0, 3_600_000, -3_600_000])(
+    'detects a growing delay with a clock skew of %i ms',
+    (ms) => {
+      expect(verdicts(ms, ms, ms + 4_000, ms + 8_000)).toEqual([false, false, false, true]);
+    },
+  );
 
-it('a page that took long for its beginning is left to catch up', () => {
-  expect(verdicts(2_000, 20_000, 19_500, 19_000)).not.toContain(true);
+  it('tolerates a shrinking delay after a slow snapshot', () => {
+    expect(verdicts(2_000, 20_000, 19_500, 19_000)).not.toContain(true);
+  });
 });

@@ -1,4 +1,4 @@
-/** What strangers and broken peers can send to the peer port, and what it does to the others. */
+/** Malformed and hostile input must close only the connection that sent it. */
 import net from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../../proto/link/frame.ts';
@@ -28,7 +28,7 @@ describe('bad input on the peer port', () => {
   let world: LinkWorld;
   let target: WorldNode;
   let accepted: Accepted[];
-  let witness: { send(header: Uint8Array): boolean };
+  let healthyStream: { send(header: Uint8Array): boolean };
   const sockets: net.Socket[] = [];
 
   beforeEach(async () => {
@@ -36,7 +36,7 @@ describe('bad input on the peer port', () => {
     const good = await world.node(1);
     target = await world.node(2, { timings: { helloMs: 150 } });
     accepted = acceptAll(target, 'control');
-    witness = good.endpoint.open(target.address, 'control', recorder());
+    healthyStream = good.endpoint.open(target.address, 'control', recorder());
     await world.until(() => accepted.length === 1);
   });
 
@@ -45,84 +45,91 @@ describe('bad input on the peer port', () => {
     await world.close();
   });
 
-  /** Connects, sends, and resolves with what came back once the other side has closed. */
+  /** Sends raw bytes, and resolves with the response once the node closes the connection. */
   function attack(parts: readonly Uint8Array[]): Promise<Buffer> {
     return new Promise((resolve) => {
-      const got: Buffer[] = [];
+      const received: Buffer[] = [];
       const socket = net.connect(target.address.port, '127.0.0.1', () => {
         for (const part of parts) socket.write(part);
       });
       sockets.push(socket);
-      socket.on('data', (chunk: Buffer) => got.push(chunk));
+      socket.on('data', (chunk: Buffer) => received.push(chunk));
       socket.on('error', () => {});
-      socket.on('close', () => resolve(Buffer.concat(got)));
+      socket.on('close', () => resolve(Buffer.concat(received)));
     });
   }
 
-  /** The link that was there before still works. */
-  async function expectUnharmed(): Promise<void> {
+  /** Checks that the existing link still works. */
+  async function expectHealthyLink(): Promise<void> {
     const before = accepted[0]?.seen.frames.length ?? 0;
-    witness.send(Buffer.from('still here'));
+    healthyStream.send(Buffer.from('still here'));
     await until(() => accepted[0]?.seen.frames.length === before + 1);
     expect(accepted[0]?.seen.closed).toEqual([]);
   }
 
   const lastLine = () => target.lines.findLast((line) => line.fields['detail'] !== undefined);
 
-  test('an HTTP client is closed at its first byte and gets nothing back', async () => {
-    const answer = await attack([Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')]);
-    expect(answer.length).toBe(0);
+  test('disconnects an HTTP client without a response', async () => {
+    const response = await attack([Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')]);
+    expect(response.length).toBe(0);
     expect(lastLine()?.fields['detail']).toContain('GET / HTTP/1.1');
-    await expectUnharmed();
+    await expectHealthyLink();
   });
 
-  test('a port scanner that says nothing is closed when the hello is overdue', async () => {
+  test('disconnects an idle connection at the handshake timeout', async () => {
     expect((await attack([])).length).toBe(0);
-    expect(lastLine()?.fields['detail']).toContain('no hello in time');
-    await expectUnharmed();
+    expect(lastLine()?.fields['detail']).toContain('handshake timed out');
+    await expectHealthyLink();
   });
 
-  test('a hello that never ends is closed when it is overdue', async () => {
+  test('disconnects a peer with an incomplete hello at the handshake timeout', async () => {
     await attack([hello.subarray(0, 40)]);
-    expect(lastLine()?.fields['detail']).toContain('no hello in time');
-    await expectUnharmed();
+    expect(lastLine()?.fields['detail']).toContain('handshake timed out');
+    await expectHealthyLink();
   });
 
-  test('a TLS client is told apart from a peer', async () => {
+  test('rejects a TLS client on a plaintext port', async () => {
     await attack([Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01])]);
-    expect(lastLine()?.fields['detail']).toContain('not a link');
-    await expectUnharmed();
+    expect(lastLine()?.fields['detail']).toContain('not the peer link protocol');
+    await expectHealthyLink();
   });
 
-  test('another wire version gets this hello back and is closed', async () => {
+  test('replies to an unsupported wire version with its own hello, then disconnects', async () => {
     const other = Buffer.from(hello);
     other.writeUInt16BE(9, 4);
-    const answer = await attack([other]);
-    expect(answer.subarray(0, 4).toString()).toBe('HWPL');
-    expect(lastLine()?.fields).toMatchObject({ reason: 'mismatch', detail: 'wire version 9' });
-    await expectUnharmed();
+    const response = await attack([other]);
+    expect(response.subarray(0, 4).toString()).toBe('HWPL');
+    expect(lastLine()?.fields).toMatchObject({
+      reason: 'mismatch',
+      detail: 'unsupported wire version 9',
+    });
+    await expectHealthyLink();
   });
 
   test.each<[string, string, readonly Uint8Array[]]>([
     ['garbage after the hello', 'unknown-type', [Buffer.alloc(100, 0xaa)]],
     ['an oversized payload', 'payload-too-large', [data(1, none, 0xffffffff)]],
-    ['a frame of a stream that never was', 'no stream 5', [data(5, none, 0)]],
-    ['a stream of an unknown kind', 'unknown kind', [encodeFrameHead(1, 1, Uint8Array.of(99), 0)]],
-    ['a stream id out of order', 'stream 3 after', [encodeOpen(3, 'control')]],
+    ['a frame for an unopened stream', 'unknown stream 5', [data(5, none, 0)]],
+    [
+      'a stream of an unknown kind',
+      'unknown stream kind',
+      [encodeFrameHead(1, 1, Uint8Array.of(99), 0)],
+    ],
+    ['a stream id out of order', 'expected stream ID 1, got 3', [encodeOpen(3, 'control')]],
     ['a malformed credit frame', 'credit', [encodeFrameHead(3, 0, Buffer.alloc(7), 0)]],
     [
       'a malformed close frame',
       'close',
       [encodeOpen(1, 'control'), encodeFrameHead(4, 1, none, 0)],
     ],
-  ])('%s costs the sender its link and nobody else anything', async (_what, detail, frames) => {
+  ])('closes only the link that sends %s', async (_what, detail, frames) => {
     await attack([hello, ...frames]);
     expect(lastLine()?.fields['reason']).toBe('protocol');
     expect(lastLine()?.fields['detail']).toContain(detail);
-    await expectUnharmed();
+    await expectHealthyLink();
   });
 
-  test('a flood of streams is cut off at the limit', async () => {
+  test('disconnects a peer that exceeds the stream limit', async () => {
     const opens = Array.from({ length: limits.maxLinkStreams + 1 }, (_, index) =>
       encodeOpen(index + 1, 'control'),
     );
@@ -130,10 +137,10 @@ describe('bad input on the peer port', () => {
     expect(lastLine()?.fields['detail']).toContain('too many streams');
     await until(() => accepted.slice(1).every(({ seen }) => seen.closed.length === 1));
     expect(accepted.length).toBe(1 + limits.maxLinkStreams);
-    await expectUnharmed();
+    await expectHealthyLink();
   });
 
-  test('a sender that ignores its credit is cut off at it', async () => {
+  test('disconnects a peer that exceeds its flow-control credit', async () => {
     const stuck = acceptAll(target, 'replication', { consume: false });
     const piece = Buffer.alloc(1024 * 1024);
     const pieces = limits.linkStreamCreditBytes / piece.length;
@@ -142,12 +149,12 @@ describe('bad input on the peer port', () => {
       piece,
     ]).flat();
     await attack([hello, encodeOpen(1, 'replication'), ...frames]);
-    expect(lastLine()?.fields['detail']).toContain('more bytes than there was credit for');
+    expect(lastLine()?.fields['detail']).toContain('exceeded its flow-control credit');
     expect(stuck[0]?.seen.frames.length).toBe(pieces);
-    await expectUnharmed();
+    await expectHealthyLink();
   });
 
-  test('a truncated frame is dropped with its connection', async () => {
+  test('discards a truncated frame when its connection closes', async () => {
     const socket = net.connect(target.address.port, '127.0.0.1', () => {
       socket.write(Buffer.concat([hello, encodeOpen(1, 'control'), data(1, none, 1_000)]));
       socket.end(Buffer.alloc(500));
@@ -156,23 +163,23 @@ describe('bad input on the peer port', () => {
     await until(() => accepted[1]?.seen.closed.length === 1);
     expect(accepted[1]?.seen.frames).toEqual([]);
     expect(accepted[1]?.seen.closed).toEqual(['closed']);
-    await expectUnharmed();
+    await expectHealthyLink();
   });
 
-  test('one address cannot take every place of the listener, and the log names it once', async () => {
-    const patient = await world.node(3);
+  test('limits connections per address and logs the address once', async () => {
+    const listener = await world.node(3);
     for (let index = 0; index < limits.maxLinkConnectionsPerAddress + 20; index++)
-      sockets.push(net.connect(patient.address.port, '127.0.0.1').on('error', () => {}));
-    const refused = () => patient.lines.filter(({ event }) => event === 'link-connection-refused');
+      sockets.push(net.connect(listener.address.port, '127.0.0.1').on('error', () => {}));
+    const refused = () => listener.lines.filter(({ event }) => event === 'link-connection-refused');
     await until(() => sockets.filter((socket) => socket.resume().closed).length === 20);
     expect(refused().map(({ fields }) => fields['address'])).toEqual(['127.0.0.1']);
   });
 
-  test('many strangers at once fill neither the log nor the node', async () => {
+  test('logs one line for a burst of invalid connections', async () => {
     await Promise.all(
       Array.from({ length: 100 }, () => attack([Buffer.from('GET / HTTP/1.1\r\n')])),
     );
     expect(target.lines.filter((line) => line.event === 'link-rejected').length).toBe(1);
-    await expectUnharmed();
+    await expectHealthyLink();
   });
 });

@@ -1,0 +1,148 @@
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { startCluster } from '../../broker/testing/cluster.ts';
+import { connect } from '../../client/index.ts';
+import type { StateMessage } from '../../proto/console/messages.ts';
+import { browserPath, launch, openPage } from './open-browser.ts';
+
+const desktop = { width: 1440, height: 1000 };
+
+describe.skipIf(browserPath === undefined)('web console after a node failure', () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launch();
+  });
+  afterAll(() => browser.close());
+
+  it('registers a press on "Stay here" while the countdown updates', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    await page.locator('[data-node="2"] .pill', { hasText: 'active' }).waitFor();
+    await cluster.kill(1);
+    await page.getByRole('button', { name: 'Stay here' }).focus();
+    await page.keyboard.down('Space');
+    const banner = () => page.locator('#banner').textContent();
+    await expect.poll(banner, { timeout: 20_000 }).not.toBe(await banner());
+    await page.keyboard.up('Space');
+    await expect.poll(banner, { timeout: 20_000 }).toMatch(/is unreachable(?!.*Switching)/);
+    await page.close();
+  });
+
+  it('does not claim that writes are accepted while partitions are leaderless', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 3, replicationFactor: 1 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    await cluster.kill(2);
+    await page.locator('[data-tile="leaderless"].tile-bad').waitFor();
+    expect(await page.locator('.tiles').textContent()).not.toMatch(/is accepted|ISRs are complete/);
+    await page.close();
+  });
+});
+
+const longWait = { timeout: 20_000 };
+
+describe.skipIf(browserPath === undefined)('web console with stale data', () => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await launch();
+  });
+  afterAll(() => browser.close());
+
+  it('shows a warning while its node is isolated from the controllers', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1 });
+    const url = `http://${cluster.dashboards[0]}/#/partition/orders/0`;
+    const { page } = await openPage(browser, url, desktop);
+    await page.locator('.page-head .pill', { hasText: 'in sync' }).waitFor();
+    const banner = () => page.locator('#banner').textContent();
+    cluster.isolate(1);
+    await expect.poll(banner, longWait).toMatch(/^Node 1 has lost contact with the controllers/);
+    cluster.heal(1);
+    await expect.poll(banner, longWait).toBe('');
+    await page.close();
+  });
+
+  it('hides the details of a deleted partition', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1 });
+    const url = `http://${cluster.dashboards[0]}/#/partition/orders/0`;
+    const { page } = await openPage(browser, url, desktop);
+    await page.locator('.page-head .pill', { hasText: 'in sync' }).waitFor();
+    await client.admin.deleteTopic('orders');
+    await page.getByText('Partition orders/0 was not found').waitFor();
+    expect(await page.locator('main').innerText()).not.toMatch(/in sync|Leader epoch/);
+    await page.close();
+  });
+
+  it('reconnects when the feed lags', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const { page } = await openPage(browser, `http://${cluster.dashboards[0]}`, desktop);
+    // Node stats arrive with the first delta, which also sets the baseline delay.
+    await page.locator('[data-node="1"] .pill', { hasText: 'active' }).waitFor();
+    const request = page.waitForRequest('**/api/live', longWait);
+    // Advancing the page's clock is equivalent to delaying the feed.
+    await page.evaluate('{ const now = Date.now; Date.now = () => now() + 60_000; }');
+    await expect(request).resolves.toBeDefined();
+    await page.close();
+  });
+});
+
+/** Node 2 is unfenced and reporting but not ready, like a broker catching up after a restart. */
+const state: StateMessage = {
+  ...{
+    kind: 'state',
+    isFull: true,
+    wallMs: 0,
+    revision: 1,
+    isStale: false,
+    controller: 1,
+    term: 1,
+  },
+  ...{ topics: [], goneTopics: [], partitions: [], replicas: [] },
+  nodes: [true, false].map((isReady, at) => ({
+    ...{ id: at + 1, address: '', rack: '', state: 'active', intent: 'serve', voter: null },
+    ...{ leaders: 0, replicas: 0, heardMs: 0, http: '' },
+    figures: {
+      ...{ isReady, residentBytes: 0, loopDelayUs: 0, produceMs: [] },
+      ...{ producedBytes: 0, producedRecords: 0, fetchedBytes: 0 },
+    },
+  })),
+};
+
+/** Opens the console with a stubbed feed. */
+async function openWithFeed(
+  cluster: { readonly dashboards: readonly string[] },
+  message: StateMessage,
+) {
+  const browser = await launch();
+  onTestFinished(() => browser.close());
+  const url = cluster.dashboards[0] ?? '';
+  const { page } = await openPage(browser, 'about:blank', { width: 1440, height: 1000 });
+  await page.route('**/api/live', (route) =>
+    route.fulfill({ body: `data: ${JSON.stringify({ ...message, wallMs: Date.now() })}\n\n` }),
+  );
+  await page.goto(url);
+  return page;
+}
+
+describe.skipIf(browserPath === undefined)('web console during node start-up', () => {
+  it('shows a node that is not ready as "not ready"', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const page = await openWithFeed(cluster, state);
+    const pills = page.locator('.card .pill');
+    await pills.first().waitFor();
+    expect(await pills.allTextContents()).toEqual(['active', 'not ready']);
+  });
+
+  it('shows partition health as unknown when the node has no metadata', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const withoutMetadata = { ...state, revision: 0, isStale: true, controller: null, nodes: [] };
+    const page = await openWithFeed(cluster, withoutMetadata);
+    await page.getByText('no contact, may be stale').waitFor();
+    const notes = await page.locator('.tile-note').allTextContents();
+    expect(notes.slice(0, 4)).toEqual(Array(4).fill('unknown'));
+  });
+});

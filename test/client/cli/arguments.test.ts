@@ -1,0 +1,47 @@
+import { afterEach, describe, expect, it } from 'vitest';
+import { parseTimestamp } from '../../../client/cli/arguments.ts';
+import { consumeCommand } from '../../../client/cli/commands/consume.ts';
+import { groupResetCommand } from '../../../client/cli/commands/group.ts';
+import { FakeCluster } from '../support/fake-cluster.ts';
+import { runSimulated } from '../support/run-command.ts';
+
+let cluster: FakeCluster | undefined;
+afterEach(() => cluster?.close());
+
+describe('parseTimestamp', () => {
+  it.each([
+    ['2026-01-31T12:00:00Z', Date.UTC(2026, 0, 31, 12)],
+    ['2026-01-31 12:00:00.5+02:00', Date.UTC(2026, 0, 31, 10, 0, 0, 500)],
+    ['2026-01-31T12:00+0200', Date.UTC(2026, 0, 31, 10)],
+    ['2026-01-31', Date.UTC(2026, 0, 31)],
+  ])('parses %s', (text, ms) => {
+    expect(parseTimestamp(text)).toBe(ms);
+  });
+
+  it.each([
+    'last:10',
+    'latest-10',
+    '1.5',
+    '01.02.2026',
+    '2026-02-31',
+    '2026-13-01',
+    '',
+    '1969-01-01',
+  ])('rejects "%s"', (text) => {
+    expect(parseTimestamp(text)).toBeUndefined();
+  });
+
+  it('makes consume and group reset reject a malformed position instead of reading it as a date', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    const read = await runSimulated(cluster, consumeCommand, 'orders --from last:10');
+    expect(read).toMatchObject({ code: 2, out: '' });
+    const moved = await runSimulated(
+      cluster,
+      groupResetCommand,
+      'billing orders --to time:latest-10',
+    );
+    expect(moved).toMatchObject({ code: 2, out: '' });
+    expect(cluster.commits).toEqual([]);
+  });
+});

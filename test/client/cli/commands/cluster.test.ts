@@ -1,0 +1,108 @@
+import { describe, expect, test } from 'vitest';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import {
+  clusterDescribeCommand,
+  clusterFeaturesCommand,
+} from '../../../../client/cli/commands/cluster.ts';
+import { clusterRemoveCommand } from '../../../../client/cli/commands/cluster-remove.ts';
+import { clusterVotersCommand } from '../../../../client/cli/commands/cluster-voters.ts';
+import { connect } from '../../../../client/connect.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runJson, runSimulated, runText } from '../../support/run-command.ts';
+
+describe('highwater cluster', () => {
+  test('remove succeeds once the broker is unregistered, and rejects an unknown broker', async () => {
+    await using cluster = await startCluster({ nodes: 2 });
+    await using client = await connect({ brokers: cluster.brokers });
+    const config = { 'min.insync.replicas': '1' };
+    await client.admin.createTopic({ name: 'orders', partitions: 2, replicationFactor: 1, config });
+    const removed = await runJson(cluster.brokers, clusterRemoveCommand, '2');
+    expect(removed.err).toContain('still holds 1 replicas');
+    expect(removed).toMatchObject({ code: 0 });
+    expect(JSON.parse(removed.out)).toEqual({ node: 2, replicasLeft: 0 });
+    const unknown = await runJson(cluster.brokers, clusterRemoveCommand, '2');
+    expect(unknown).toMatchObject({ code: 1, out: '' });
+    expect(unknown.err).toContain('UNKNOWN_BROKER');
+  });
+
+  test('describe and voters warn about stale data when no controller is active', async () => {
+    await using cluster = await startCluster({ nodes: 2 });
+    const runDescribe = () => runJson(cluster.brokers.slice(0, 1), clusterDescribeCommand);
+    expect(await runDescribe()).toMatchObject({ code: 0, err: '' });
+    await cluster.kill(2);
+    await expect
+      .poll(async () => (await runDescribe()).err, { timeout: 10_000 })
+      .toMatch(/knows of no active controller/);
+    const voters = await runJson(cluster.brokers.slice(0, 1), clusterVotersCommand);
+    expect(voters.err).toMatch(/knows of no active controller/);
+  });
+
+  test('describe suggests cluster spread when a broker has no replicas', async () => {
+    await using cluster = await startCluster({ nodes: 2 });
+    await using client = await connect({ brokers: cluster.brokers });
+    const runDescribe = async () => (await runText(cluster.brokers, clusterDescribeCommand)).out;
+    expect(await runDescribe()).not.toContain('cluster spread');
+    await client.admin.createTopic({ name: 'orders', assignment: [[1], [1]] });
+    expect(await runDescribe()).toContain(
+      '\nNode 2 has no replicas yet. Run "highwater cluster spread"',
+    );
+  });
+
+  test('voters transfer prints the new active controller', async () => {
+    await using cluster = await startCluster({ nodes: 3 });
+    const active = async (...words: readonly string[]) => {
+      const { out } = await runJson(cluster.brokers, clusterVotersCommand, ...words);
+      const voters = out
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line) as { node: number; isActive: boolean });
+      return voters.filter(({ isActive }) => isActive).map(({ node }) => node);
+    };
+    const [before] = await active();
+    const next = before === 3 ? 1 : 3;
+    expect(await active('transfer', String(next))).toEqual([next]);
+  });
+
+  test('voters transfer without a node skips a fenced voter', async () => {
+    const cluster = new FakeCluster();
+    cluster.fence(2);
+    const { err } = await runSimulated(cluster, clusterVotersCommand, 'transfer');
+    await cluster.close();
+    expect(err).toContain('node 3 was not reported');
+  });
+
+  test('voters transfer fails if the target does not become the active controller', async () => {
+    const cluster = new FakeCluster();
+    const { code, err } = await runSimulated(cluster, clusterVotersCommand, 'transfer 2');
+    await cluster.close();
+    expect(err).toContain('node 2 was not reported as the active controller');
+    expect(code).toBe(1);
+  });
+
+  test.each(['add', 'remove'])(
+    'voters %s warns on an interrupt that the change may still be applied',
+    async (action) => {
+      const cluster = new FakeCluster();
+      const stop = new AbortController();
+      cluster.clientClock.after(500, () => stop.abort());
+      const { code, err } = await runSimulated(cluster, clusterVotersCommand, `${action} 2`, {
+        signal: stop.signal,
+      });
+      await cluster.close();
+      expect(err).toContain('the change may still be applied');
+      expect(code).toBe(130);
+    },
+  );
+
+  test('features finalise accepts the supported level and rejects a higher one', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const features = (...words: string[]) =>
+      runJson(cluster.brokers, clusterFeaturesCommand, ...words);
+    const { out } = await features();
+    expect(await features('finalise')).toMatchObject({ code: 0, out });
+    const rejected = await features('finalise', '1000');
+    expect(rejected.err).toContain('UNSUPPORTED_VERSION');
+    expect(rejected.code).toBe(1);
+    expect((await features()).out).toBe(out);
+  });
+});

@@ -1,0 +1,78 @@
+import { Writable } from 'node:stream';
+import { afterEach, describe, expect, it } from 'vitest';
+import { consumeCommand } from '../../../../client/cli/commands/consume.ts';
+import { produceCommand } from '../../../../client/cli/commands/produce.ts';
+import { topicListCommand } from '../../../../client/cli/commands/topic.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runSimulated } from '../../support/run-command.ts';
+
+let cluster: FakeCluster;
+afterEach(() => cluster.close());
+
+describe('highwater consume', () => {
+  it('stops at --to, or at the end of the log if --to is beyond it', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    await runSimulated(cluster, produceCommand, 'orders', 'a\nb\nc\n');
+    expect(await runSimulated(cluster, consumeCommand, 'orders --to 2')).toMatchObject({
+      out: 'a\nb\n',
+    });
+    const { code, out } = await runSimulated(cluster, consumeCommand, 'orders --to 9');
+    expect(out).toBe('a\nb\nc\n');
+    expect(code).toBe(0);
+  });
+
+  /** A stdout whose writes fail with `code`. */
+  const failingSink = (code: string) =>
+    new Writable({
+      write: (_chunk, _encoding, done) =>
+        done(Object.assign(new Error(`${code}: injected`), { code })),
+    });
+
+  it.each([
+    ['consume', consumeCommand, 'orders'],
+    ['consume --json', consumeCommand, 'orders --json'],
+    ['topic list', topicListCommand, ''],
+    ['--help', topicListCommand, '--help'],
+  ])('%s fails when stdout hits ENOSPC, but succeeds on EPIPE', async (_, command, line) => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    await runSimulated(cluster, produceCommand, 'orders', 'a\n');
+    const full = await runSimulated(cluster, command, line, { out: failingSink('ENOSPC') });
+    expect(full.err).toMatch(/^highwater .*: cannot write to standard output: ENOSPC: injected\n$/);
+    expect(full.code).toBe(1);
+    const closed = await runSimulated(cluster, command, line, { out: failingSink('EPIPE') });
+    expect(closed).toMatchObject({ code: 0, err: '' });
+  });
+
+  it('exits on an interrupt while stdout is blocked', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    await runSimulated(cluster, produceCommand, 'orders', 'a\n');
+    const stop = new AbortController();
+    cluster.clientClock.after(1_000, () => stop.abort());
+    const host = {
+      out: new Writable({ highWaterMark: 1, write: () => undefined }),
+      signal: stop.signal,
+    };
+    expect(await runSimulated(cluster, consumeCommand, 'orders', host)).toMatchObject({
+      code: 130,
+      err: '',
+    });
+  });
+
+  it.each([
+    ['nosuch', 1, 'UNKNOWN_TOPIC'],
+    ['orders --partition 7', 1, 'UNKNOWN_PARTITION'],
+    ['orders --from never', 2, '--from "never"'],
+    ['orders', 0, ''],
+    ['orders --follow', 0, ''],
+  ])('%s --max 0 prints no records and exits with %i', async (line, code, message) => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    await runSimulated(cluster, produceCommand, 'orders', 'a\n');
+    const result = await runSimulated(cluster, consumeCommand, `${line} --max 0`);
+    expect(result).toMatchObject({ code, out: '' });
+    expect(result.err).toContain(message);
+  });
+});

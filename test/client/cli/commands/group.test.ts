@@ -1,0 +1,44 @@
+import { describe, expect, test } from 'vitest';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import { groupResetCommand } from '../../../../client/cli/commands/group.ts';
+import { connect } from '../../../../client/connect.ts';
+import { runJson, runText } from '../../support/run-command.ts';
+
+describe('highwater group reset', () => {
+  test('--dry-run warns if the group has active members', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+    await client.producer().send({ topic: 'orders', value: 'pen' });
+    const words = ['billing', 'orders', '--to', 'latest', '--dry-run'];
+    const dryRun = () => runText(cluster.brokers, groupResetCommand, ...words);
+    expect(await dryRun()).toMatchObject({ code: 0, err: '' });
+    await using consumer = client.consumer({
+      group: 'billing',
+      topics: ['orders'],
+      from: 'earliest',
+    });
+    for await (const _ of consumer) break;
+    expect((await dryRun()).err).toContain('has 1 active members');
+  });
+
+  test('--to accepts an offset, last:COUNT or a time', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
+    const producer = client.producer();
+    const first = Date.now() - 60_000;
+    for (const at of [0, 1, 2, 3])
+      await producer.send({ topic: 'orders', value: 'pen', timestamp: first + at });
+    const reset = async (to: string): Promise<unknown> =>
+      JSON.parse(
+        (await runJson(cluster.brokers, groupResetCommand, 'billing', 'orders', '--to', to)).out,
+      );
+    expect(await reset('1')).toMatchObject({ to: 1 });
+    expect(await reset('last:1')).toMatchObject({ from: 1, to: 3 });
+    expect(await reset(`time:${new Date(first + 2).toISOString()}`)).toMatchObject({
+      from: 3,
+      to: 2,
+    });
+  });
+});

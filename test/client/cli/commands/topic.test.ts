@@ -1,0 +1,135 @@
+import { afterEach, describe, expect, it } from 'vitest';
+import { startCluster } from '../../../../broker/testing/cluster.ts';
+import {
+  topicAlterCommand,
+  topicCreateCommand,
+  topicDescribeCommand,
+  topicListCommand,
+} from '../../../../client/cli/commands/topic.ts';
+import { connect } from '../../../../client/connect.ts';
+import { FakeCluster } from '../../support/fake-cluster.ts';
+import { runJson, runSimulated } from '../../support/run-command.ts';
+
+let cluster: FakeCluster | undefined;
+afterEach(() => cluster?.close());
+
+describe('highwater topic', () => {
+  it.each(['--partitions 6', '--replication-factor 2'])(
+    'create rejects --assign combined with %s',
+    async (count) => {
+      cluster = new FakeCluster();
+      const { code, err } = await runSimulated(
+        cluster,
+        topicCreateCommand,
+        `orders --assign 1,2 ${count}`,
+      );
+      expect(err).toContain(`cannot be combined with ${count.split(' ')[0]}`);
+      expect(code).toBe(2);
+      expect(cluster.topics.size).toBe(0);
+    },
+  );
+
+  it('alter rejects a setting that is in both --config and --reset', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    const line = 'orders --config retention.ms=100000 --reset retention.ms';
+    const { code, err } = await runSimulated(cluster, topicAlterCommand, line);
+    expect(err).toContain('retention.ms cannot be used in both --config and --reset');
+    expect(code).toBe(2);
+  });
+
+  it('list falls back to cached metadata with a warning when no controller is active', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    cluster.hasController = false;
+    const { code, out, err } = await runSimulated(cluster, topicListCommand, '--json');
+    expect(JSON.parse(out)).toMatchObject({ topic: 'orders', partitions: 1 });
+    expect(err).toMatch(/^No controller is active/);
+    expect(code).toBe(0);
+  });
+
+  it('alter reports that the settings were changed when adding partitions fails', async () => {
+    await using real = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: real.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 3 });
+    const words = ['orders', '--config', 'retention.ms=100000', '--partitions', '2'];
+    const { code, err } = await runJson(real.brokers, topicAlterCommand, ...words);
+    expect(err).toMatch(
+      /^The settings were changed, but adding partitions failed:\n.*INVALID_PARTITIONS/,
+    );
+    expect(code).toBe(1);
+  });
+
+  it('describe lists each setting with its source', async () => {
+    await using real = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: real.brokers });
+    await client.admin.createTopic({ name: 'orders', config: { 'retention.ms': 100_000 } });
+    const { out } = await runJson(real.brokers, topicDescribeCommand, 'orders');
+    const rows = out
+      .trim()
+      .split('\n')
+      .map((line): unknown => JSON.parse(line));
+    expect(rows).toContainEqual({
+      setting: 'retention.ms',
+      value: '100000',
+      source: 'topic',
+      default: false,
+    });
+    expect(rows).toContainEqual({
+      setting: 'min.insync.replicas',
+      value: '1',
+      source: 'default',
+      default: true,
+    });
+  });
+
+  it('describe warns about stale data when no controller is active', async () => {
+    await using real = await startCluster({ nodes: 2 });
+    await using client = await connect({ brokers: real.brokers });
+    await client.admin.createTopic({ name: 'orders' });
+    const runDescribe = () => runJson(real.brokers.slice(0, 1), topicDescribeCommand, 'orders');
+    expect(await runDescribe()).toMatchObject({ code: 0, err: '' });
+    await real.kill(2);
+    await expect
+      .poll(async () => (await runDescribe()).err, { timeout: 10_000 })
+      .toMatch(/knows of no active controller/);
+    expect((await runDescribe()).out).toMatch(/^\{"partition":0,/);
+  });
+
+  it('create --validate-only reports created: false and no topic ID', async () => {
+    await using real = await startCluster({ nodes: 1 });
+    const { code, out, err } = await runJson(
+      real.brokers,
+      topicCreateCommand,
+      'orders',
+      '--validate-only',
+    );
+    expect(JSON.parse(out)).toEqual({ topic: 'orders', created: false });
+    expect(err).toContain('Nothing was changed');
+    expect(code).toBe(0);
+  });
+
+  it.each([
+    ['create', topicCreateCommand],
+    ['alter', topicAlterCommand],
+  ])('%s rejects a duplicate --config setting', async (_, command) => {
+    cluster = new FakeCluster();
+    const line = 'orders --config retention.ms=604800000 --config retention.ms=1000';
+    const { code, err } = await runSimulated(cluster, command, line);
+    expect(err).toContain('--config sets retention.ms more than once');
+    expect(code).toBe(2);
+  });
+
+  it('create excludes a broker being removed from the default replication factor', async () => {
+    await using real = await startCluster({ nodes: 3 });
+    await using client = await connect({ brokers: real.brokers });
+    // The only replica will be offline, which keeps the removal in progress.
+    await client.admin.createTopic({ name: 'held', assignment: [[3]] });
+    await client.producer().send({ topic: 'held', value: 'v' });
+    await real.kill(3);
+    await client.admin.remove(3);
+    expect(await runJson(real.brokers, topicCreateCommand, 'orders')).toMatchObject({ code: 0 });
+    const { partitions } = await client.admin.describeTopic('orders');
+    expect(partitions[0]?.replicas.toSorted((a, b) => a - b)).toEqual([1, 2]);
+  });
+});

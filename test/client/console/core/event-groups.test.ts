@@ -1,0 +1,33 @@
+import { describe, expect, it } from 'vitest';
+import {
+  formatEventKind,
+  groupEvents,
+  mayAffect,
+} from '../../../../client/console/core/event-groups.ts';
+import { summarySubject } from '../../../../proto/console/event-subjects.ts';
+import { event } from './feed-fixtures.ts';
+
+describe('console event timeline', () => {
+  it('groups simultaneous events with the same kind and reason', () => {
+    const events = Array.from({ length: 1_000 }, (_, at) => event(at));
+    const [group, ...others] = groupEvents(events, 10);
+    expect(group?.count).toBe(1_000);
+    expect(others).toEqual([]);
+  });
+
+  it('shows node events for a partition, but not events of a topic named like a node', () => {
+    const many = summarySubject(30, 'orders/1');
+    const subjects = ['orders/0', 'orders/1', 'broker 3', 'controller 1', 'brokerage/0', many];
+    const shown = subjects.filter((subject) => mayAffect({ ...event(1), subject }, 'orders/0'));
+    expect(shown).toEqual(['orders/0', 'broker 3', 'controller 1', many]);
+  });
+
+  it('labels an ISR change as growing or shrinking', () => {
+    const evidence = { before: '1,2,3', isr: '1,2' };
+    expect(formatEventKind({ ...event(1), kind: 'isr-changed', evidence })).toBe('ISR shrank');
+    const ofMany = { before: '1,3 or 2,3', isr: '1,3,2 or 2,3,1' };
+    expect(formatEventKind({ ...event(1), kind: 'isr-changed', evidence: ofMany })).toBe(
+      'ISR grew',
+    );
+  });
+});

@@ -1,0 +1,55 @@
+import { describe, expect, it } from 'vitest';
+import { emptyState } from '../../../../client/console/core/cluster-state.ts';
+import { findPeerConsoles } from '../../../../client/console/core/peer-consoles.ts';
+import type { NodeRow } from '../../../../proto/console/messages.ts';
+
+/** Finds the other consoles for a page that node 1 served at `host`. */
+function find(host: string, listenAddress: (id: number) => string) {
+  const nodes = [1, 2, 3].map(
+    (id): NodeRow => ({
+      id,
+      address: `10.0.0.${id}:9092`,
+      rack: '',
+      state: 'active',
+      intent: 'serve',
+      voter: 'voter',
+      leaders: 0,
+      replicas: 0,
+      heardMs: 100,
+      http: listenAddress(id),
+      figures: null,
+    }),
+  );
+  const { links, areReachable } = findPeerConsoles({ ...emptyState(), node: 1, nodes }, host);
+  return { areReachable, urls: links.map(({ url }) => url) };
+}
+
+describe('findPeerConsoles', () => {
+  it('considers peers reachable if the page was loaded from the address its node reports', () => {
+    const urls = ['http://10.0.0.2:9094', 'http://10.0.0.3:9094'];
+    expect(find('10.0.0.1:9094', (id) => `10.0.0.${id}:9094`)).toEqual({
+      areReachable: true,
+      urls,
+    });
+    expect(find('10.0.0.1:9094', () => '0.0.0.0:9094')).toEqual({ areReachable: true, urls });
+    const local = (id: number): string => `127.0.0.1:909${id}`;
+    expect(find('localhost:9091', local)).toMatchObject({ areReachable: true });
+  });
+
+  it('omits loopback addresses of other machines', () => {
+    expect(find('127.0.0.1:9094', () => '127.0.0.1:9094').urls).toEqual([]);
+  });
+
+  it('does not consider peers reachable behind a tunnel, port mapping or proxy', () => {
+    for (const host of ['localhost:8080', '127.0.0.1:9094', 'dashboard.example.org'])
+      expect(find(host, () => '0.0.0.0:9094').areReachable, host).toBe(false);
+  });
+
+  it('links to HTTPS consoles with https://', () => {
+    const urls = ['https://10.0.0.2:9094', 'https://10.0.0.3:9094'];
+    expect(find('10.0.0.1:9094', () => 'https://0.0.0.0:9094')).toEqual({
+      areReachable: true,
+      urls,
+    });
+  });
+});
