@@ -28,7 +28,7 @@ const searches = [
   'test/proto/codegen/bad-input.test.ts',
   'test/proto/records/compression.test.ts',
   'test/proto/records/open-batch.test.ts',
-  'test/scenario/raft/walk.test.ts',
+  'test/scenario/raft/randomized.test.ts',
   'test/scenario/replication/walk.test.ts',
   'test/sim/cluster/*.test.ts',
   'test/sim/replay.test.ts',

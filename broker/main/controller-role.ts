@@ -1,29 +1,27 @@
 /** The controller role of a node: a member of the quorum, with everything that the active one decides. */
 
-import { createAdminHandlers } from '../../controller/admin-decisions.ts';
-import { probeBroker } from '../../controller/broker-probe.ts';
-import { ConnectedNodes } from '../../controller/callers.ts';
-import { ClusterMonitor } from '../../controller/cluster-watch.ts';
-import { createControlService } from '../../controller/control-service.ts';
-import { DecisionQueue, type MetadataLog } from '../../controller/decision-queue.ts';
-import { EventJournal } from '../../controller/event-journal.ts';
-import { bootstrapCluster } from '../../controller/founding.ts';
-import { resignLeadership } from '../../controller/hand-over.ts';
-import { JournalFollower } from '../../controller/journal-follower.ts';
-import { MetadataPublisher } from '../../controller/metadata-feed.ts';
-import { MetadataStateMachine } from '../../controller/metadata-machine.ts';
-import { recordControllerElections } from '../../controller/own-election.ts';
+import {
+  createAdminHandlers,
+  trackVoterFeatureLevels,
+} from '../../controller/api/admin-handlers.ts';
+import { ConnectedNodes } from '../../controller/api/connections.ts';
+import { createControlService } from '../../controller/api/control-service.ts';
+import { MetadataPublisher } from '../../controller/api/metadata-publisher.ts';
+import { ReachabilityMonitor } from '../../controller/api/reachability-monitor.ts';
+import { VoterChanges } from '../../controller/api/voter-changes.ts';
+import { EventJournal, recordControllerElections } from '../../controller/events/event-journal.ts';
+import { JournalFollower } from '../../controller/events/journal-follower.ts';
 import { isVoterIn, type Voter, voterId } from '../../controller/raft/core/voter.ts';
-import { Quorum } from '../../controller/raft/driver.ts';
+import { resignLeadership, whenActive, whenRemoved } from '../../controller/raft/leadership.ts';
+import { Quorum } from '../../controller/raft/quorum.ts';
 import { countUnresponsiveVoters } from '../../controller/raft/status.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
-import { ReachabilityMonitor } from '../../controller/reach-watch.ts';
-import { VoterChanges } from '../../controller/voter-changes.ts';
-import { trackVoterFeatureLevels } from '../../controller/voter-features.ts';
-import { whenActive } from '../../controller/when-active.ts';
-import { whenRemoved } from '../../controller/when-removed.ts';
+import { bootstrapCluster } from '../../controller/state/bootstrap.ts';
+import { ClusterMonitor, probeBroker } from '../../controller/state/cluster-monitor.ts';
+import { DecisionQueue, type MetadataLog } from '../../controller/state/decision-queue.ts';
+import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';

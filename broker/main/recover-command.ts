@@ -8,14 +8,14 @@ import {
   exitCodes,
   UsageError,
 } from '../../client/cli/command.ts';
+import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
+import { loadQuorum } from '../../controller/raft/store.ts';
+import { quorumTables } from '../../controller/raft/store-rows.ts';
 import {
   type ControllerStoreSummary,
   inspectControllerStore,
   recoverAsSoleVoter,
-} from '../../controller/lost-quorum.ts';
-import { type Voter, voterId } from '../../controller/raft/core/voter.ts';
-import { loadQuorum } from '../../controller/raft/store-load.ts';
-import { quorumTables } from '../../controller/raft/store-rows.ts';
+} from '../../controller/state/quorum-recovery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { parseAddress } from '../../proto/model/node-settings.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';

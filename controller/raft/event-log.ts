@@ -1,40 +1,43 @@
-/** A line of the node's log for each event of the quorum core. */
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { RaftEvent } from './core/effects.ts';
 
+/** Writes the Raft core's events to the node's log. */
 export class QuorumEventLog {
   readonly #logger: Logger;
-  /** What was told of campaigns since there was a leader: that votes were asked for, or only whether they would be given. */
+  /** The kinds of campaign logged since a leader was last known. */
   readonly #campaigns = new Set<'votes' | 'pre-votes'>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
   }
 
-  /** Without a majority a member stands several times a second, for hours perhaps: the first time is the news. */
-  tell(told: RaftEvent): void {
-    const { event, ...fields } = told;
-    let isNews = true;
-    if (told.event === 'quorum-campaign') {
-      const asked = told.isPreVote ? 'pre-votes' : 'votes';
-      isNews = !this.#campaigns.has(asked);
-      this.#campaigns.add(asked);
+  /**
+   * Without a majority, a member campaigns several times a second, possibly for hours. Only the
+   * first campaign of each kind is logged at info level.
+   */
+  log(raftEvent: RaftEvent): void {
+    const { event, ...fields } = raftEvent;
+    let isFirst = true;
+    if (raftEvent.event === 'quorum-campaign') {
+      const kind = raftEvent.isPreVote ? 'pre-votes' : 'votes';
+      isFirst = !this.#campaigns.has(kind);
+      this.#campaigns.add(kind);
     }
-    if (event === 'quorum-leader' || event === 'quorum-follows') this.#campaigns.clear();
-    this.#logger[isNews ? 'info' : 'debug'](event, sentences[event], fields);
+    if (event === 'quorum-leader' || event === 'quorum-following') this.#campaigns.clear();
+    this.#logger[isFirst ? 'info' : 'debug'](event, messages[event], fields);
   }
 }
 
-const sentences: Readonly<Record<RaftEvent['event'], string>> = {
-  'quorum-campaign': 'Asks the voters for the lead.',
-  'quorum-leader': 'This controller leads the quorum.',
-  'quorum-stepped-down': 'This controller no longer leads the quorum.',
-  'quorum-follows': 'Another controller leads the quorum.',
-  'quorum-voters': 'The voters of the quorum are these from here on.',
-  'quorum-log-cut':
-    'What was never committed is cut from the quorum log: the leader has other entries.',
-  'quorum-snapshot-installed': 'A snapshot of the metadata was taken over from the leader.',
-  'quorum-snapshot-refused': 'A snapshot of the metadata could not be taken over.',
-  'quorum-healed':
-    'What the quorum log had lost was filled again: this controller may vote and lead.',
+const messages: Readonly<Record<RaftEvent['event'], string>> = {
+  'quorum-campaign': 'Starting an election for quorum leader.',
+  'quorum-leader': 'This controller is now the quorum leader.',
+  'quorum-stepped-down': 'This controller stepped down as quorum leader.',
+  'quorum-following': 'Following a new quorum leader.',
+  'quorum-voters': 'Committed a quorum voter set.',
+  'quorum-log-truncated':
+    "Truncated uncommitted metadata log entries that conflict with the leader's log.",
+  'quorum-snapshot-installed': 'Installed a metadata snapshot from the quorum leader.',
+  'quorum-snapshot-rejected': 'Rejected a metadata snapshot from the quorum leader.',
+  'quorum-log-repaired':
+    'Repaired the metadata log from the leader. This controller can vote and be elected again.',
 };

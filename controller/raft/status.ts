@@ -1,35 +1,35 @@
-/** The state of a quorum member as the rest of the controller sees it. */
+/** Read-only views of the Raft state for the driver and the rest of the controller. */
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LogIndex, Term } from '../../proto/model/offset.ts';
-import { quorumHeardAt } from './core/leader.ts';
+import { quorumContactAt } from './core/leader.ts';
 import type { RaftState } from './core/state.ts';
-import { activeConfigurations, latestConfiguration } from './core/turn.ts';
+import { activeConfigurations, latestConfiguration } from './core/step-context.ts';
 import { nodeIdOf, type Voter, type VoterId } from './core/voter.ts';
 
 export interface QuorumStatus {
-  /** When this was so, by the monotonic clock. */
+  /** The monotonic time at which this status was taken. */
   readonly now: number;
   readonly role: 'follower' | 'pre-candidate' | 'candidate' | 'leader';
   readonly term: Term;
-  /** The leader as far as it is known here. */
+  /** The current leader, if known. */
   readonly leader: NodeId | undefined;
   readonly voters: readonly Voter[];
-  /** For a leader: a voter to be, while it catches up. */
+  /** Leader only: the member that is catching up to become a voter. */
   readonly learner: Voter | undefined;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** True once the leader has committed in its own term: what it decides rests on all that came before. */
+  /** Whether this is the active controller. See {@link isActive}. */
   readonly isActive: boolean;
-  /** For a leader: the latest monotonic time by which a majority had been heard (rule 6.7). */
+  /** Leader only: the latest monotonic time since which a majority has responded (rule 6.7). */
   readonly quorumContactAt: number | undefined;
-  /** For a leader: when it last heard each of the others, by the monotonic clock. */
+  /** Leader only: the monotonic time of each follower's last response. */
   readonly lastContactAt: ReadonlyMap<VoterId, number>;
-  /** For a leader: how far each of the others has flushed. */
+  /** Leader only: each follower's match index. */
   readonly progress: ReadonlyMap<VoterId, LogIndex>;
   readonly isDamaged: boolean;
 }
 
-export function statusOf(state: RaftState, now: number, appliedIndex: LogIndex): QuorumStatus {
+export function buildStatus(state: RaftState, now: number, appliedIndex: LogIndex): QuorumStatus {
   const { role, hard, leader, commitIndex } = state;
   const isLeader = role.kind === 'leader';
   const others = isLeader ? [...role.progress] : [];
@@ -39,37 +39,39 @@ export function statusOf(state: RaftState, now: number, appliedIndex: LogIndex):
     term: hard.term,
     leader: leader === undefined ? undefined : nodeIdOf(leader),
     voters: latestConfiguration(state).voters,
-    learner: learnerOf(state),
+    learner: currentLearner(state),
     commitIndex,
     appliedIndex,
     isActive: isActive(state, appliedIndex),
-    quorumContactAt: isLeader ? quorumHeardAt(state, role, now) : undefined,
-    lastContactAt: new Map(
-      others.map(([id, { lastContactAt: heardAt }]) => [id, heardAt] as const),
-    ),
+    quorumContactAt: isLeader ? quorumContactAt(state, role, now) : undefined,
+    lastContactAt: new Map(others.map(([id, { lastContactAt }]) => [id, lastContactAt] as const)),
     progress: new Map(others.map(([id, { match }]) => [id, match] as const)),
     isDamaged: hard.damage !== undefined,
   };
 }
 
-/** Of a leader: how many of the other voters it has not heard for so long. */
+/** Leader only: counts the voters that have not responded for more than `forMs`. */
 export function countUnresponsiveVoters(
-  { voters, lastContactAt: heardAt, now }: QuorumStatus,
+  { voters, lastContactAt, now }: QuorumStatus,
   forMs: number,
 ): number {
-  return voters.filter(({ id }) => now - (heardAt.get(id) ?? now) > forMs).length;
+  return voters.filter(({ id }) => now - (lastContactAt.get(id) ?? now) > forMs).length;
 }
 
-/** True once the leader has applied what it committed in its own term. */
+/**
+ * Whether this member leads and has applied the first entry of its term, and therefore everything
+ * that earlier leaders committed.
+ */
 export function isActive({ role }: RaftState, appliedIndex: LogIndex): boolean {
   return role.kind === 'leader' && appliedIndex >= role.termStart;
 }
 
 /**
- * Everybody that a member may have to speak to: voters of the configurations that may still decide, and a
- * learner. Whoever was one before the step is told of its end: a removed voter hears that it is (rule B4.8).
+ * Returns the members to stay connected to: the voters of all active configurations, and any
+ * learner. Voters from before the step are included, so that a removed voter learns that its
+ * removal was committed (rule B4.8).
  */
-export function reachableVoters(state: RaftState, before: RaftState): readonly Voter[] {
+export function peersToConnect(state: RaftState, before: RaftState): readonly Voter[] {
   const { role } = state;
   const voters = new Map<VoterId, Voter>();
   for (const configuration of [before, state].flatMap(activeConfigurations)) {
@@ -80,26 +82,26 @@ export function reachableVoters(state: RaftState, before: RaftState): readonly V
   return [...voters.values()];
 }
 
-/** Once its configuration is appended it is among the voters, and no learner. */
-function learnerOf({ role }: RaftState): Voter | undefined {
+/** A learner becomes a voter as soon as its configuration is appended. */
+function currentLearner({ role }: RaftState): Voter | undefined {
   const pending = role.kind === 'leader' ? role.change : undefined;
   if (pending?.change.kind !== 'add' || pending.index !== undefined) return undefined;
   return pending.change.voter;
 }
 
-/** Whether a step has changed the role, the term, the leader, the voters or the commit. */
-export function isNews(state: RaftState, before: RaftState): boolean {
+/** Whether a step changed the role, term, leader, voters or commit index. */
+export function hasStatusChanged(state: RaftState, before: RaftState): boolean {
   return (
     state.role.kind !== before.role.kind ||
     state.hard.term !== before.hard.term ||
     state.leader !== before.leader ||
     state.commitIndex !== before.commitIndex ||
     state.configurations !== before.configurations ||
-    changeOf(state.role) !== changeOf(before.role)
+    pendingChange(state.role) !== pendingChange(before.role)
   );
 }
 
-/** The change of voters that a leader makes, to be compared with that of another moment. */
-function changeOf(role: RaftState['role']): unknown {
+/** The result is only compared by identity. */
+function pendingChange(role: RaftState['role']): unknown {
   return role.kind === 'leader' ? role.change : undefined;
 }

@@ -1,9 +1,10 @@
 /**
- * The rows of the quorum's store. Every value is
+ * The keys and row format of the Raft store. Every value except a snapshot chunk is
  *
- *   | CRC-32C of the rest, 4 bytes big-endian | the row as protobuf |
+ *   | CRC-32C of the rest, 4 bytes big-endian | protobuf row |
  *
- * so that a row that was damaged, or that lies under another key, is recognised (rule B4.15).
+ * Decoders return undefined on a checksum mismatch. Entry rows repeat their index, so that a row
+ * under the wrong key is detected too (rule B4.15).
  */
 import {
   QuorumBoundsRow,
@@ -13,17 +14,17 @@ import {
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
 import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
-import type { LogEntry } from './core/entry.ts';
-import type { SnapshotHead } from './core/messages.ts';
-import type { HardState } from './core/state.ts';
 import {
-  bodyFromWire,
+  entryBodyFromWire,
   entryToWire,
   headFromWire,
   headToWire,
   identityToWire,
   voterFromWire,
-} from './wire-parts.ts';
+} from './codec.ts';
+import type { LogEntry } from './core/log.ts';
+import type { SnapshotHead } from './core/messages.ts';
+import type { HardState } from './core/state.ts';
 
 /** Tables that the store must have been opened with. */
 export const quorumTables = ['quorum', 'quorum-log', 'quorum-snapshot', 'quorum-damaged'] as const;
@@ -32,13 +33,13 @@ export const hardStateKey = Buffer.from('vote');
 export const boundsKey = Buffer.from('bounds');
 export const snapshotKey = Buffer.from('snapshot');
 
-/** What the log must consist of; written with every change of it. */
+/** The range of entries that the log must contain. Written with every commit. */
 export interface LogBounds {
   readonly base: { readonly index: LogIndex; readonly term: HardState['term'] };
   readonly lastIndex: LogIndex;
 }
 
-/** Keys of the log sort as their indexes do. */
+/** Big-endian, so that keys sort in index order. */
 export function entryKey(index: number): Buffer {
   const key = Buffer.alloc(8);
   key.writeBigUInt64BE(BigInt(index));
@@ -53,7 +54,7 @@ export function chunkKey(index: LogIndex, chunk: number): Buffer {
 }
 
 export function encodeHardState({ term, vote, damage }: HardState): Buffer {
-  return sealed(
+  return withChecksum(
     QuorumVoteRow.encode({
       term,
       vote: vote === undefined ? undefined : identityToWire(vote),
@@ -69,7 +70,7 @@ export function encodeHardState({ term, vote, damage }: HardState): Buffer {
 }
 
 export function decodeHardState(value: Uint8Array): HardState | undefined {
-  return unsealed(value, (bytes) => {
+  return decodeChecked(value, (bytes) => {
     const { term, vote, damage } = QuorumVoteRow.decode(bytes);
     return {
       term,
@@ -83,11 +84,13 @@ export function decodeHardState(value: Uint8Array): HardState | undefined {
 }
 
 export function encodeBounds({ base, lastIndex }: LogBounds): Buffer {
-  return sealed(QuorumBoundsRow.encode({ baseIndex: base.index, baseTerm: base.term, lastIndex }));
+  return withChecksum(
+    QuorumBoundsRow.encode({ baseIndex: base.index, baseTerm: base.term, lastIndex }),
+  );
 }
 
 export function decodeBounds(value: Uint8Array): LogBounds | undefined {
-  return unsealed(value, (bytes) => {
+  return decodeChecked(value, (bytes) => {
     const { baseIndex, baseTerm, lastIndex } = QuorumBoundsRow.decode(bytes);
     return { base: { index: baseIndex, term: baseTerm }, lastIndex };
   });
@@ -96,17 +99,19 @@ export function decodeBounds(value: Uint8Array): LogBounds | undefined {
 export function encodeEntry(entry: LogEntry, durableBefore: LogIndex): Buffer {
   const data = entry.body.kind === 'command' ? Buffer.from(entry.body.data) : Buffer.alloc(0);
   const { index } = entry;
-  return sealed(QuorumEntryRow.encode({ index, entry: entryToWire(entry), durableBefore, data }));
+  return withChecksum(
+    QuorumEntryRow.encode({ index, entry: entryToWire(entry), durableBefore, data }),
+  );
 }
 
-/** An entry and how far the log was durable before the write that brought it. */
-export interface StoredEntry {
+/** An entry, and the last index that was durable before the write that stored it. */
+interface StoredEntry {
   readonly entry: LogEntry;
   readonly durableBefore: LogIndex;
 }
 
 export function decodeEntry(value: Uint8Array): StoredEntry | undefined {
-  return unsealed(value, (bytes) => {
+  return decodeChecked(value, (bytes) => {
     const { index, entry, durableBefore, data } = QuorumEntryRow.decode(bytes);
     const { term, kind, voters, dataBytes } = entry ?? {
       term: makeTerm(0),
@@ -114,25 +119,25 @@ export function decodeEntry(value: Uint8Array): StoredEntry | undefined {
       voters: [],
       dataBytes: 0,
     };
-    const body = bodyFromWire({ term, kind, voters, dataBytes }, data);
+    const body = entryBodyFromWire({ term, kind, voters, dataBytes }, data);
     return { entry: { index, term, body }, durableBefore };
   });
 }
 
 export function encodeSnapshotRow(head: SnapshotHead, chunks: number): Buffer {
-  return sealed(QuorumSnapshotRow.encode({ head: headToWire(head), chunks }));
+  return withChecksum(QuorumSnapshotRow.encode({ head: headToWire(head), chunks }));
 }
 
 export function decodeSnapshotRow(
   value: Uint8Array,
 ): { readonly head: SnapshotHead; readonly chunks: number } | undefined {
-  return unsealed(value, (bytes) => {
+  return decodeChecked(value, (bytes) => {
     const { head, chunks } = QuorumSnapshotRow.decode(bytes);
     return { head: headFromWire(head), chunks };
   });
 }
 
-function sealed(parts: readonly Uint8Array[]): Buffer {
+function withChecksum(parts: readonly Uint8Array[]): Buffer {
   const body = Buffer.concat(parts);
   const row = Buffer.allocUnsafe(4 + body.length);
   row.writeUInt32BE(crc32c(body));
@@ -140,8 +145,8 @@ function sealed(parts: readonly Uint8Array[]): Buffer {
   return row;
 }
 
-/** The row, or undefined if its bytes are not what was written. */
-function unsealed<Row>(value: Uint8Array, read: (bytes: Uint8Array) => Row): Row | undefined {
+/** Returns undefined if the checksum does not match. */
+function decodeChecked<Row>(value: Uint8Array, read: (bytes: Uint8Array) => Row): Row | undefined {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
   if (bytes.length < 4 || bytes.readUInt32BE() !== crc32c(bytes.subarray(4))) return undefined;
   return read(bytes.subarray(4));

@@ -1,19 +1,29 @@
 /**
- * The durable part of a quorum member over a synced key-value store: term and vote, log, snapshot.
+ * Persists a Raft member's hard state, log and snapshot in a synced key-value store, and recovers
+ * them at startup.
  *
- * Invariants: (1) what one step persists is one commit: all of it or nothing; (2) when `persist`
- * resolves it is flushed; (3) each write of the log also writes its bounds, so that a log that ends
- * early is recognised as damaged and never taken for a short one (rules B4.12, B4.15).
+ * Invariants:
+ * 1. The effects of one step are written in one atomic commit.
+ * 2. They are flushed when `persist` resolves.
+ * 3. Every commit also records the log's bounds, so that missing entries at the end are detected as
+ *    damage (rules B4.12, B4.15).
  */
-import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
+
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { PersistEffect, Snapshot } from './core/effects.ts';
-import type { LogPosition } from './core/entry.ts';
-import type { StoreRules } from './core/store-rules.ts';
-import { type LoadedQuorum, loadQuorum, type QuorumRecovery } from './store-load.ts';
+import type { LogEntry, LogPosition } from './core/log.ts';
+import type { HardState } from './core/state.ts';
+import { everyStoreRule, type StoreRules } from './core/store-rules.ts';
 import {
   boundsKey,
   chunkKey,
+  decodeBounds,
+  decodeEntry,
+  decodeHardState,
+  decodeSnapshotRow,
   encodeBounds,
   encodeEntry,
   encodeHardState,
@@ -24,17 +34,17 @@ import {
   snapshotKey,
 } from './store-rows.ts';
 
-/** Bytes of a snapshot in one row. */
+/** Snapshot bytes per row. */
 const chunkBytes = 1024 * 1024;
 
 export interface QuorumStore {
   readonly loaded: LoadedQuorum;
   readonly recovery: QuorumRecovery;
-  /** Flushes all effects as one change. A rejection is fatal: the disk is not to be trusted (B5.2). */
+  /** Writes and flushes the effects atomically. A rejection is fatal (rule B5.2). */
   persist(effects: readonly PersistEffect[]): Promise<void>;
 }
 
-/** Reads what is there, marks damage durably before anybody can vote, and goes on from there. */
+/** Loads the store and commits any repairs, so that damage is marked before the member can vote. */
 export async function openQuorumStore(
   store: KeyValueStore,
   rules?: StoreRules,
@@ -47,16 +57,16 @@ export async function openQuorumStore(
     loaded,
     recovery,
     persist(effects) {
-      const change = new QuorumChange(bounds);
-      for (const effect of effects) change.add(effect);
-      bounds = change.bounds;
-      return store.commit(change.changes());
+      const batch = new WriteBatch(bounds);
+      for (const effect of effects) batch.add(effect);
+      bounds = batch.bounds;
+      return store.commit(batch.changes());
     },
   };
 }
 
-/** The effects of one step as one list of changes. */
-class QuorumChange {
+/** Translates the effects of one step into key-value changes. */
+class WriteBatch {
   readonly #changes: KeyValueChange[] = [];
   #durableBefore: LogIndex;
   #base: LogPosition;
@@ -78,10 +88,10 @@ class QuorumChange {
       case 'persist-hard-state':
         this.#hardState = encodeHardState(effect.hard);
         return;
-      case 'cut':
+      case 'truncate':
         this.#removeEntries(effect.from, this.#lastIndex);
         this.#lastIndex = logIndex(effect.from - 1);
-        // What takes the place of a cut entry follows what is kept, not what was there.
+        // Replacement entries must not claim that the truncated ones are durable.
         this.#durableBefore = logIndex(Math.min(this.#durableBefore, effect.from - 1));
         return;
       case 'append':
@@ -100,7 +110,7 @@ class QuorumChange {
         this.#removeEntries(0, Number.MAX_SAFE_INTEGER);
         this.#base = { index: effect.snapshot.index, term: effect.snapshot.term };
         this.#lastIndex = effect.snapshot.index;
-        // Nor is anything missing that the snapshot has replaced.
+        // Likewise, recovery must not count the discarded log as lost.
         this.#durableBefore = logIndex(Math.min(this.#durableBefore, effect.snapshot.index));
         return;
     }
@@ -139,4 +149,198 @@ class QuorumChange {
     }
     this.#put('quorum', snapshotKey, encodeSnapshotRow(snapshot, chunks));
   }
+}
+
+/** The persisted state that a member starts from. */
+export interface LoadedQuorum {
+  readonly hard: HardState;
+  readonly snapshot: Snapshot | undefined;
+  readonly base: LogPosition;
+  readonly entries: readonly LogEntry[];
+}
+
+/** The findings of startup recovery. */
+interface QuorumRecovery {
+  /** True if this store never belonged to a quorum. */
+  readonly isEmpty: boolean;
+  /** The number of rows discarded from an incomplete write. */
+  readonly tornRows: number;
+  /** The first index that cannot be trusted, if any. */
+  readonly damagedFrom: LogIndex | undefined;
+}
+
+interface LoadResult {
+  readonly loaded: LoadedQuorum;
+  readonly recovery: QuorumRecovery;
+  readonly repairs: readonly KeyValueChange[];
+}
+
+const logStart: LogPosition = { index: logIndex(0), term: makeTerm(0) };
+const emptyHardState: HardState = { term: makeTerm(0), vote: undefined, damage: undefined };
+
+/**
+ * Reads the store without changing it, and distinguishes a torn write from damage (rule B4.15).
+ *
+ * Rows beyond the recorded bounds come from an incomplete write. They were never acknowledged and
+ * are discarded. A missing or corrupt row within the bounds may have been acknowledged. The log
+ * then ends before that row, the rest is quarantined, and a damage marker stops the member from
+ * voting or leading until a leader has replaced the entries (rule B4.12).
+ */
+export function loadQuorum(store: KeyValueStore, rules: StoreRules = everyStoreRule): LoadResult {
+  const hard = loadHardState(store);
+  if (hard === undefined) {
+    return {
+      loaded: { hard: emptyHardState, snapshot: undefined, base: logStart, entries: [] },
+      recovery: { isEmpty: true, tornRows: 0, damagedFrom: undefined },
+      repairs: [],
+    };
+  }
+  const boundsValue = store.get('quorum', boundsKey);
+  const bounds = boundsValue === undefined ? undefined : decodeBounds(boundsValue);
+  const snapshot = loadSnapshot(store, rules);
+  const found = loadLog(store, { base: bounds?.base, snapshot }, rules);
+  const { base, entries, stray } = found;
+  const durableTo = rules.trustsGroups ? found.durableTo : 0;
+  const last = entries.at(-1)?.index ?? base.index;
+  // Without the bounds, any index may have been acknowledged.
+  const recordedTo = bounds?.lastIndex ?? Number.POSITIVE_INFINITY;
+  // Entries covered by the snapshot were durable, whatever the bounds say.
+  const coveredTo = snapshot === 'damaged' ? 0 : (snapshot?.index ?? 0);
+  const lostTo = Math.max(rules.comparesBounds ? recordedTo : last, durableTo, coveredTo);
+  const isDamaged = last < lostTo || snapshot === 'damaged';
+  const kept = entries.filter(({ index }) => index <= lostTo);
+  const marked = isDamaged && rules.marksDamage ? withDamage(hard, lostTo) : hard;
+  const loaded = {
+    hard: marked,
+    snapshot: snapshot === 'damaged' ? undefined : snapshot,
+    base,
+    entries: kept,
+  };
+  const end = kept.at(-1)?.index ?? base.index;
+  const torn = stray + entries.length - kept.length;
+  const isRebased = bounds !== undefined && base.index !== bounds.base.index;
+  const damagedFrom = isDamaged ? logIndex(end + 1) : undefined;
+  return {
+    loaded,
+    recovery: { isEmpty: false, tornRows: isDamaged ? 0 : torn, damagedFrom },
+    repairs: isDamaged || torn > 0 || isRebased ? buildRepairs(store, loaded, isDamaged) : [],
+  };
+}
+
+/** Returns undefined for an unused store. Throws if the vote was lost, to prevent a double vote. */
+function loadHardState(store: KeyValueStore): HardState | undefined {
+  const value = store.get('quorum', hardStateKey);
+  if (value === undefined) {
+    for (const _ of store.range('quorum-log', { limit: 1 })) throw voteLostError();
+    if (store.get('quorum', boundsKey) !== undefined) throw voteLostError();
+    return undefined;
+  }
+  const hard = decodeHardState(value);
+  if (hard === undefined) throw voteLostError();
+  return hard;
+}
+
+function voteLostError(): HighwaterError {
+  return new HighwaterError(
+    'DAMAGED_LOG',
+    "this controller's stored term and vote are missing or corrupt; empty its storage and add the node to the quorum as a new voter",
+  );
+}
+
+function loadSnapshot(store: KeyValueStore, rules: StoreRules): Snapshot | 'damaged' | undefined {
+  const value = store.get('quorum', snapshotKey);
+  if (value === undefined) return undefined;
+  const row = decodeSnapshotRow(value);
+  if (row === undefined) return 'damaged';
+  const { head, chunks } = row;
+  const parts: Buffer[] = [];
+  for (let chunk = 0; chunk < chunks; chunk++) {
+    const part = store.get('quorum-snapshot', chunkKey(head.index, chunk));
+    if (part === undefined) return 'damaged';
+    parts.push(part);
+  }
+  const data = Buffer.concat(parts);
+  const isIntact = data.length === head.bytes && crc32c(data) === head.checksum;
+  return isIntact || !rules.checksSnapshot ? { ...head, data } : 'damaged';
+}
+
+/**
+ * Loads the log so that it leaves no gap after the snapshot (rule B4.11). Entries before the
+ * snapshot only serve lagging followers, so if they are corrupt the log starts at the snapshot.
+ */
+function loadLog(
+  store: KeyValueStore,
+  known: {
+    readonly base: LogPosition | undefined;
+    readonly snapshot: Snapshot | 'damaged' | undefined;
+  },
+  rules: StoreRules,
+): FoundEntries & { readonly base: LogPosition } {
+  const { base: recorded, snapshot } = known;
+  const covered = snapshot === 'damaged' ? logStart : (snapshot ?? logStart);
+  const atSnapshot = { index: covered.index, term: covered.term };
+  const isUsable = snapshot !== 'damaged' && (recorded?.index ?? covered.index) <= covered.index;
+  const base = isUsable ? (recorded ?? atSnapshot) : atSnapshot;
+  const found = loadEntries(store, base);
+  const last = found.entries.at(-1)?.index ?? base.index;
+  if (last >= covered.index || !rules.leavesNoHole) return { ...found, base };
+  return { ...loadEntries(store, atSnapshot), base: atSnapshot };
+}
+
+interface FoundEntries {
+  /** The contiguous valid entries after the base. */
+  readonly entries: readonly LogEntry[];
+  /** The number of rows from the first gap or corrupt row onwards. */
+  readonly stray: number;
+  /** The highest `durableBefore` of any valid row, including stray rows. */
+  readonly durableTo: number;
+}
+
+function loadEntries(store: KeyValueStore, base: LogPosition): FoundEntries {
+  const entries: LogEntry[] = [];
+  let term = base.term;
+  let stray = 0;
+  let durableTo = 0;
+  for (const { key, value } of store.range('quorum-log', { from: entryKey(base.index + 1) })) {
+    const index = base.index + entries.length + 1;
+    const stored = decodeEntry(value);
+    durableTo = Math.max(durableTo, stored?.durableBefore ?? 0);
+    const isNext = stray === 0 && key.equals(entryKey(index)) && stored?.entry.index === index;
+    if (stored === undefined || !isNext || stored.entry.term < term) {
+      stray++;
+      continue;
+    }
+    term = stored.entry.term;
+    entries.push(stored.entry);
+  }
+  return { entries, stray, durableTo };
+}
+
+function withDamage(hard: HardState, lostTo: number): HardState {
+  const before = hard.damage?.lostTo ?? 0;
+  return { ...hard, damage: { term: hard.term, lostTo: Math.max(before, lostTo) } };
+}
+
+/** Builds one commit that quarantines or deletes bad rows and updates the marker and bounds. */
+function buildRepairs(
+  store: KeyValueStore,
+  { hard, snapshot, base, entries }: LoadedQuorum,
+  isDamaged: boolean,
+): readonly KeyValueChange[] {
+  const lastIndex = entries.at(-1)?.index ?? base.index;
+  const from = entryKey(lastIndex + 1);
+  const changes: KeyValueChange[] = [
+    { table: 'quorum-log', key: from, removeTo: entryKey(Number.MAX_SAFE_INTEGER) },
+    { table: 'quorum-log', key: entryKey(0), removeTo: entryKey(base.index + 1) },
+    { table: 'quorum', key: boundsKey, value: encodeBounds({ base, lastIndex }) },
+    { table: 'quorum', key: hardStateKey, value: encodeHardState(hard) },
+  ];
+  if (!isDamaged) return changes;
+  if (snapshot === undefined) changes.push({ table: 'quorum', key: snapshotKey, value: undefined });
+  const quarantined = [...store.range('quorum-log', { from })].map(({ key, value }) => ({
+    table: 'quorum-damaged',
+    key,
+    value,
+  }));
+  return [...quarantined, ...changes];
 }

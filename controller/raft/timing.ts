@@ -1,9 +1,9 @@
-/** How patient a quorum is, and its bounds, from the one setting that operators know. */
+/** Default Raft timeouts and size limits. */
 import type { RaftTiming } from './core/state.ts';
 
 const MiB = 1024 * 1024;
 
-/** When a snapshot is taken, how much of the log before it stays, and in what pieces it travels. */
+/** The snapshot interval, the log kept after compaction, and the transfer chunk size. */
 export interface SnapshotSizes extends Pick<RaftTiming, 'trailingBytes' | 'chunkBytes'> {
   readonly everyBytes: number;
 }
@@ -15,8 +15,8 @@ export const snapshotSizes: SnapshotSizes = {
 };
 
 /**
- * `electionMs` is the setting `election-ms`; a leader is heard five times in it. Each time wakes every
- * controller: of what an idle node takes, this is the greater part.
+ * Derives the timing from the `election-ms` setting. There are only five heartbeats per election
+ * timeout, because they account for most of an idle node's CPU time.
  */
 export function raftTiming(
   electionMs: number,

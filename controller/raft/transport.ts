@@ -1,11 +1,13 @@
 /**
- * Quorum messages over the peer link: one stream to every voter, opened again whenever it closes.
- * Answers to a member whose address is not known (a leader that this node has no configuration of)
- * go back on the stream that it opened. So do answers to a leader that is not reached: it may have
- * moved, and this node learns where to only from the entries that its answers bring.
+ * Carries Raft messages over the peer link, with one outgoing stream per voter that is reopened
+ * whenever it closes.
  *
- * Messages may be lost: the core repeats what matters. What is not sent because a peer takes nothing
- * is dropped, and the core is told that the stream began anew.
+ * A response uses the sender's incoming stream if the sender's address is unknown, or if it is a
+ * leader that cannot be dialled. That leader may have a new address, which this member can only
+ * learn by replicating its log.
+ *
+ * Delivery is best effort, since the core retries. Messages to a peer without flow-control credit
+ * are dropped, and `onPeerLost` fires once it has credit again.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
@@ -15,30 +17,31 @@ import type {
   LinkStreamHandlers,
   PeerIdentity,
 } from '../../proto/runtime/link.ts';
+import { decodeMessage, encodeMessage } from './codec.ts';
 import type { Envelope } from './core/messages.ts';
 import { type Voter, type VoterId, voterId } from './core/voter.ts';
-import { decodeMessage, encodeMessage } from './message-codec.ts';
 
-export interface QuorumTransportHandlers {
-  /** `done` gives the sender its credit back; call it when the message was dealt with. */
+interface QuorumTransportHandlers {
+  /** Call `done` after handling the message, to return flow-control credit to the sender. */
   onMessage(message: Envelope, done: () => void): void;
+  /** Messages to the peer may have been lost. */
   onPeerLost(peer: VoterId): void;
-  /** Nobody listens at the peer's address. */
+  /** The peer's address refuses connections. */
   onPeerGone(peer: Voter): void;
 }
 
 export interface QuorumTransport {
   start(handlers: QuorumTransportHandlers): void;
-  /** Keeps streams to these, and to nobody else. */
+  /** Keeps outgoing streams to exactly these members. */
   setPeers(voters: readonly Voter[]): void;
   send(message: Envelope): void;
   close(): void;
 }
 
-/** Messages that may wait for a stream to open: an election's worth, not a log's. */
-const waitingMessagesMax = 16;
-/** Before a stream is opened again that a living peer refused. */
-const reopenMs = 100;
+/** Messages buffered while a stream opens: enough for an election, but not for replication. */
+const maxBufferedMessages = 16;
+/** The delay before reopening a stream that a running peer rejected or closed quickly. */
+const reopenDelayMs = 100;
 
 export function createLinkTransport(options: {
   readonly endpoint: LinkEndpoint;
@@ -48,14 +51,14 @@ export function createLinkTransport(options: {
   return new LinkTransport(options);
 }
 
-/** One stream to a voter, and what is known of its state. */
-interface Outgoing {
+interface OutgoingStream {
   readonly voter: Voter;
   stream: LinkStream | undefined;
-  /** Since when the peer has been there; undefined before it is. */
+  /** When the stream opened, or undefined while it is opening. */
   openedMs: number | undefined;
-  /** The credit is used up: what is sent meanwhile is dropped. */
+  /** The stream has no flow-control credit, so messages are dropped. */
   isBlocked: boolean;
+  /** The number of messages sent before the stream opened. */
   waiting: number;
 }
 
@@ -63,7 +66,7 @@ class LinkTransport implements QuorumTransport {
   readonly #endpoint: LinkEndpoint;
   readonly #clock: Clock;
   readonly #self: VoterId;
-  readonly #outgoing = new Map<VoterId, Outgoing>();
+  readonly #outgoing = new Map<VoterId, OutgoingStream>();
   readonly #incoming = new Map<VoterId, LinkStream>();
   #handlers: QuorumTransportHandlers | undefined;
   #isClosed = false;
@@ -76,18 +79,18 @@ class LinkTransport implements QuorumTransport {
 
   start(handlers: QuorumTransportHandlers): void {
     this.#handlers = handlers;
-    this.#endpoint.accept('raft', (stream, peer) => this.#accepted(stream, peer));
+    this.#endpoint.accept('raft', (stream, peer) => this.#onAccepted(stream, peer));
   }
 
   setPeers(voters: readonly Voter[]): void {
     if (this.#isClosed) return;
     for (const voter of voters) {
       if (voter.id === this.#self) continue;
-      const present = this.#outgoing.get(voter.id);
-      if (present?.voter.host === voter.host && present.voter.port === voter.port) continue;
-      // It moved: the stream to its old address is of no use.
+      const existing = this.#outgoing.get(voter.id);
+      if (existing?.voter.host === voter.host && existing.voter.port === voter.port) continue;
+      // Close any stream to the voter's previous address.
       this.#outgoing.delete(voter.id);
-      present?.stream?.close();
+      existing?.stream?.close();
       this.#open({ voter, stream: undefined, openedMs: undefined, isBlocked: false, waiting: 0 });
     }
     for (const [id, { stream }] of this.#outgoing) {
@@ -101,14 +104,14 @@ class LinkTransport implements QuorumTransport {
     const outgoing = this.#outgoing.get(message.to);
     const incoming = this.#incoming.get(message.to);
     const { header, payload } = encodeMessage(message);
-    const goesBack =
-      incoming !== undefined && outgoing?.openedMs === undefined && answersLeader(message);
-    if (outgoing === undefined || goesBack) {
+    const usesIncoming =
+      incoming !== undefined && outgoing?.openedMs === undefined && isReplicationResponse(message);
+    if (outgoing === undefined || usesIncoming) {
       incoming?.send(header, payload);
       return;
     }
     if (outgoing.stream === undefined || outgoing.isBlocked) return;
-    if (outgoing.openedMs === undefined && ++outgoing.waiting > waitingMessagesMax) return;
+    if (outgoing.openedMs === undefined && ++outgoing.waiting > maxBufferedMessages) return;
     outgoing.isBlocked = !outgoing.stream.send(header, payload);
   }
 
@@ -120,7 +123,7 @@ class LinkTransport implements QuorumTransport {
     this.#incoming.clear();
   }
 
-  #open(outgoing: Outgoing): void {
+  #open(outgoing: OutgoingStream): void {
     const { voter } = outgoing;
     this.#outgoing.set(voter.id, outgoing);
     outgoing.openedMs = undefined;
@@ -129,10 +132,10 @@ class LinkTransport implements QuorumTransport {
     const { nodeId, host, port } = voter;
     const isCurrent = () => this.#outgoing.get(voter.id) === outgoing && !this.#isClosed;
     const stream = this.#endpoint.open({ nodeId, host, port }, 'raft', {
-      ...this.#reading(() => stream, voter.id),
+      ...this.#frameReader(() => stream, voter.id),
       onOpen: () => {
         outgoing.openedMs = this.#clock.now();
-        if (outgoing.waiting > waitingMessagesMax) this.#handlers?.onPeerLost(voter.id);
+        if (outgoing.waiting > maxBufferedMessages) this.#handlers?.onPeerLost(voter.id);
       },
       onDrain: () => {
         outgoing.isBlocked = false;
@@ -140,33 +143,34 @@ class LinkTransport implements QuorumTransport {
       },
       onClose: (reason) => {
         outgoing.stream = undefined;
-        if (isCurrent()) this.#closed(outgoing, reason, isCurrent);
+        if (isCurrent()) this.#onClosed(outgoing, reason, isCurrent);
       },
     });
     outgoing.stream = stream;
   }
 
-  #closed(outgoing: Outgoing, reason: LinkCloseReason, isCurrent: () => boolean): void {
+  #onClosed(outgoing: OutgoingStream, reason: LinkCloseReason, isCurrent: () => boolean): void {
     const { openedMs } = outgoing;
     if (openedMs !== undefined) this.#handlers?.onPeerLost(outgoing.voter.id);
     if (reason === 'refused') this.#handlers?.onPeerGone(outgoing.voter);
-    // The link paces dials; a peer that is there and closes streams is paced here.
-    const isPaced =
+    // The link already backs off failed dials. Only a peer that keeps closing streams needs a
+    // delay.
+    const mayReopenNow =
       openedMs === undefined
         ? reason === 'refused' || reason === 'unreachable'
-        : this.#clock.now() - openedMs >= reopenMs;
-    this.#clock.after(isPaced ? 0 : reopenMs, () => {
+        : this.#clock.now() - openedMs >= reopenDelayMs;
+    this.#clock.after(mayReopenNow ? 0 : reopenDelayMs, () => {
       if (isCurrent()) this.#open(outgoing);
     });
   }
 
-  #accepted(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
+  #onAccepted(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
     const id = voterId(peer.nodeId, peer.storageId);
     this.#incoming.set(id, stream);
-    const { onFrame } = this.#reading(() => stream, id);
+    const { onFrame } = this.#frameReader(() => stream, id);
     return {
       onFrame: (header, payload) => {
-        // The stream that came last may be that of a dead process, whose bytes were late.
+        // Prefer the stream in use. The newest one may have arrived late from a dead process.
         this.#incoming.set(id, stream);
         onFrame(header, payload);
       },
@@ -176,12 +180,12 @@ class LinkTransport implements QuorumTransport {
     };
   }
 
-  /** A stream carries messages of its peer alone; anything else ends it. */
-  #reading(streamOf: () => LinkStream, peer: VoterId): Pick<LinkStreamHandlers, 'onFrame'> {
+  /** Decodes frames, and closes the stream if one is malformed or claims a different sender. */
+  #frameReader(getStream: () => LinkStream, peer: VoterId): Pick<LinkStreamHandlers, 'onFrame'> {
     return {
       onFrame: (header, payload) => {
-        const stream = streamOf();
-        const message = decoded(header, payload);
+        const stream = getStream();
+        const message = tryDecode(header, payload);
         if (message?.from !== peer) {
           stream.close();
           return;
@@ -192,16 +196,16 @@ class LinkTransport implements QuorumTransport {
   }
 }
 
-/** Not votes: a voter that moved unannounced is not to be elected, since no broker would find it. */
-function answersLeader({ body: { kind } }: Envelope): boolean {
+/** Excludes votes: a voter at an unannounced address must not win, as no broker could find it. */
+function isReplicationResponse({ body: { kind } }: Envelope): boolean {
   return kind === 'append-accepted' || kind === 'append-rejected' || kind === 'snapshot-progress';
 }
 
-function decoded(header: Buffer, payload: Buffer): Envelope | undefined {
+function tryDecode(header: Buffer, payload: Buffer): Envelope | undefined {
   try {
     return decodeMessage(header, payload);
   } catch {
-    // Malformed bytes of a peer: the stream is closed, and nothing else changes (rule B4.16).
+    // The caller closes the stream. Malformed input has no other effect (rule B4.16).
     return undefined;
   }
 }

@@ -1,6 +1,6 @@
-/** The ground of a controller that commits at once: nobody else votes. */
-import type { MetadataLog } from '../../controller/decision-queue.ts';
-import { MetadataStateMachine } from '../../controller/metadata-machine.ts';
+/** A metadata log that commits immediately, without Raft. */
+import type { MetadataLog } from '../../controller/state/decision-queue.ts';
+import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
@@ -10,7 +10,7 @@ import { VirtualTime } from '../support/runtime/virtual-time.ts';
 /** Broker 1 is registered, under epoch 1. */
 export function loneController(machine = new MetadataStateMachine(silentLogger)): {
   machine: MetadataStateMachine;
-  ground: MetadataLog;
+  log: MetadataLog;
 } {
   const commit = (data: Uint8Array): number => {
     const index = machine.image.revision + 1;
@@ -23,7 +23,7 @@ export function loneController(machine = new MetadataStateMachine(silentLogger))
       registered(1),
     ]),
   );
-  const ground = {
+  const log = {
     clock: new VirtualTime().clock,
     get image() {
       return machine.image;
@@ -33,5 +33,5 @@ export function loneController(machine = new MetadataStateMachine(silentLogger))
     confirm: () => Promise.resolve(),
     onCommitted: () => undefined,
   };
-  return { machine, ground };
+  return { machine, log };
 }

@@ -1,5 +1,5 @@
 /** Reads what two nodes sent each other with the codecs of today, down to the messages. */
-import { decodeMessage } from '../../controller/raft/message-codec.ts';
+import { decodeMessage } from '../../controller/raft/codec.ts';
 import {
   MetadataFrame,
   MetadataSubscribe,

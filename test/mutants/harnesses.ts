@@ -8,7 +8,7 @@ import { recoverBelowVerifiedEnd } from '../broker/storage/verified-end.ts';
 import { walkProducer } from '../client/producer/core/producer-walk.ts';
 import { walkHistory } from '../controller/state/history-walk.ts';
 import { searchTailLoss } from '../exhaustive/tail-loss.ts';
-import { walkQuorum } from '../scenario/raft/walk.ts';
+import { runRandomizedQuorum } from '../scenario/raft/randomized.ts';
 import { breakRule } from '../scenario/replication/break-rule.ts';
 import { walkLag } from '../scenario/replication/lag-walk.ts';
 import { parseTranscript, replay } from '../scenario/replication/transcript.ts';
@@ -168,13 +168,15 @@ function walkOf(name: string, options: WalkOptions): Harness {
   };
 }
 
-function quorumWalkOf(name: string, options: Parameters<typeof walkQuorum>[1]): Harness {
+function quorumWalkOf(name: string, options: Parameters<typeof runRandomizedQuorum>[1]): Harness {
   return {
     name,
     cores: ['quorum'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      whatBroke(() => walkQuorum(seed, { ...options, broken: brokenOf('quorum', mutant) })),
+      whatBroke(() =>
+        runRandomizedQuorum(seed, { ...options, broken: brokenOf('quorum', mutant) }),
+      ),
   };
 }
 

@@ -1,6 +1,6 @@
 /** Where the rules of logs, disks and stores are broken: walks over a crashing disk in memory. */
 import { LogWalk } from '../broker/storage/log-walk.ts';
-import { walkStore } from '../controller/raft/store-walk.ts';
+import { runRandomizedStore } from '../controller/raft/randomized-store.ts';
 import { rulesFor } from './core-rules.ts';
 import type { Harness } from './harnesses.ts';
 
@@ -12,7 +12,7 @@ export const logHarnesses: readonly Harness[] = [
     cores: ['store'],
     seedsMax: 5_000,
     run: (mutant, seed) =>
-      walkStore(seed, rulesFor('store', mutant)).then(() => undefined, firstCause),
+      runRandomizedStore(seed, rulesFor('store', mutant)).then(() => undefined, firstCause),
   },
 ];
 

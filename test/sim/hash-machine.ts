@@ -2,7 +2,7 @@
  * A replicated state that is a hash of its whole history: two members that applied the same entries
  * are equal, and any other history shows.
  */
-import type { LogEntry } from '../../controller/raft/core/entry.ts';
+import type { LogEntry } from '../../controller/raft/core/log.ts';
 import type { QuorumStateMachine } from '../../controller/raft/state-machine.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';

@@ -3,18 +3,18 @@
  * transport, with ghosts beside them that note what was made durable and what was said.
  */
 import type { Snapshot } from '../../controller/raft/core/effects.ts';
-import type { LogPosition } from '../../controller/raft/core/entry.ts';
-import { LogView } from '../../controller/raft/core/log-view.ts';
+import type { LogPosition } from '../../controller/raft/core/log.ts';
+import { LogView } from '../../controller/raft/core/log.ts';
 import type { Envelope } from '../../controller/raft/core/messages.ts';
 import type { Rules } from '../../controller/raft/core/rules.ts';
 import type { HardState, RaftTiming } from '../../controller/raft/core/state.ts';
 import { type Voter, type VoterId, voterId } from '../../controller/raft/core/voter.ts';
-import { Quorum } from '../../controller/raft/driver.ts';
-import { formQuorum } from '../../controller/raft/formation.ts';
+import { Quorum } from '../../controller/raft/quorum.ts';
 import { openQuorumStore, type QuorumStore } from '../../controller/raft/store.ts';
 import { quorumTables } from '../../controller/raft/store-rows.ts';
 import { createLinkTransport, type QuorumTransport } from '../../controller/raft/transport.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
+import { bootstrapQuorum } from '../controller/raft/bootstrap-quorum.ts';
 import { HashMachine } from './hash-machine.ts';
 import type { Host, Machine } from './machine.ts';
 import type { World } from './world.ts';
@@ -73,7 +73,9 @@ export function quorumProgram(program: QuorumProgram): (host: Host) => Promise<v
     });
     const founders = program.founders();
     const isFounder = founders.some(({ id }) => id === member.id);
-    const store = await (isFounder ? formQuorum(keyValues, founders) : openQuorumStore(keyValues));
+    const store = await (isFounder
+      ? bootstrapQuorum(keyValues, founders)
+      : openQuorumStore(keyValues));
     member.replica = new HashMachine();
     const quorum = new Quorum({
       self: member.id,

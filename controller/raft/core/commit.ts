@@ -1,59 +1,67 @@
 /**
- * When an entry is committed, and what follows from it.
+ * Advances the commit index.
  *
- * Invariants: (1) the commit index never falls; (2) a leader commits by counting only entries of its
- * own term, older ones ride along (rule B4.4, figure 8 of the paper); (3) it counts itself only as far
- * as it has flushed (rule B4.3).
+ * Invariants:
+ * 1. The commit index never decreases.
+ * 2. A leader commits by counting replicas only for entries of its own term. Earlier entries are
+ *    committed indirectly (Raft paper figure 8, rule B4.4).
+ * 3. A leader counts itself only up to its flushed index (rule B4.3).
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';
-import type { LogPosition } from './entry.ts';
+import type { LogPosition } from './log.ts';
 import { onConfigurationCommitted } from './membership.ts';
 import { releaseReads } from './read-index.ts';
 import type { LeaderRole, RaftState } from './state.ts';
-import { latestConfiguration, leaderOf, patch, patchLeader, type Turn } from './turn.ts';
+import {
+  latestConfiguration,
+  leaderState,
+  patch,
+  patchLeader,
+  type StepContext,
+} from './step-context.ts';
 import { majorityReached } from './voter.ts';
 
-/** This member's disk holds the log up to `last`, unless it was cut meanwhile. */
-export function onFlushed(turn: Turn, last: LogPosition): void {
-  const { log, flushedIndex } = turn.state;
+/** Records that the log is durable up to `last`, unless that entry has since been truncated. */
+export function onFlushed(ctx: StepContext, last: LogPosition): void {
+  const { log, flushedIndex } = ctx.state;
   if (last.index <= flushedIndex || log.termAt(last.index) !== last.term) return;
-  patch(turn, { flushedIndex: last.index });
-  maybeCommit(turn);
+  patch(ctx, { flushedIndex: last.index });
+  maybeCommit(ctx);
 }
 
-/** Commits what a majority holds by now. */
-export function maybeCommit(turn: Turn): void {
-  const role = leaderOf(turn);
+/** On a leader, commits the entries that a majority has flushed. */
+export function maybeCommit(ctx: StepContext): void {
+  const role = leaderState(ctx);
   if (role === undefined) return;
-  const index = majorityHolds(turn.state, role);
-  const { commitIndex, rules } = turn.state;
+  const index = majorityMatchIndex(ctx.state, role);
+  const { commitIndex, rules } = ctx.state;
   if (index === undefined || index <= commitIndex) return;
   if (index < role.termStart && rules.commitsOwnTerm) return;
-  advanceCommit(turn, logIndex(index));
-  if (leaderOf(turn) === undefined) return;
-  // The others learn of it with the next message; nobody waits for a heartbeat.
-  patchLeader(turn, { isBroadcastDue: true });
-  releaseReads(turn);
+  advanceCommit(ctx, logIndex(index));
+  if (leaderState(ctx) === undefined) return;
+  // Broadcast the new commit index now instead of with the next heartbeat.
+  patchLeader(ctx, { isBroadcastDue: true });
+  releaseReads(ctx);
 }
 
-/** Moves the commit index on; everything up to it is final. */
-export function advanceCommit(turn: Turn, to: LogIndex): void {
-  const { commitIndex, log, configurations } = turn.state;
+/** Raises the commit index to `to` and emits the newly committed entries. */
+export function advanceCommit(ctx: StepContext, to: LogIndex): void {
+  const { commitIndex, log, configurations } = ctx.state;
   if (to <= commitIndex) return;
-  invariant(to <= log.lastIndex, 'only what is in the log is committed');
-  patch(turn, { commitIndex: to });
-  turn.effects.push({ kind: 'committed', entries: log.between(logIndex(commitIndex + 1), to) });
+  invariant(to <= log.lastIndex, 'the commit index must not pass the end of the log');
+  patch(ctx, { commitIndex: to });
+  ctx.effects.push({ kind: 'committed', entries: log.between(logIndex(commitIndex + 1), to) });
   for (const configuration of configurations) {
-    const isDecided = configuration.index > commitIndex && configuration.index <= to;
-    if (isDecided) onConfigurationCommitted(turn, configuration);
+    const isNewlyCommitted = configuration.index > commitIndex && configuration.index <= to;
+    if (isNewlyCommitted) onConfigurationCommitted(ctx, configuration);
   }
 }
 
-/** The greatest index that more than half of the voters have flushed. */
-function majorityHolds(state: RaftState, role: LeaderRole): number | undefined {
-  const own = state.rules.countsFlushed ? state.flushedIndex : state.log.lastIndex;
+/** Returns the highest index that a majority of the voters has flushed. */
+function majorityMatchIndex(state: RaftState, role: LeaderRole): number | undefined {
+  const ownIndex = state.rules.countsFlushed ? state.flushedIndex : state.log.lastIndex;
   return majorityReached(latestConfiguration(state), (id) =>
-    id === state.self ? own : (role.progress.get(id)?.match ?? 0),
+    id === state.self ? ownIndex : (role.progress.get(id)?.match ?? 0),
   );
 }

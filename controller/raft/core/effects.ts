@@ -1,41 +1,41 @@
 /**
- * What a step asks of the shell, as data. The driver makes durable what is to be persisted, then
- * sends, then applies; see the driver for what may leave before the flush.
+ * The outputs of a Raft step, comparable to etcd's `Ready`. The driver persists first, then sends,
+ * then applies. Only messages marked `isBeforeFlush` may be sent earlier.
  */
 import type { ErrorCode } from '../../../proto/model/errors.ts';
 import type { LogIndex, Term } from '../../../proto/model/offset.ts';
-import type { LogEntry, LogPosition } from './entry.ts';
 import type { RequestId } from './inputs.ts';
+import type { LogEntry, LogPosition } from './log.ts';
 import type { Envelope, SnapshotHead } from './messages.ts';
 import type { HardState } from './state.ts';
 import type { VoterId } from './voter.ts';
 
-/** A state machine's bytes at a position of the log. */
+/** The serialized state machine at a log position. */
 export interface Snapshot extends SnapshotHead {
   readonly data: Uint8Array;
 }
 
 export type PersistEffect =
-  /** Term, vote and damage mark in one write (rule B4.1). */
+  /** Writes the term, vote and damage marker atomically (rule B4.1). */
   | { readonly kind: 'persist-hard-state'; readonly hard: HardState }
-  | { readonly kind: 'cut'; readonly from: LogIndex }
+  | { readonly kind: 'truncate'; readonly from: LogIndex }
   | { readonly kind: 'append'; readonly entries: readonly LogEntry[] }
-  /** Replaces the stored snapshot; entries up to and with `trimTo` go in the same write. */
+  /** Replaces the stored snapshot and atomically deletes the entries through `compactTo`. */
   | { readonly kind: 'save-snapshot'; readonly snapshot: Snapshot; readonly compactTo: LogPosition }
-  /** Replaces snapshot and log: the log begins anew after it. */
+  /** Replaces the stored snapshot and discards the whole log. */
   | { readonly kind: 'install-snapshot'; readonly snapshot: Snapshot };
 
 export interface SendEffect {
   readonly kind: 'send';
   readonly message: Envelope;
-  /** True for entries of a leader: what others need not wait for its own flush (rule B4.3). */
+  /** True if the message claims nothing about the sender's disk (rule B4.3). */
   readonly isBeforeFlush: boolean;
 }
 
 export type ApplyEffect =
   | { readonly kind: 'restore'; readonly snapshot: Snapshot }
   | { readonly kind: 'committed'; readonly entries: readonly LogEntry[] }
-  /** The proposal has this place in the log. */
+  /** The proposal was appended at `index`. It is not committed yet. */
   | { readonly kind: 'proposed'; readonly id: RequestId; readonly index: LogIndex }
   /** The reads may be served once `index` is applied. */
   | {
@@ -54,7 +54,7 @@ export type ApplyEffect =
 
 export type Effect = PersistEffect | SendEffect | ApplyEffect;
 
-/** What the log of the node tells: one line for each. */
+/** A state change that the driver writes to the node's log. */
 export type RaftEvent =
   | {
       readonly event: 'quorum-campaign';
@@ -66,15 +66,19 @@ export type RaftEvent =
   | {
       readonly event: 'quorum-stepped-down';
       readonly term: Term;
-      readonly reason: 'higher-term' | 'no-majority-heard' | 'removed';
+      readonly reason: 'higher-term' | 'majority-unreachable' | 'removed';
     }
-  | { readonly event: 'quorum-follows'; readonly term: Term; readonly leader: VoterId }
+  | { readonly event: 'quorum-following'; readonly term: Term; readonly leader: VoterId }
   | {
       readonly event: 'quorum-voters';
       readonly index: LogIndex;
       readonly voters: readonly VoterId[];
     }
-  | { readonly event: 'quorum-log-cut'; readonly from: LogIndex; readonly to: LogIndex }
+  | { readonly event: 'quorum-log-truncated'; readonly from: LogIndex; readonly to: LogIndex }
   | { readonly event: 'quorum-snapshot-installed'; readonly index: LogIndex }
-  | { readonly event: 'quorum-snapshot-refused'; readonly index: LogIndex; readonly reason: string }
-  | { readonly event: 'quorum-healed'; readonly index: LogIndex };
+  | {
+      readonly event: 'quorum-snapshot-rejected';
+      readonly index: LogIndex;
+      readonly reason: string;
+    }
+  | { readonly event: 'quorum-log-repaired'; readonly index: LogIndex };

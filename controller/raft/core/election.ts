@@ -1,16 +1,18 @@
 /**
- * Standing for election, and voting.
+ * Leader election: campaigning and voting.
  *
- * A member first asks whether it would win (pre-vote), which changes nothing anywhere; only then does
- * it raise the term. So a member that was cut off comes back without disturbing anybody (rule B4.5).
+ * A member first runs a pre-vote, and increments its term only if a majority would vote for it. A
+ * partitioned member can therefore rejoin without deposing a healthy leader (rule B4.5).
  *
- * Invariants: (1) one vote a term, durable before it is told (B4.1); (2) votes go only to logs that
- * are up to date; (3) a damaged log neither stands nor votes (B4.12).
+ * Invariants:
+ * 1. A member votes at most once per term, and persists the vote before sending it (rule B4.1).
+ * 2. A member votes only for candidates whose log is at least as up to date as its own.
+ * 3. A member with a damaged log neither campaigns nor votes (rule B4.12).
  */
 import { term as makeTerm } from '../../../proto/model/offset.ts';
-import type { LogPosition } from './entry.ts';
 import { becomeLeader } from './leader.ts';
-import { isUpToDate } from './log-view.ts';
+import type { LogPosition } from './log.ts';
+import { isUpToDate } from './log.ts';
 import type {
   Envelope,
   PreVoteRequest,
@@ -18,203 +20,216 @@ import type {
   VoteRequest,
   VoteResponse,
 } from './messages.ts';
-import { adoptTerm, becomeFollower } from './roles.ts';
 import type { RaftState } from './state.ts';
 import {
   activeConfigurations,
+  adoptTerm,
+  becomeFollower,
+  emitEvent,
   latestConfiguration,
   nextElectionAt,
   patch,
   persistHardState,
+  type StepContext,
   send,
-  sendEarly,
-  type Turn,
-  tell,
-} from './turn.ts';
+  sendBeforeFlush,
+} from './step-context.ts';
 import { type Configuration, isMajority, isVoterIn, type VoterId } from './voter.ts';
 
-/** Of the election timeout: how soon a member stands where it is plain that nobody leads. */
-const soonShare = 0.1;
-/** A candidate waits up to so many times as long for its votes as the first one after a leader. */
-const patienceMax = 4;
+/** The delay before campaigning when there is clearly no leader, in election timeouts. */
+const fastElectionFraction = 0.1;
+/** The largest factor by which consecutive failed elections extend a candidate's timeout. */
+const maxBackoffFactor = 4;
 
-/** The election is due: stands, if it may. */
-export function campaign(turn: Turn, reason: 'timeout' | 'transfer'): void {
-  const { state } = turn;
-  patch(turn, { electionDueAt: nextCampaignAt(turn) });
-  if (!mayStand(state)) return;
+/** Starts an election if this member is allowed to. A leadership transfer skips the pre-vote. */
+export function campaign(ctx: StepContext, reason: 'timeout' | 'transfer'): void {
+  const { state } = ctx;
+  patch(ctx, { electionDueAt: nextCampaignAt(ctx) });
+  if (!mayCampaign(state)) return;
   const isLeaderless = reason === 'timeout' && state.leader === undefined;
-  const isAlone = latestConfiguration(state).voters.length === 1;
-  const why = isAlone ? 'only-voter' : isLeaderless ? 'no-leader' : reason;
-  if (reason === 'transfer' || !state.rules.preVotes) return stand(turn, reason === 'transfer');
+  const isOnlyVoter = latestConfiguration(state).voters.length === 1;
+  const trigger = isOnlyVoter ? 'only-voter' : isLeaderless ? 'no-leader' : reason;
+  if (reason === 'transfer' || !state.rules.preVotes)
+    return becomeCandidate(ctx, reason === 'transfer');
 
   const attempt = state.campaign + 1;
   const granted = new Set([state.self]);
-  const since = state.role.kind === 'pre-candidate' ? state.role.since : turn.now;
+  const since = state.role.kind === 'pre-candidate' ? state.role.since : ctx.now;
   const role = { kind: 'pre-candidate', granted, since } as const;
-  patch(turn, { campaign: attempt, leader: undefined, role });
-  tell(turn, {
+  patch(ctx, { campaign: attempt, leader: undefined, role });
+  emitEvent(ctx, {
     event: 'quorum-campaign',
     term: state.hard.term,
     isPreVote: true,
-    reason: why,
+    reason: trigger,
   });
-  askOthers(turn, { kind: 'pre-vote-request', campaign: attempt, last: state.log.last });
-  maybeStand(turn);
+  requestVotes(ctx, { kind: 'pre-vote-request', campaign: attempt, last: state.log.last });
+  maybeBecomeCandidate(ctx);
 }
 
-export function onPreVoteRequest(turn: Turn, from: VoterId, request: PreVoteRequest): void {
-  const { state } = turn;
-  const isGranted = wouldVote(turn, from, request);
-  // Nothing here depends on the disk, and nothing changes.
-  sendEarly(turn, from, { kind: 'pre-vote-response', campaign: request.campaign, isGranted });
-  // A rival that is to wait may have refused this one while it still heard the leader. It does not
-  // any more: asked again at once, it agrees, and nobody waits for the next campaign. It is to wait
-  // because its log lacks something, or by its identity where the logs are equal.
+export function onPreVoteRequest(ctx: StepContext, from: VoterId, request: PreVoteRequest): void {
+  const { state } = ctx;
+  const isGranted = wouldVote(ctx, from, request);
+  // A pre-vote changes no state, so the response need not wait for a flush.
+  sendBeforeFlush(ctx, from, { kind: 'pre-vote-response', campaign: request.campaign, isGranted });
+  // The rival may have rejected our pre-vote while it still had contact with the leader. Its own
+  // request shows that it no longer does. If we outrank it (a better log, or an equal log and a
+  // lower ID), repeat our request now instead of waiting for the next campaign.
   const { role, campaign: attempt, log } = state;
-  const isToWait = !isUpToDate(request.last, log.last) || from > state.self;
-  if (isGranted || role.kind !== 'pre-candidate' || !isToWait) return;
-  sendEarly(turn, from, { kind: 'pre-vote-request', campaign: attempt, last: log.last });
+  const outranksRival = !isUpToDate(request.last, log.last) || from > state.self;
+  if (isGranted || role.kind !== 'pre-candidate' || !outranksRival) return;
+  sendBeforeFlush(ctx, from, { kind: 'pre-vote-request', campaign: attempt, last: log.last });
 }
 
-export function onPreVoteResponse(turn: Turn, message: Envelope, answer: PreVoteResponse): void {
-  adoptTerm(turn, message.term);
-  const { role, campaign: attempt, timing } = turn.state;
-  if (role.kind !== 'pre-candidate' || !answer.isGranted) return;
-  // Too late to count. The answer to this attempt takes as long, and has to be waited for.
-  if (answer.campaign !== attempt)
-    return patch(turn, { electionDueAt: turn.now + timing.electionMs });
+export function onPreVoteResponse(
+  ctx: StepContext,
+  message: Envelope,
+  response: PreVoteResponse,
+): void {
+  adoptTerm(ctx, message.term);
+  const { role, campaign: attempt, timing } = ctx.state;
+  if (role.kind !== 'pre-candidate' || !response.isGranted) return;
+  // This grant is for an earlier attempt. The current response will be just as slow, so extend the
+  // timeout.
+  if (response.campaign !== attempt)
+    return patch(ctx, { electionDueAt: ctx.now + timing.electionMs });
   const granted = new Set(role.granted).add(message.from);
-  patch(turn, { role: { ...role, granted } });
-  maybeStand(turn);
+  patch(ctx, { role: { ...role, granted } });
+  maybeBecomeCandidate(ctx);
 }
 
-export function onVoteRequest(turn: Turn, message: Envelope, request: VoteRequest): void {
-  // While a leader is heard, strangers and the removed do not raise the term (rule B4.10).
-  if (!request.isTransfer && isLeaderHeard(turn)) return;
-  adoptTerm(turn, message.term);
-  const { hard, rules, role } = turn.state;
+export function onVoteRequest(ctx: StepContext, message: Envelope, request: VoteRequest): void {
+  // While the leader is alive, removed or unknown members must not raise the term (rule B4.10).
+  if (!request.isTransfer && hasRecentLeaderContact(ctx)) return;
+  adoptTerm(ctx, message.term);
+  const { hard, rules, role } = ctx.state;
   const isCurrent = message.term === hard.term;
-  const isFree = hard.vote === undefined || hard.vote === message.from;
+  const isVoteAvailable = hard.vote === undefined || hard.vote === message.from;
   const isGranted =
-    isCurrent && isFree && role.kind !== 'leader' && mayVoteFor(turn.state, request.last);
+    isCurrent && isVoteAvailable && role.kind !== 'leader' && mayVoteFor(ctx.state, request.last);
   if (isGranted) {
-    if (rules.keepsVote) persistHardState(turn, { ...hard, vote: message.from });
-    patch(turn, { electionDueAt: nextElectionAt(turn) });
+    if (rules.keepsVote) persistHardState(ctx, { ...hard, vote: message.from });
+    patch(ctx, { electionDueAt: nextElectionAt(ctx) });
   }
-  const answer = rules.persistsVote ? send : sendEarly;
-  answer(turn, message.from, { kind: 'vote-response', isGranted });
+  const respond = rules.persistsVote ? send : sendBeforeFlush;
+  respond(ctx, message.from, { kind: 'vote-response', isGranted });
 }
 
-export function onVoteResponse(turn: Turn, from: VoterId, answer: VoteResponse): void {
-  const { role } = turn.state;
-  if (role.kind !== 'candidate' || !answer.isGranted) return;
-  patch(turn, { role: { ...role, granted: new Set(role.granted).add(from) } });
-  maybeLead(turn);
+export function onVoteResponse(ctx: StepContext, from: VoterId, response: VoteResponse): void {
+  const { role } = ctx.state;
+  if (role.kind !== 'candidate' || !response.isGranted) return;
+  patch(ctx, { role: { ...role, granted: new Set(role.granted).add(from) } });
+  maybeBecomeLeader(ctx);
 }
 
-/** The process of a peer is gone: if it led, nobody is heard any more, and the election is near. */
-export function onPeerGone(turn: Turn, peer: VoterId): void {
-  const { leader, timing, role } = turn.state;
+/** Handles the exit of a peer's process. If it was the leader, brings the election forward. */
+export function onPeerGone(ctx: StepContext, peer: VoterId): void {
+  const { leader, timing, role } = ctx.state;
   if (leader === undefined || leader !== peer || role.kind === 'leader') return;
-  // Spread by chance, so that the members do not all stand at once.
-  const spreadMs = Math.floor(timing.electionMs * soonShare * turn.random);
-  patch(turn, {
+  // Jitter keeps the followers from all campaigning at once.
+  const jitterMs = Math.floor(timing.electionMs * fastElectionFraction * ctx.random);
+  patch(ctx, {
     leader: undefined,
     leaderContactAt: Number.NEGATIVE_INFINITY,
-    electionDueAt: Math.min(turn.state.electionDueAt, turn.now + spreadMs),
+    electionDueAt: Math.min(ctx.state.electionDueAt, ctx.now + jitterMs),
   });
 }
 
-/** True while a leader, oneself included, was heard within the election timeout. */
-function isLeaderHeard(turn: Turn): boolean {
-  const { role, leaderContactAt: leaderHeardAt, timing } = turn.state;
-  return role.kind === 'leader' || turn.now - leaderHeardAt < timing.electionMs;
+/** Whether this member is the leader, or had contact with one within the election timeout. */
+function hasRecentLeaderContact(ctx: StepContext): boolean {
+  const { role, leaderContactAt: leaderHeardAt, timing } = ctx.state;
+  return role.kind === 'leader' || ctx.now - leaderHeardAt < timing.electionMs;
 }
 
-function wouldVote(turn: Turn, from: VoterId, request: PreVoteRequest): boolean {
-  const { state } = turn;
-  if (isLeaderHeard(turn)) return false;
+function wouldVote(ctx: StepContext, from: VoterId, request: PreVoteRequest): boolean {
+  const { state } = ctx;
+  if (hasRecentLeaderContact(ctx)) return false;
   if (!mayVoteFor(state, request.last)) return false;
-  // Two that ask each other with equal logs would split the votes: the lower identity goes first.
-  // Not for ever: it may reach no majority, where the other does.
+  // Two pre-candidates with equal logs would split the vote, so the lower ID takes priority. The
+  // priority lapses after one election timeout, because only the other one may reach a majority.
   const { role, log, timing } = state;
-  const hasHope = role.kind === 'pre-candidate' && turn.now - role.since < timing.electionMs;
-  const isRival = hasHope && isUpToDate(log.last, request.last);
+  const isRecentPreCandidate =
+    role.kind === 'pre-candidate' && ctx.now - role.since < timing.electionMs;
+  const isRival = isRecentPreCandidate && isUpToDate(log.last, request.last);
   return !isRival || from < state.self;
 }
 
-/** Only a log that lacks nothing that this one has, and only by the word of a whole one. */
-function mayVoteFor({ hard, rules, log }: RaftState, theirs: LogPosition): boolean {
+/** Applies the election restriction (Raft §5.4.1). A member with a damaged log abstains. */
+function mayVoteFor({ hard, rules, log }: RaftState, candidateLast: LogPosition): boolean {
   if (hard.damage !== undefined && rules.damagedAbstains) return false;
-  return isUpToDate(theirs, log.last) || !rules.votesForUpToDate;
+  return isUpToDate(candidateLast, log.last) || !rules.votesForUpToDate;
 }
 
-/** A pre-candidate stands once a majority would vote for it. */
-function maybeStand(turn: Turn): void {
-  const { role } = turn.state;
+function maybeBecomeCandidate(ctx: StepContext): void {
+  const { role } = ctx.state;
   if (role.kind !== 'pre-candidate') return;
-  if (isMajority(latestConfiguration(turn.state), role.granted)) stand(turn, false);
+  if (isMajority(latestConfiguration(ctx.state), role.granted)) becomeCandidate(ctx, false);
 }
 
-/** Raises the term and votes for itself, durably before anybody is asked (rule B4.1). */
-function stand(turn: Turn, isTransfer: boolean): void {
-  const { self, hard, log } = turn.state;
+/**
+ * Increments the term and votes for itself. Both are flushed before requests go out (rule B4.1).
+ */
+function becomeCandidate(ctx: StepContext, isTransfer: boolean): void {
+  const { self, hard, log } = ctx.state;
   const term = makeTerm(hard.term + 1);
-  becomeFollower(turn, 'higher-term');
-  persistHardState(turn, { ...hard, term, vote: self });
-  patch(turn, {
+  becomeFollower(ctx, 'higher-term');
+  persistHardState(ctx, { ...hard, term, vote: self });
+  patch(ctx, {
     role: { kind: 'candidate', granted: new Set([self]), isTransfer },
     leader: undefined,
     leaderContactAt: Number.NEGATIVE_INFINITY,
     incoming: undefined,
-    // A vote takes two flushes in a row. Where that is longer than this wait, no term would ever have a leader.
-    electionDueAt: nextCampaignAt(turn, Math.min(term - log.last.term, patienceMax)),
+    // Back off: a vote takes two sequential flushes, so with slow disks a fixed timeout could fail
+    // every election.
+    electionDueAt: nextCampaignAt(ctx, Math.min(term - log.last.term, maxBackoffFactor)),
   });
-  tell(turn, {
+  emitEvent(ctx, {
     event: 'quorum-campaign',
     term,
     isPreVote: false,
     reason: isTransfer ? 'transfer' : 'pre-vote-won',
   });
-  askOthers(turn, { kind: 'vote-request', last: log.last, isTransfer });
-  maybeLead(turn);
+  requestVotes(ctx, { kind: 'vote-request', last: log.last, isTransfer });
+  maybeBecomeLeader(ctx);
 }
 
-function maybeLead(turn: Turn): void {
-  const { role } = turn.state;
+function maybeBecomeLeader(ctx: StepContext): void {
+  const { role } = ctx.state;
   if (role.kind !== 'candidate') return;
-  if (isMajority(latestConfiguration(turn.state), role.granted)) becomeLeader(turn, role.granted);
+  if (isMajority(latestConfiguration(ctx.state), role.granted)) becomeLeader(ctx, role.granted);
 }
 
 /**
- * A voter of any configuration that may still decide: one that is being removed may be the only one
- * left whose log is up to date (thesis §4.2.2).
+ * A voter in any active configuration may campaign: a voter that is being removed may be the only
+ * one left with an up-to-date log (Raft dissertation §4.2.2).
  */
-function mayStand(state: RaftState): boolean {
-  const isSound = state.hard.damage === undefined || !state.rules.damagedAbstains;
-  const isOwn = (configuration: Configuration) => isVoterIn(configuration, state.self);
-  return state.role.kind !== 'leader' && isSound && activeConfigurations(state).some(isOwn);
+function mayCampaign(state: RaftState): boolean {
+  const isUndamaged = state.hard.damage === undefined || !state.rules.damagedAbstains;
+  const includesSelf = (configuration: Configuration) => isVoterIn(configuration, state.self);
+  return (
+    state.role.kind !== 'leader' && isUndamaged && activeConfigurations(state).some(includesSelf)
+  );
 }
 
-function askOthers(turn: Turn, request: PreVoteRequest | VoteRequest): void {
-  for (const { id } of latestConfiguration(turn.state).voters) {
-    if (id !== turn.state.self) send(turn, id, request);
+function requestVotes(ctx: StepContext, request: PreVoteRequest | VoteRequest): void {
+  for (const { id } of latestConfiguration(ctx.state).voters) {
+    if (id !== ctx.state.self) send(ctx, id, request);
   }
 }
 
 /**
- * An election that failed is tried again sooner than a silent leader is doubted; where nobody can lead
- * yet, sooner still: the voters of a formation come up at the same time, not at the same moment.
+ * Returns when to retry a failed election: after half an election timeout on average. A new cluster
+ * retries sooner, because its voters start within moments of each other.
  */
-function nextCampaignAt(turn: Turn, patience = 1): number {
-  const { timing } = turn.state;
-  const meanMs = timing.electionMs * (isUnled(turn.state) ? soonShare : 0.5);
-  return turn.now + Math.ceil(patience * meanMs * (0.5 + turn.random));
+function nextCampaignAt(ctx: StepContext, backoffFactor = 1): number {
+  const { timing } = ctx.state;
+  const meanMs =
+    timing.electionMs * (isFreshlyBootstrapped(ctx.state) ? fastElectionFraction : 0.5);
+  return ctx.now + Math.ceil(backoffFactor * meanMs * (0.5 + ctx.random));
 }
 
-/** True where only the formation is known, which is term 1: nobody has stood for election yet. */
-export function isUnled({ hard, log, snapshot }: RaftState): boolean {
+/** Whether this member has seen only term 1, which is reserved for the bootstrap entries. */
+export function isFreshlyBootstrapped({ hard, log, snapshot }: RaftState): boolean {
   return (
     hard.term === 1 && hard.vote === undefined && log.last.term === 1 && snapshot === undefined
   );

@@ -1,68 +1,79 @@
 /**
- * Taking entries from the leader of the term.
+ * The follower's side of AppendEntries.
  *
- * Invariants: (1) nothing at or below the commit index is ever cut; (2) entries are taken only where
- * the one before them agrees, so logs that share an entry share all before it; (3) the answer leaves
- * after the flush (rule B4.3).
+ * Invariants:
+ * 1. Entries at or below the commit index are never truncated.
+ * 2. Entries are appended only if the preceding entry matches (the Log Matching property).
+ * 3. The response is sent only after the entries are flushed (rule B4.3).
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
 import { advanceCommit } from './commit.ts';
-import type { LogEntry, LogPosition } from './entry.ts';
+import type { LogEntry, LogPosition } from './log.ts';
 import type { AppendRequest, Envelope, MessageBody } from './messages.ts';
-import { hearLeader } from './roles.ts';
 import type { RaftState } from './state.ts';
-import { patch, persistHardState, send, sendEarly, type Turn, tell } from './turn.ts';
+import {
+  emitEvent,
+  patch,
+  persistHardState,
+  recordLeaderContact,
+  type StepContext,
+  send,
+  sendBeforeFlush,
+} from './step-context.ts';
 import type { VoterId } from './voter.ts';
 
-export function onAppendRequest(turn: Turn, message: Envelope, request: AppendRequest): void {
-  if (turn.state.role.kind === 'leader' || !isWellFormed(message.term, request)) return;
-  hearLeader(turn, message.from, request.commitIndex);
-  const { state } = turn;
-  if (contradicts(state, request)) return;
-  const start = agreedStart(state, request);
-  if (start === undefined) {
+export function onAppendRequest(ctx: StepContext, message: Envelope, request: AppendRequest): void {
+  if (ctx.state.role.kind === 'leader' || !isWellFormed(message.term, request)) return;
+  recordLeaderContact(ctx, message.from, request.commitIndex);
+  const { state } = ctx;
+  if (conflictsWithCommitted(state, request)) return;
+  const prefixEnd = matchingPrefixEnd(state, request);
+  if (prefixEnd === undefined) {
     const { index: rejectedIndex, term } = request.previous;
     const hint = state.log.lastWithTerm(rejectedIndex, term);
     const { round } = request;
-    reply(turn, message.from, { kind: 'append-rejected', rejectedIndex, hint, round });
+    reply(ctx, message.from, { kind: 'append-rejected', rejectedIndex, hint, round });
     return;
   }
-  takeEntries(turn, request.entries);
-  // The log agrees with the leader's up to here; beyond it may lie what an older leader left.
-  const matchIndex = logIndex(Math.max(start, request.previous.index + request.entries.length));
-  heal(turn, matchIndex);
-  advanceCommit(turn, logIndex(Math.min(request.commitIndex, matchIndex)));
-  reply(turn, message.from, { kind: 'append-accepted', matchIndex, round: request.round });
+  appendEntries(ctx, request.entries);
+  // The log matches the leader's up to here. Later entries may be left over from an old leader.
+  const matchIndex = logIndex(Math.max(prefixEnd, request.previous.index + request.entries.length));
+  maybeClearDamage(ctx, matchIndex);
+  advanceCommit(ctx, logIndex(Math.min(request.commitIndex, matchIndex)));
+  reply(ctx, message.from, { kind: 'append-accepted', matchIndex, round: request.round });
 }
 
-/** A damaged log that agrees with the leader beyond all it may have lost is whole again (rule B4.12). */
-export function heal(turn: Turn, matchIndex: LogIndex): void {
-  const { hard, log } = turn.state;
+/** Clears the damage marker once the leader has replaced all possibly lost entries (rule B4.12). */
+export function maybeClearDamage(ctx: StepContext, matchIndex: LogIndex): void {
+  const { hard, log } = ctx.state;
   if (hard.damage === undefined) return;
-  const isBeyond = matchIndex >= hard.damage.lostTo;
-  // Whoever leads a later term holds every committed entry of the earlier ones at that term's start.
+  const coversLoss = matchIndex >= hard.damage.lostTo;
+  // In a leader's log, all committed entries of earlier terms precede those of a later term.
   const isLaterTerm = (log.termAt(matchIndex) ?? 0) > hard.damage.term;
-  if (!isBeyond && !isLaterTerm) return;
-  persistHardState(turn, { ...hard, damage: undefined });
-  tell(turn, { event: 'quorum-healed', index: matchIndex });
+  if (!coversLoss && !isLaterTerm) return;
+  persistHardState(ctx, { ...hard, damage: undefined });
+  emitEvent(ctx, { event: 'quorum-log-repaired', index: matchIndex });
 }
 
-/** Answers for what the disk holds, so after the flush. */
-export function reply(turn: Turn, to: VoterId, body: MessageBody): void {
-  const answer = turn.state.rules.countsFlushed ? send : sendEarly;
-  answer(turn, to, body);
+/** Responds after the flush, because the response vouches for the contents of the disk. */
+export function reply(ctx: StepContext, to: VoterId, body: MessageBody): void {
+  const respond = ctx.state.rules.countsFlushed ? send : sendBeforeFlush;
+  respond(ctx, to, body);
 }
 
-/** The index up to which the logs are known to agree before the entries, or undefined. */
-function agreedStart(state: RaftState, { previous }: AppendRequest): LogIndex | undefined {
-  // What is committed here is in the log of every later leader.
+/** Runs the consistency check. Returns an index up to which the logs match, if it passes. */
+function matchingPrefixEnd(state: RaftState, { previous }: AppendRequest): LogIndex | undefined {
+  // By Leader Completeness, committed entries are in the log of every later leader.
   if (previous.index <= state.commitIndex) return state.commitIndex;
   return state.log.termAt(previous.index) === previous.term ? previous.index : undefined;
 }
 
-/** What is committed here would be another entry at the leader: no leader of ours says so. */
-function contradicts({ log, commitIndex }: RaftState, { entries }: AppendRequest): boolean {
+/** Whether the request conflicts with a committed entry. No legitimate leader sends that. */
+function conflictsWithCommitted(
+  { log, commitIndex }: RaftState,
+  { entries }: AppendRequest,
+): boolean {
   const committedTerm = log.termAt(commitIndex);
   return entries.some(
     ({ index, term }) =>
@@ -71,9 +82,9 @@ function contradicts({ log, commitIndex }: RaftState, { entries }: AppendRequest
   );
 }
 
-/** Appends what is missing; cuts first where an older leader's entries stand in the way. */
-function takeEntries(turn: Turn, entries: readonly LogEntry[]): void {
-  const { log, commitIndex } = turn.state;
+/** Appends the entries that the log lacks, after truncating any conflicting suffix. */
+function appendEntries(ctx: StepContext, entries: readonly LogEntry[]): void {
+  const { log, commitIndex } = ctx.state;
   const first = entries.findIndex(
     ({ index, term }) => index > commitIndex && log.termAt(index) !== term,
   );
@@ -81,33 +92,33 @@ function takeEntries(turn: Turn, entries: readonly LogEntry[]): void {
   const from = missing[0]?.index;
   if (from === undefined) return;
   if (from <= log.lastIndex) {
-    if (!turn.state.rules.cutsConflicts) return;
-    cut(turn, from);
+    if (!ctx.state.rules.cutsConflicts) return;
+    truncate(ctx, from);
   }
   const configurations = missing.flatMap(({ index, body }) =>
     body.kind === 'config' ? [{ index, voters: body.voters }] : [],
   );
-  patch(turn, {
-    log: turn.state.log.append(missing),
-    configurations: [...turn.state.configurations, ...configurations],
+  patch(ctx, {
+    log: ctx.state.log.append(missing),
+    configurations: [...ctx.state.configurations, ...configurations],
   });
-  turn.effects.push({ kind: 'append', entries: missing });
+  ctx.effects.push({ kind: 'append', entries: missing });
 }
 
-/** A configuration that is cut off reverts to the one before it (rule B4.7). */
-function cut(turn: Turn, from: LogIndex): void {
-  const { log, commitIndex, configurations, flushedIndex } = turn.state;
-  invariant(from > commitIndex, 'what is committed is never cut');
-  tell(turn, { event: 'quorum-log-cut', from, to: log.lastIndex });
-  patch(turn, {
+/** Truncating a configuration entry restores the previous configuration (rule B4.7). */
+function truncate(ctx: StepContext, from: LogIndex): void {
+  const { log, commitIndex, configurations, flushedIndex } = ctx.state;
+  invariant(from > commitIndex, 'committed entries must not be truncated');
+  emitEvent(ctx, { event: 'quorum-log-truncated', from, to: log.lastIndex });
+  patch(ctx, {
     log: log.truncateFrom(from),
     configurations: configurations.filter(({ index }) => index < from),
     flushedIndex: logIndex(Math.min(flushedIndex, from - 1)),
   });
-  turn.effects.push({ kind: 'cut', from });
+  ctx.effects.push({ kind: 'truncate', from });
 }
 
-/** Entries follow each other, and none is of a later term than the leader's. */
+/** Checks that indexes are contiguous, and that terms never decrease or exceed the leader's. */
 function isWellFormed(term: Term, { previous, entries }: AppendRequest): boolean {
   let last: LogPosition = previous;
   for (const entry of entries) {

@@ -1,11 +1,11 @@
-/** What can happen to a quorum member. Time and chance come with every input; the core has neither. */
+/** The inputs of a Raft step. Each carries the time and a random value, so the core stays pure. */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LogIndex } from '../../../proto/model/offset.ts';
-import type { LogPosition } from './entry.ts';
+import type { LogPosition } from './log.ts';
 import type { Envelope } from './messages.ts';
 import type { Voter, VoterId } from './voter.ts';
 
-/** Names a request of this node to its own core; the driver counts them. */
+/** Correlates a local request with its effects. Assigned by the driver. */
 export type RequestId = number;
 
 export type VoterChange =
@@ -13,21 +13,21 @@ export type VoterChange =
   | { readonly kind: 'remove'; readonly id: VoterId };
 
 export type InputBody =
-  /** Time has passed: heartbeats, elections and deadlines are looked at. */
+  /** Checks the heartbeat timer, the election timer and request deadlines. */
   | { readonly kind: 'tick' }
   | { readonly kind: 'message'; readonly message: Envelope }
   | { readonly kind: 'propose'; readonly id: RequestId; readonly data: Uint8Array }
-  /** A linearizable read asks how far it has to wait. */
+  /** Requests a read index for a linearizable read. */
   | { readonly kind: 'read'; readonly id: RequestId }
   | { readonly kind: 'change-voters'; readonly id: RequestId; readonly change: VoterChange }
   | { readonly kind: 'transfer'; readonly id: RequestId; readonly to: NodeId }
   /** Everything up to this position is flushed. */
   | { readonly kind: 'flushed'; readonly last: LogPosition }
-  /** The stream to or from a peer ended: what was under way is lost. */
+  /** Messages to the peer may have been lost, for example because its stream closed. */
   | { readonly kind: 'peer-lost'; readonly peer: VoterId }
-  /** A peer's link closed and its address refuses: its process is gone (rule 6.8). */
+  /** The peer's address refuses connections, so its process has exited (rule 6.8). */
   | { readonly kind: 'peer-gone'; readonly peer: VoterId }
-  /** The state machine at `index` as bytes, to take the place of the log before it. */
+  /** The driver serialized the state machine at `index`, so the log can be compacted. */
   | {
       readonly kind: 'snapshot-taken';
       readonly index: LogIndex;
@@ -36,8 +36,8 @@ export type InputBody =
     };
 
 export type Input = InputBody & {
-  /** Monotonic milliseconds; never less than in the input before. */
+  /** Monotonic time in milliseconds. Never decreases from one input to the next. */
   readonly now: number;
-  /** Drawn evenly from 0 (inclusive) to 1 (exclusive). */
+  /** Uniformly distributed in [0, 1). */
   readonly random: number;
 };

@@ -1,105 +1,115 @@
 /**
- * Changing the voters, one at a time (rule B4.7).
+ * Single-server membership changes (Raft dissertation §4.1, rule B4.7).
  *
- * An added voter first catches up as a learner: it receives the log and counts for nothing. Then its
- * configuration is appended, and counts from that moment at every member that has it.
+ * A new voter first catches up as a learner, which receives the log but does not count towards any
+ * majority. The leader then appends the new configuration, which takes effect on each member as
+ * soon as it is in that member's log.
  *
- * Invariants: (1) neighbouring configurations differ by one voter, or by the address of one, so their
- * majorities share a member;
- * (2) at most one configuration is not committed; (3) none is appended before an entry of the leader's
- * own term is committed: until then an older leader's change may still be undecided.
+ * Invariants:
+ * 1. Consecutive configurations differ by one voter or one address, so their majorities overlap.
+ * 2. At most one configuration is uncommitted.
+ * 3. A leader appends a configuration only after it has committed an entry in its own term. Until
+ *    then, an earlier leader's change may still be undecided.
  */
 import { logIndex } from '../../../proto/model/offset.ts';
 import type { RequestId, VoterChange } from './inputs.ts';
-import { appendOwn } from './own-entries.ts';
-import { startProgress } from './progress.ts';
-import { becomeFollower } from './roles.ts';
+import { createProgress } from './progress.ts';
 import type { LeaderRole, PendingChange, RaftState } from './state.ts';
 import {
+  appendAsLeader,
+  becomeFollower,
+  emitEvent,
   latestConfiguration,
-  leaderOf,
+  leaderState,
   patchLeader,
-  sendEarly,
+  rejectNotLeader,
+  type StepContext,
+  sendBeforeFlush,
   setProgress,
-  type Turn,
-  tell,
-} from './turn.ts';
+} from './step-context.ts';
 import { type Configuration, isVoterIn, type Voter } from './voter.ts';
 
-/** Election timeouts that a learner has to catch up. */
-const catchUpTimeoutsMax = 20;
+/** The time a learner has to catch up, in election timeouts. */
+const maxCatchUpTimeouts = 20;
 
-export function onChangeVoters(turn: Turn, id: RequestId, change: VoterChange): void {
-  const role = leaderOf(turn);
+export function onChangeVoters(ctx: StepContext, id: RequestId, change: VoterChange): void {
+  const role = leaderState(ctx);
   if (role === undefined || role.transfer !== undefined) {
-    const reason = role === undefined ? 'this node does not lead' : 'the leadership is handed over';
-    turn.effects.push({ kind: 'rejected', id, code: 'NOT_CONTROLLER', reason });
+    rejectNotLeader(ctx, id);
     return;
   }
-  const reason = whyNot(turn.state, role, change);
+  const reason = validateChange(ctx.state, role, change);
   if (reason !== undefined) {
-    turn.effects.push({ kind: 'rejected', id, code: 'INVALID_VOTERS', reason });
+    ctx.effects.push({ kind: 'rejected', id, code: 'INVALID_VOTERS', reason });
     return;
   }
-  if (isDone(turn.state, change)) {
-    turn.effects.push({ kind: 'done', id });
+  if (isAlreadyApplied(ctx.state, change)) {
+    ctx.effects.push({ kind: 'done', id });
     return;
   }
-  beginChange(turn, id, change);
+  beginChange(ctx, id, change);
 }
 
-/** A learner that reached its target quickly enough is made a voter; a slow one gets another round. */
-export function maybeAdmit(turn: Turn, from: Voter['id']): void {
-  const role = leaderOf(turn);
+/**
+ * Promotes a learner that finished a catch-up round within one election timeout. A slower learner
+ * starts another round (Raft dissertation §4.2.1).
+ */
+export function maybePromoteLearner(ctx: StepContext, from: Voter['id']): void {
+  const role = leaderState(ctx);
   const pending = role?.change;
   if (pending?.change.kind !== 'add' || pending.index !== undefined) return;
-  // The successor has been asked, or will be, with the log as it is: one more entry and nobody elects it.
+  // An entry appended during a transfer would leave the target behind, and it would lose.
   if (role?.transfer !== undefined) return;
   const { voter } = pending.change;
   const progress = role?.progress.get(voter.id);
   if (voter.id !== from || progress === undefined || progress.match < pending.target) return;
-  const isQuick = turn.now - pending.roundStartedAt <= turn.state.timing.electionMs;
-  if (isQuick) appendConfiguration(turn, pending);
+  const isQuick = ctx.now - pending.roundStartedAt <= ctx.state.timing.electionMs;
+  if (isQuick) appendConfiguration(ctx, pending);
   else {
-    const target = turn.state.log.lastIndex;
-    patchLeader(turn, { change: { ...pending, target, roundStartedAt: turn.now } });
+    const target = ctx.state.log.lastIndex;
+    patchLeader(ctx, { change: { ...pending, target, roundStartedAt: ctx.now } });
   }
 }
 
-/** A learner that does not catch up in time is given up; nothing was changed. */
-export function checkChange(turn: Turn): void {
-  const role = leaderOf(turn);
+/** Aborts the change if the learner has missed its deadline. The voter set stays as it was. */
+export function checkLearnerDeadline(ctx: StepContext): void {
+  const role = leaderState(ctx);
   const pending = role?.change;
   if (role === undefined || pending?.change.kind !== 'add') return;
-  if (pending.index !== undefined || turn.now < pending.deadlineAt) return;
+  if (pending.index !== undefined || ctx.now < pending.deadlineAt) return;
   const progress = new Map(role.progress);
   progress.delete(pending.change.voter.id);
-  patchLeader(turn, { change: undefined, progress });
-  const reason = 'the added voter did not catch up in time';
-  turn.effects.push({ kind: 'rejected', id: pending.id, code: 'INVALID_VOTERS', reason });
+  patchLeader(ctx, { change: undefined, progress });
+  const reason = `node ${pending.change.voter.nodeId} did not catch up with the metadata log in time and was not added as a voter`;
+  ctx.effects.push({ kind: 'rejected', id: pending.id, code: 'INVALID_VOTERS', reason });
 }
 
-/** A leader that is no longer a voter has done its work: it led until this was committed. */
-export function onConfigurationCommitted(turn: Turn, configuration: Configuration): void {
+/** Completes the pending change. A leader that has removed itself steps down at this point. */
+export function onConfigurationCommitted(ctx: StepContext, configuration: Configuration): void {
   const { index, voters } = configuration;
-  tell(turn, { event: 'quorum-voters', index, voters: voters.map(({ id }) => id) });
-  const role = leaderOf(turn);
+  emitEvent(ctx, { event: 'quorum-voters', index, voters: voters.map(({ id }) => id) });
+  const role = leaderState(ctx);
   if (role === undefined) return;
   if (role.change?.index === index) {
-    turn.effects.push({ kind: 'done', id: role.change.id });
-    patchLeader(turn, { change: undefined });
+    ctx.effects.push({ kind: 'done', id: role.change.id });
+    patchLeader(ctx, { change: undefined });
   }
-  if (isVoterIn(latestConfiguration(turn.state), turn.state.self)) return;
-  nameSuccessor(turn, role);
-  becomeFollower(turn, 'removed');
+  if (isVoterIn(latestConfiguration(ctx.state), ctx.state.self)) return;
+  promptSuccessor(ctx, role);
+  becomeFollower(ctx, 'removed');
 }
 
-function whyNot(state: RaftState, role: LeaderRole, change: VoterChange): string | undefined {
+function validateChange(
+  state: RaftState,
+  role: LeaderRole,
+  change: VoterChange,
+): string | undefined {
   const latest = latestConfiguration(state);
   const isPending = role.change !== undefined || latest.index > state.commitIndex;
-  if (isPending && state.rules.oneChangeAtATime) return 'another voter change is under way';
+  if (isPending && state.rules.oneChangeAtATime)
+    return 'another voter change is in progress; retry when it has finished';
   if (state.commitIndex < role.termStart && state.rules.changesInOwnTerm) {
-    return 'the leader has not committed in its term yet';
+    return 'the new quorum leader has not committed an entry in its term yet; retry shortly';
   }
   if (change.kind === 'remove') {
     return latest.voters.length === 1 ? 'the last voter cannot be removed' : undefined;
@@ -108,56 +118,56 @@ function whyNot(state: RaftState, role: LeaderRole, change: VoterChange): string
   const other = latest.voters.find((voter) => voter.nodeId === nodeId && voter.id !== id);
   return other === undefined
     ? undefined
-    : 'the node votes with another storage: remove that voter first';
+    : `node ${nodeId} is already a voter with a different storage ID; remove that voter first`;
 }
 
-function isDone(state: RaftState, change: VoterChange): boolean {
+function isAlreadyApplied(state: RaftState, change: VoterChange): boolean {
   const latest = latestConfiguration(state);
   if (change.kind === 'remove') return !isVoterIn(latest, change.id);
   const { id, host, port } = change.voter;
-  const present = latest.voters.find((voter) => voter.id === id);
-  return present?.host === host && present.port === port;
+  const existing = latest.voters.find((voter) => voter.id === id);
+  return existing?.host === host && existing.port === port;
 }
 
-function beginChange(turn: Turn, id: RequestId, change: VoterChange): void {
-  const { log, timing } = turn.state;
+function beginChange(ctx: StepContext, id: RequestId, change: VoterChange): void {
+  const { log, timing } = ctx.state;
   const pending: PendingChange = {
     id,
     change,
     index: undefined,
     target: log.lastIndex,
-    roundStartedAt: turn.now,
-    deadlineAt: turn.now + timing.electionMs * catchUpTimeoutsMax,
+    roundStartedAt: ctx.now,
+    deadlineAt: ctx.now + timing.electionMs * maxCatchUpTimeouts,
   };
-  // A voter that moved has its log: only its address is another one, and everybody counts as before.
-  if (change.kind === 'remove' || isVoterIn(latestConfiguration(turn.state), change.voter.id)) {
-    appendConfiguration(turn, pending);
+  // Only a new voter has to catch up. Removals and address changes are appended immediately.
+  if (change.kind === 'remove' || isVoterIn(latestConfiguration(ctx.state), change.voter.id)) {
+    appendConfiguration(ctx, pending);
     return;
   }
-  patchLeader(turn, { change: pending });
-  setProgress(turn, change.voter.id, startProgress(logIndex(log.lastIndex + 1), turn.now));
-  // An empty learner is found out by the first answer to a message that it cannot place.
-  patchLeader(turn, { isBroadcastDue: true });
+  patchLeader(ctx, { change: pending });
+  setProgress(ctx, change.voter.id, createProgress(logIndex(log.lastIndex + 1), ctx.now));
+  // The learner's response to this heartbeat reveals how far behind it is.
+  patchLeader(ctx, { isBroadcastDue: true });
 }
 
-function appendConfiguration(turn: Turn, pending: PendingChange): void {
-  const { voters } = latestConfiguration(turn.state);
+function appendConfiguration(ctx: StepContext, pending: PendingChange): void {
+  const { voters } = latestConfiguration(ctx.state);
   const { change } = pending;
   const id = change.kind === 'add' ? change.voter.id : change.id;
   const others = voters.filter((voter) => voter.id !== id);
-  appendOwn(turn, {
+  appendAsLeader(ctx, {
     kind: 'config',
     voters: change.kind === 'add' ? [...others, change.voter] : others,
   });
-  patchLeader(turn, { change: { ...pending, index: turn.state.log.lastIndex } });
+  patchLeader(ctx, { change: { ...pending, index: ctx.state.log.lastIndex } });
 }
 
-/** The voter that has the most is asked to stand at once, so that nobody waits for a timeout. */
-function nameSuccessor(turn: Turn, role: LeaderRole): void {
+/** Sends TimeoutNow to the most up-to-date voter, which saves an election timeout. */
+function promptSuccessor(ctx: StepContext, role: LeaderRole): void {
   let best: { readonly id: Voter['id']; readonly match: number } | undefined;
-  for (const { id } of latestConfiguration(turn.state).voters) {
+  for (const { id } of latestConfiguration(ctx.state).voters) {
     const match = role.progress.get(id)?.match ?? 0;
     if (best === undefined || match > best.match) best = { id, match };
   }
-  if (best !== undefined) sendEarly(turn, best.id, { kind: 'timeout-now' });
+  if (best !== undefined) sendBeforeFlush(ctx, best.id, { kind: 'timeout-now' });
 }

@@ -1,11 +1,11 @@
 /**
- * What quorum members say to each other. Every message names both identities and the sender's term;
- * all are idempotent and may come late, twice or in another order (rule B4.16).
+ * Raft messages. All are idempotent, and may be delayed, duplicated or reordered (rule B4.16).
  *
- * `round` counts what a leader sends in its term: an answer that echoes it was given after it.
+ * `round` numbers a leader's heartbeat rounds within its term. Responses echo it, which proves that
+ * the follower still recognized the leader after that round began.
  */
 import type { LogIndex, Term } from '../../../proto/model/offset.ts';
-import type { LogEntry, LogPosition } from './entry.ts';
+import type { LogEntry, LogPosition } from './log.ts';
 import type { Voter, VoterId } from './voter.ts';
 
 export interface Envelope {
@@ -28,10 +28,10 @@ export type MessageBody =
   | SnapshotProgress
   | TimeoutNow;
 
-/** "Would you vote for me?" Changes nothing at either side (rule B4.5). */
+/** Asks whether the receiver would grant a vote, without changing its state (rule B4.5). */
 export interface PreVoteRequest {
   readonly kind: 'pre-vote-request';
-  /** Numbers the sender's attempts, so that an answer to an earlier one does not count. */
+  /** Numbers the sender's attempts, so that responses to earlier attempts are not counted. */
   readonly campaign: number;
   readonly last: LogPosition;
 }
@@ -45,7 +45,7 @@ export interface PreVoteResponse {
 export interface VoteRequest {
   readonly kind: 'vote-request';
   readonly last: LogPosition;
-  /** The leader itself asked for this election: a leader that is still heard is no reason to refuse. */
+  /** The leader requested this election, so voters respond even if it is still alive. */
   readonly isTransfer: boolean;
 }
 
@@ -54,7 +54,7 @@ export interface VoteResponse {
   readonly isGranted: boolean;
 }
 
-/** Entries after `previous`; none in a heartbeat. */
+/** AppendEntries. `entries` follow `previous`, and are empty in a heartbeat. */
 export interface AppendRequest {
   readonly kind: 'append-request';
   readonly previous: LogPosition;
@@ -63,31 +63,31 @@ export interface AppendRequest {
   readonly round: number;
 }
 
-/** The logs agree up to and with `matchIndex`, and the sender has flushed that much. */
+/** The sender's log matches the leader's through `matchIndex`, and is flushed that far. */
 export interface AppendAccepted {
   readonly kind: 'append-accepted';
   readonly matchIndex: LogIndex;
   readonly round: number;
 }
 
-/** The log at `rejectedIndex` is another one or not there. */
+/** The sender's entry at `rejectedIndex` is missing or has a different term. */
 export interface AppendRejected {
   readonly kind: 'append-rejected';
   readonly rejectedIndex: LogIndex;
   /** The last position at which the logs may agree. */
   readonly hint: LogPosition;
-  /** 0 where a message of an earlier term is refused. */
+  /** 0 if the request was rejected for its stale term. */
   readonly round: number;
 }
 
-/** Names one snapshot; `checksum` is the CRC-32C of all its data. */
+/** A snapshot's metadata. `checksum` is the CRC-32C of all its data. */
 export interface SnapshotHead extends LogPosition {
   readonly voters: readonly Voter[];
   readonly bytes: number;
   readonly checksum: number;
 }
 
-/** The bytes of a snapshot from `offset` on. */
+/** InstallSnapshot: one chunk of snapshot data, starting at `offset`. */
 export interface SnapshotChunk {
   readonly kind: 'snapshot-chunk';
   readonly head: SnapshotHead;
@@ -96,7 +96,7 @@ export interface SnapshotChunk {
   readonly round: number;
 }
 
-/** How much of a snapshot has arrived: the next chunk begins there. */
+/** Acknowledges snapshot data. The next chunk should start at `offset`. */
 export interface SnapshotProgress {
   readonly kind: 'snapshot-progress';
   readonly index: LogIndex;
@@ -104,7 +104,7 @@ export interface SnapshotProgress {
   readonly round: number;
 }
 
-/** "Stand for election at once": the last word of a leader that hands over. */
-export interface TimeoutNow {
+/** Makes the target of a leadership transfer start an election immediately. */
+interface TimeoutNow {
   readonly kind: 'timeout-now';
 }

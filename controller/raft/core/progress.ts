@@ -1,36 +1,37 @@
 /**
- * What a leader knows of one member that it replicates to.
+ * The leader's view of one follower or learner. The modes correspond to etcd's:
  *
- * `probe`: where the logs part is not known; one message at a time. `stream`: messages follow each
- * other within a bound of bytes. `snapshot`: the log no longer reaches back; one chunk at a time.
+ * - `probe`: the point where the logs diverge is unknown. One message is in flight at a time.
+ * - `replicate`: entries are pipelined, up to a limit on the bytes in flight.
+ * - `snapshot`: the next entry was compacted away. One snapshot chunk is in flight at a time.
  *
- * Invariant: 0 <= match < next. `match` is told by the member itself in this term on this stream, so
- * a lost stream begins again from nothing: the member may come back with less than it had.
+ * Invariant: `0 <= match < next`. `match` is reset when the stream is lost, because the follower
+ * may come back with a damaged, shorter log.
  */
 import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';
-import type { LogPosition } from './entry.ts';
+import type { LogPosition } from './log.ts';
 import type { AppendAccepted, AppendRejected } from './messages.ts';
 
 export interface Progress {
-  readonly mode: 'probe' | 'stream' | 'snapshot';
-  /** The member has flushed all up to here. */
+  readonly mode: 'probe' | 'replicate' | 'snapshot';
+  /** The highest index that the follower has confirmed as flushed. */
   readonly match: LogIndex;
   /** The next entry to send. */
   readonly next: LogIndex;
-  /** A probe or a chunk is on the way: the next one waits for its answer or for the heartbeat. */
+  /** A probe or chunk is in flight. The next one waits for its response or for a heartbeat. */
   readonly isPaused: boolean;
-  /** Sent and not answered; oldest first. */
+  /** Unacknowledged batches, oldest first. */
   readonly inFlight: readonly { readonly last: LogIndex; readonly bytes: number }[];
   readonly inFlightBytes: number;
-  /** When anything of this term was last heard of it. */
+  /** When the follower last responded in this term. */
   readonly lastContactAt: number;
-  /** The greatest round that it has answered. */
+  /** The highest heartbeat round that the follower has acknowledged. */
   readonly ackedRound: number;
-  /** In mode `snapshot`. */
+  /** Set only in `snapshot` mode. */
   readonly snapshot: SentSnapshot | undefined;
 }
 
-/** How much of the snapshot a member has, and when and in which round the last chunk left. */
+/** The follower's offset in the snapshot, and the time and round of the last chunk sent. */
 interface SentSnapshot {
   readonly index: LogIndex;
   readonly offset: number;
@@ -38,7 +39,7 @@ interface SentSnapshot {
   readonly round: number;
 }
 
-export function startProgress(next: LogIndex, now: number): Progress {
+export function createProgress(next: LogIndex, now: number): Progress {
   return {
     mode: 'probe',
     match: logIndex(0),
@@ -52,26 +53,26 @@ export function startProgress(next: LogIndex, now: number): Progress {
   };
 }
 
-/** The member answered at all: it lives and takes this leader for the leader. */
-export function heard(
+/** Records a response of any kind: the follower is alive and recognizes this leader. */
+export function recordContact(
   progress: Progress,
-  answer: { readonly now: number; readonly round: number },
+  response: { readonly now: number; readonly round: number },
 ): Progress {
   return {
     ...progress,
-    lastContactAt: answer.now,
-    ackedRound: Math.max(progress.ackedRound, answer.round),
+    lastContactAt: response.now,
+    ackedRound: Math.max(progress.ackedRound, response.round),
   };
 }
 
-/** Its log agrees up to `matchIndex`. Late answers only confirm what is known. */
-export function accepted(progress: Progress, { matchIndex }: AppendAccepted): Progress {
+/** Records a successful append. A late response never lowers `match`. */
+export function recordAccepted(progress: Progress, { matchIndex }: AppendAccepted): Progress {
   const match = logIndex(Math.max(progress.match, matchIndex));
   if (progress.mode === 'snapshot') return { ...progress, match };
   const inFlight = progress.inFlight.filter(({ last }) => last > match);
   return {
     ...progress,
-    mode: 'stream',
+    mode: 'replicate',
     match,
     next: logIndex(Math.max(progress.next, match + 1)),
     isPaused: false,
@@ -81,32 +82,33 @@ export function accepted(progress: Progress, { matchIndex }: AppendAccepted): Pr
 }
 
 /**
- * Its log is another one at `rejectedIndex`: goes back, unless the answer is to an older message. A
- * member that refuses what it had agreed to, in answer to something newer than all it has answered,
- * lost it (its power failed before this leader saw the stream end): it begins again from nothing.
+ * Moves `next` back after a failed consistency check, unless the rejection is stale.
+ *
+ * A follower that rejects an acknowledged index in a new round has lost data and restarted before
+ * the leader saw its stream close. Its `match` is reset to 0.
  */
-export function rejected(
+export function recordRejected(
   progress: Progress,
-  answer: AppendRejected,
+  response: AppendRejected,
   agreement: LogPosition,
 ): Progress {
-  const { rejectedIndex, round } = answer;
-  const isOfOlderProbe = progress.mode === 'probe' && rejectedIndex !== progress.next - 1;
-  const isTakenBack = rejectedIndex <= progress.match;
-  const isStale = isOfOlderProbe || (isTakenBack && round <= progress.ackedRound);
+  const { rejectedIndex, round } = response;
+  const isForOlderProbe = progress.mode === 'probe' && rejectedIndex !== progress.next - 1;
+  const wasAcknowledged = rejectedIndex <= progress.match;
+  const isStale = isForOlderProbe || (wasAcknowledged && round <= progress.ackedRound);
   if (isStale || progress.mode === 'snapshot') return progress;
-  const match = isTakenBack ? logIndex(0) : progress.match;
+  const match = wasAcknowledged ? logIndex(0) : progress.match;
   const next = Math.max(Math.min(agreement.index + 1, rejectedIndex), match + 1);
-  return restarted({ ...progress, match, next: logIndex(next) });
+  return becomeProbe({ ...progress, match, next: logIndex(next) });
 }
 
-/** The stream ended: nothing on the way arrives, and what it had is to be asked again. */
-export function lostStream(progress: Progress): Progress {
-  return restarted({ ...progress, match: logIndex(0) });
+/** Forgets the messages in flight and the match index, and probes again. */
+export function resetProgress(progress: Progress): Progress {
+  return becomeProbe({ ...progress, match: logIndex(0) });
 }
 
-/** Entries up to `last` were sent. */
-export function sent(
+/** Records that the entries through `batch.last` were sent. */
+export function recordSent(
   progress: Progress,
   batch: { readonly last: LogIndex; readonly bytes: number },
 ): Progress {
@@ -119,7 +121,7 @@ export function sent(
   };
 }
 
-function restarted(progress: Progress): Progress {
+function becomeProbe(progress: Progress): Progress {
   return {
     ...progress,
     mode: 'probe',

@@ -1,51 +1,56 @@
 /**
- * Linearizable reads without the log and without a clock (rule B4.14): the leader notes how far it has
- * committed, then asks a majority whether it still leads, in a round that begins after the request.
+ * Linearizable reads by ReadIndex (Raft dissertation §6.4, rule B4.14). The leader records its
+ * commit index, then confirms its leadership with a majority. No log write or clock is involved.
  *
- * Invariant: a read is released only by answers to a round begun after it arrived, and only once the
- * leader has committed in its own term; before that it may not know what is committed.
+ * A read is released only by a heartbeat round that began after the read arrived. That round starts
+ * only once the leader has committed in its own term; until then its commit index may be stale.
  */
 import type { RequestId } from './inputs.ts';
 import type { LeaderRole, PendingRead } from './state.ts';
-import { latestConfiguration, leaderOf, patchLeader, type Turn } from './turn.ts';
+import {
+  latestConfiguration,
+  leaderState,
+  patchLeader,
+  rejectNotLeader,
+  type StepContext,
+} from './step-context.ts';
 import { majorityReached } from './voter.ts';
 
-export function onRead(turn: Turn, id: RequestId): void {
-  const role = leaderOf(turn);
+export function onRead(ctx: StepContext, id: RequestId): void {
+  const role = leaderState(ctx);
   if (role === undefined) {
-    const reason = 'this node does not lead';
-    turn.effects.push({ kind: 'rejected', id, code: 'NOT_CONTROLLER', reason });
+    rejectNotLeader(ctx, id);
     return;
   }
-  patchLeader(turn, { reads: [...role.reads, { id, confirmation: undefined }] });
-  releaseReads(turn);
+  patchLeader(ctx, { reads: [...role.reads, { id, confirmation: undefined }] });
+  releaseReads(ctx);
 }
 
-/** Begins a round for reads that have none, and serves those whose round a majority has answered. */
-export function releaseReads(turn: Turn): void {
-  askForReads(turn);
-  const role = leaderOf(turn);
+/** Starts a heartbeat round for new reads, and releases reads that a majority has confirmed. */
+export function releaseReads(ctx: StepContext): void {
+  startReadRound(ctx);
+  const role = leaderState(ctx);
   if (role === undefined || role.reads.length === 0) return;
-  const answered = answeredRound(turn, role);
+  const acked = majorityAckedRound(ctx, role);
   const isReady = ({ confirmation }: PendingRead) =>
-    confirmation !== undefined && confirmation.round <= answered;
+    confirmation !== undefined && confirmation.round <= acked;
   for (const { id, confirmation } of role.reads.filter(isReady)) {
     if (confirmation === undefined) continue;
-    turn.effects.push({ kind: 'read-ready', ids: [id], index: confirmation.index });
+    ctx.effects.push({ kind: 'read-ready', ids: [id], index: confirmation.index });
   }
   if (role.reads.some(isReady)) {
-    patchLeader(turn, { reads: role.reads.filter((read) => !isReady(read)) });
+    patchLeader(ctx, { reads: role.reads.filter((read) => !isReady(read)) });
   }
 }
 
-function askForReads(turn: Turn): void {
-  const role = leaderOf(turn);
-  const { commitIndex, rules } = turn.state;
+function startReadRound(ctx: StepContext): void {
+  const role = leaderState(ctx);
+  const { commitIndex, rules } = ctx.state;
   if (role === undefined || role.reads.every(({ confirmation }) => confirmation !== undefined))
     return;
   if (rules.asksForReads && commitIndex < role.termStart) return;
   const round = rules.asksForReads ? role.round + 1 : 0;
-  patchLeader(turn, {
+  patchLeader(ctx, {
     round: Math.max(round, role.round),
     isBroadcastDue: true,
     reads: role.reads.map(({ id, confirmation }) => ({
@@ -55,10 +60,10 @@ function askForReads(turn: Turn): void {
   });
 }
 
-/** The latest round that a majority of the voters has answered; the leader answers itself at once. */
-function answeredRound(turn: Turn, role: LeaderRole): number {
-  const answered = majorityReached(latestConfiguration(turn.state), (id) =>
-    id === turn.state.self ? role.round : (role.progress.get(id)?.ackedRound ?? 0),
+/** Returns the latest round acknowledged by a majority, counting the leader itself. */
+function majorityAckedRound(ctx: StepContext, role: LeaderRole): number {
+  const acked = majorityReached(latestConfiguration(ctx.state), (id) =>
+    id === ctx.state.self ? role.round : (role.progress.get(id)?.ackedRound ?? 0),
   );
-  return answered ?? 0;
+  return acked ?? 0;
 }

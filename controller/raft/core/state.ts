@@ -1,55 +1,57 @@
 /**
- * The state of one quorum member.
+ * The state of one Raft member. Only `hard`, `log` and `snapshot` survive a crash.
  *
- *   follower      → pre-candidate   no leader heard until the election is due
- *   pre-candidate → candidate       a majority would vote for it
- *   follower      → candidate       the leader hands over to it
- *   candidate     → leader          a majority voted for it
- *   pre-candidate, candidate → pre-candidate   the election timed out
- *   any           → follower        a higher term, or the leader of the own term
- *   leader        → follower        no majority heard, or removed
- *
- * Only `hard`, `log` and `snapshot` survive a crash.
+ *   follower                 → pre-candidate   the election timer fires
+ *   pre-candidate            → candidate       a majority grants the pre-vote
+ *   follower                 → candidate       the leader sends TimeoutNow
+ *   candidate                → leader          a majority grants the vote
+ *   pre-candidate, candidate → pre-candidate   the election times out
+ *   any                      → follower        a higher term, or a message from the leader
+ *   leader                   → follower        CheckQuorum fails, or its removal commits
  */
 import type { LogIndex, Term } from '../../../proto/model/offset.ts';
 import type { Snapshot } from './effects.ts';
 import type { RequestId, VoterChange } from './inputs.ts';
-import type { LogView } from './log-view.ts';
+import type { LogView } from './log.ts';
 import type { SnapshotHead } from './messages.ts';
 import type { Progress } from './progress.ts';
 import type { Rules } from './rules.ts';
 import type { Configuration, VoterId } from './voter.ts';
 
-/** One atomic durable write (rule B4.1). */
+/** State that is persisted in one atomic write (rule B4.1). */
 export interface HardState {
-  /** Never falls. */
+  /** Never decreases. */
   readonly term: Term;
-  /** Erased only when the term rises (rule B4.2). */
+  /** Cleared only when the term increases (rule B4.2). */
   readonly vote: VoterId | undefined;
-  /** Set while entries that were once acknowledged may be missing: no vote, no candidacy (rule B4.12). */
+  /** Set while acknowledged entries may be missing. Blocks voting and campaigning (rule B4.12). */
   readonly damage: Damage | undefined;
 }
 
-/** What a damaged log may have lost. */
-export interface Damage {
-  /** The term at which the damage was found: nothing was acknowledged in a later one. */
+/** Upper bounds on the entries that a damaged log may have lost. */
+interface Damage {
+  /** The term in which the damage was found. No lost entry has a later term. */
   readonly term: Term;
-  /** Nothing above this index was ever acknowledged; infinite where that is not known. */
+  /** The highest index that may have been acknowledged, or infinity if unknown. */
   readonly lostTo: number;
 }
 
-/** How patient a member is, and its bounds in bytes. */
+/** Timeouts and size limits. */
 export interface RaftTiming {
-  /** A leader unheard for so long may be replaced; elections are due after one to two of it. */
+  /**
+   * The election timeout. A follower campaigns after one to two times this long without a leader.
+   */
   readonly electionMs: number;
   readonly heartbeatMs: number;
-  /** Entries of one message. */
+  /** Maximum size of the entries in one AppendEntries message. */
   readonly maxAppendBytes: number;
-  /** Entries on the way to one follower. */
+  /** Maximum size of the unacknowledged entries per follower. */
   readonly maxInFlightBytes: number;
   readonly chunkBytes: number;
   readonly maxSnapshotBytes: number;
-  /** Entries kept before a snapshot, so that a follower a little behind needs no snapshot. */
+  /**
+   * Bytes of entries kept after compaction, so that a slightly lagging follower needs no snapshot.
+   */
   readonly trailingBytes: number;
 }
 
@@ -60,22 +62,22 @@ export interface RaftState {
   readonly hard: HardState;
   readonly log: LogView;
   readonly snapshot: Snapshot | undefined;
-  /** The one in force at the snapshot first, then those of the log; the last one counts. */
+  /** The snapshot's configuration, followed by those in the log. The last one is in effect. */
   readonly configurations: readonly Configuration[];
-  /** Never falls; at or above the snapshot's index; not durable, a leader tells it again. */
+  /** Never decreases while running. Not persisted: it restarts at the snapshot's index. */
   readonly commitIndex: LogIndex;
-  /** At most `log.lastIndex`; what the own vote for a commit rests on (rule B4.3). */
+  /** The durable end of the log, which a leader uses as its own match index (rule B4.3). */
   readonly flushedIndex: LogIndex;
-  /** The leader of the present term, as far as it was heard. */
+  /** The leader of the current term, if known. */
   readonly leader: VoterId | undefined;
-  /** When the leader of this term was last heard; minus infinity if never. */
+  /** When the current leader last sent a message, or negative infinity. */
   readonly leaderContactAt: number;
-  /** The most that a leader has told to be committed: this member may lack some of it. Decides nothing. */
+  /** The highest commit index that a leader has announced. Only used to report readiness. */
   readonly leaderCommit: LogIndex;
   readonly electionDueAt: number;
-  /** Counts the own pre-votes. */
+  /** The number of pre-votes this member has started. */
   readonly campaign: number;
-  /** A snapshot on its way in. */
+  /** A partially received snapshot. */
   readonly incoming: IncomingSnapshot | undefined;
   readonly role: Role;
 }
@@ -87,12 +89,12 @@ export interface IncomingSnapshot {
   readonly checksum: number;
 }
 
-export type Role =
+type Role =
   | { readonly kind: 'follower' }
   | {
       readonly kind: 'pre-candidate';
       readonly granted: ReadonlySet<VoterId>;
-      /** When the first of the pre-votes in a row began. */
+      /** When the current series of pre-vote attempts began. */
       readonly since: number;
     }
   | {
@@ -104,13 +106,13 @@ export type Role =
 
 export interface LeaderRole {
   readonly kind: 'leader';
-  /** Index of the entry that began the term. */
+  /** The index of the no-op entry that started this term. */
   readonly termStart: LogIndex;
-  /** All that are replicated to: other voters of the configurations in play, and a learner. */
+  /** Replication targets: the other voters of all active configurations, and any learner. */
   readonly progress: ReadonlyMap<VoterId, Progress>;
-  /** Rises with each broadcast that has to be answered anew. */
+  /** The heartbeat round. Incremented for each heartbeat and each ReadIndex confirmation. */
   readonly round: number;
-  /** Everybody is to get a message when the batch of inputs is done. */
+  /** Every follower gets a message at the end of this step, even if there are no new entries. */
   readonly isBroadcastDue: boolean;
   readonly heartbeatDueAt: number;
   readonly reads: readonly PendingRead[];
@@ -120,23 +122,26 @@ export interface LeaderRole {
 
 export interface PendingRead {
   readonly id: RequestId;
-  /** The round that has to be answered and the index then; undefined until the term has committed. */
+  /**
+   * The round that a majority must acknowledge, and the read index. Undefined until the leader has
+   * committed in its term.
+   */
   readonly confirmation: { readonly round: number; readonly index: LogIndex } | undefined;
 }
 
-/** A voter change under way: first a learner catches up, then its configuration waits for commit. */
+/** A voter change in progress: the learner catches up, then the new configuration commits. */
 export interface PendingChange {
   readonly id: RequestId;
   readonly change: VoterChange;
   /** Index of its configuration entry, once appended. */
   readonly index: LogIndex | undefined;
-  /** The learner's present round: where it has to get, and since when. */
+  /** The index that the learner must reach to finish its current catch-up round. */
   readonly target: LogIndex;
   readonly roundStartedAt: number;
   readonly deadlineAt: number;
 }
 
-export interface PendingTransfer {
+interface PendingTransfer {
   readonly id: RequestId;
   readonly to: VoterId;
   readonly deadlineAt: number;

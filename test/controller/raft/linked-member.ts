@@ -1,7 +1,6 @@
-/** A member of a quorum on the links of a simulated network: production driver, store and transport. */
+/** Quorum members with the production driver, store and transport on a simulated network. */
 import { type Voter, voterId } from '../../../controller/raft/core/voter.ts';
-import { Quorum } from '../../../controller/raft/driver.ts';
-import { formQuorum } from '../../../controller/raft/formation.ts';
+import { Quorum } from '../../../controller/raft/quorum.ts';
 import { openQuorumStore } from '../../../controller/raft/store.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { raftTiming } from '../../../controller/raft/timing.ts';
@@ -13,6 +12,7 @@ import type { MemoryWorld } from '../../proto/link/memory-world.ts';
 import { HashMachine } from '../../sim/hash-machine.ts';
 import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { bootstrapQuorum } from './bootstrap-quorum.ts';
 
 export interface LinkedMember {
   readonly quorum: Quorum;
@@ -25,23 +25,23 @@ export function voterAt({ identity, address }: WorldNode): Voter {
   return { id: voterId(nodeId, storageId), storageId, ...address };
 }
 
-/** Starts on its storage if it is given one; else as one of the founders, or empty. */
+/** Starts from existing storage, as an initial voter, or with an empty store. */
 export async function startMember(
   world: MemoryWorld,
   node: WorldNode,
   from: {
-    readonly founders?: readonly Voter[];
+    readonly initialVoters?: readonly Voter[];
     readonly storage?: MemoryKeyValueStorage;
     readonly electionMs?: number;
   },
 ): Promise<LinkedMember> {
-  const { founders = [], storage = new MemoryKeyValueStorage(), electionMs = 1_000 } = from;
+  const { initialVoters = [], storage = new MemoryKeyValueStorage(), electionMs = 1_000 } = from;
   const voter = voterAt(node);
   const clock = world.clocks.get(Number(node.address.host.slice('host-'.length)));
   invariant(clock !== undefined, 'a node of the world has a clock');
   const opening = storage.mount(clock).open('meta', { durability: 'synced', tables: quorumTables });
   const opened = opening.then((store) =>
-    founders.length > 0 ? formQuorum(store, founders) : openQuorumStore(store),
+    initialVoters.length > 0 ? bootstrapQuorum(store, initialVoters) : openQuorumStore(store),
   );
   const quorum = new Quorum({
     self: voter.id,
@@ -66,16 +66,16 @@ export interface PlacedMember {
   readonly member: LinkedMember;
 }
 
-/** Founders of a quorum, one of which leads it by now. */
+/** Bootstraps three voters and waits for a leader. */
 export async function threeMembers(
   world: MemoryWorld,
   electionMs = 1_000,
 ): Promise<readonly PlacedMember[]> {
   const nodes = [await world.node(1), await world.node(2), await world.node(3)];
-  const founders = nodes.map(voterAt);
+  const initialVoters = nodes.map(voterAt);
   const members: PlacedMember[] = [];
   for (const node of nodes)
-    members.push({ node, member: await startMember(world, node, { founders, electionMs }) });
+    members.push({ node, member: await startMember(world, node, { initialVoters, electionMs }) });
   await world.until(() => leaderOf(members.map(({ member }) => member)) !== undefined);
   return members;
 }

@@ -1,11 +1,10 @@
-/** When a snapshot is due. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { StateMachineDriver } from '../../../controller/raft/state-machine.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
 
-/** The indexes of the snapshots of a state that keeps its size, over entries that count for 100 bytes each. */
-function takenOf(stateBytes: number, entries: number): number[] {
+/** Applies 100-byte entries to a state of constant size, and returns the snapshot indexes. */
+function snapshotIndexes(stateBytes: number, entries: number): number[] {
   const data = new Uint8Array(stateBytes);
   const machine = { apply() {}, restore() {}, snapshot: () => data };
   const driver = new StateMachineDriver(machine, snapshotSizes.everyBytes);
@@ -21,11 +20,13 @@ function takenOf(stateBytes: number, entries: number): number[] {
   return taken;
 }
 
-it('small entries lead to one by their number, long before their bytes would', () => {
-  expect(takenOf(5_000_000, 40_000)).toEqual([20_000, 40_000]);
-});
+describe('StateMachineDriver', () => {
+  it('snapshots every 20,000 entries even below the byte threshold', () => {
+    expect(snapshotIndexes(5_000_000, 40_000)).toEqual([20_000, 40_000]);
+  });
 
-it('a start replays no more than it restores, or a thousand entries', () => {
-  expect(takenOf(250_000, 5_000)).toEqual([2_500, 5_000]);
-  expect(takenOf(1_000, 2_000)).toEqual([1_000, 2_000]);
+  it('snapshots once the log outgrows the last snapshot and has at least 1,000 entries', () => {
+    expect(snapshotIndexes(250_000, 5_000)).toEqual([2_500, 5_000]);
+    expect(snapshotIndexes(1_000, 2_000)).toEqual([1_000, 2_000]);
+  });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { EventJournal } from '../../../controller/event-journal.ts';
+import { EventJournal } from '../../../controller/events/event-journal.ts';
 import type { EventDraft } from '../../../controller/state/core/decision.ts';
 import { gatheredEvents } from '../../../controller/state/core/gathered-events.ts';
 import { revision } from '../../../proto/model/offset.ts';

@@ -1,4 +1,4 @@
-import { decodeMessage, encodeMessage } from '../../../controller/raft/message-codec.ts';
+import { decodeMessage, encodeMessage } from '../../../controller/raft/codec.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { seededRandom } from '../random.ts';

@@ -1,20 +1,17 @@
-/**
- * A quorum of bare cores for stories: every message waits until the story delivers it, every flush can
- * be held back, and time passes only when the story says so.
- */
+/** A quorum of Raft cores without drivers. The test controls message delivery, flushes and time. */
 import type { Effect } from '../../../controller/raft/core/effects.ts';
-import type { EntryBody, LogEntry } from '../../../controller/raft/core/entry.ts';
 import type { InputBody } from '../../../controller/raft/core/inputs.ts';
-import { LogView } from '../../../controller/raft/core/log-view.ts';
+import type { EntryBody, LogEntry } from '../../../controller/raft/core/log.ts';
+import { LogView } from '../../../controller/raft/core/log.ts';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
-import { createMember, step } from '../../../controller/raft/core/quorum-member.ts';
+import { createMember, step } from '../../../controller/raft/core/raft.ts';
 import type { Rules } from '../../../controller/raft/core/rules.ts';
 import type { HardState, RaftState } from '../../../controller/raft/core/state.ts';
 import { nodeIdOf, type Voter, voterId } from '../../../controller/raft/core/voter.ts';
 import { raftTiming } from '../../../controller/raft/timing.ts';
 import { nodeId, storageId } from '../../../proto/model/ids.ts';
 import { logIndex, term as makeTerm } from '../../../proto/model/offset.ts';
-import { lineOf } from './story-line.ts';
+import { formatEffect } from './format-effect.ts';
 
 interface Disk {
   readonly hard: HardState;
@@ -27,9 +24,9 @@ interface CoreMember {
   state: RaftState;
   disk: Disk;
   isDown: boolean;
-  /** The disk takes long: the next write is held. */
+  /** The next write will be held until `flush` is called. */
   isSlow: boolean;
-  /** Set while a write is held: what waits for the flush, and the inputs behind it. */
+  /** While a write is held: the effects that wait for it, and the inputs queued behind it. */
   held: { readonly after: readonly Effect[]; readonly inputs: InputBody[] } | undefined;
 }
 
@@ -39,13 +36,13 @@ export class CoreCluster {
   readonly members = new Map<number, CoreMember>();
   /** Sent and not delivered, oldest first. */
   messages: Envelope[] = [];
-  /** What happened since the story last looked. */
-  readonly told: string[] = [];
-  /** Reads that were served since somebody last took them. */
+  /** Transcript lines that the test has not consumed yet. */
+  readonly output: string[] = [];
+  /** Served reads that the test has not consumed yet. */
   readonly served: { readonly id: number; readonly index: number }[] = [];
   now = 0;
-  /** Entries of one message, in bytes; 1 is one entry at a time. */
-  appendBytesMax = 512 * 1024;
+  /** Set to 1 to send one entry per message. */
+  maxAppendBytes = 512 * 1024;
   readonly #rules: Rules;
   #ids = 0;
 
@@ -59,18 +56,18 @@ export class CoreCluster {
     this.members.set(number, { voter, state, disk, isDown: false, isSlow: false, held: undefined });
   }
 
-  /** All numbers as the voters of a quorum that was just formed. */
+  /** Bootstraps a quorum with the given node IDs as voters. */
   form(numbers: readonly number[]): void {
     const voters = numbers.map(voterOf);
-    for (const number of numbers) this.add(number, formed([{ kind: 'config', voters }], [1]));
+    for (const number of numbers) this.add(number, diskWith([{ kind: 'config', voters }], [1]));
   }
 
-  /** Gives a member a history: the term of each entry after the first. */
+  /** Replaces a member's log. `terms` lists the term of each entry after the first. */
   preset(number: number, terms: readonly number[], term: number): void {
     const member = this.#member(number);
     const first = member.disk.log.entryAt(logIndex(1))?.body ?? { kind: 'noop' };
     const bodies = terms.map((): EntryBody => ({ kind: 'noop' }));
-    const disk = formed([first, ...bodies], [1, ...terms]);
+    const disk = diskWith([first, ...bodies], [1, ...terms]);
     member.disk = { ...disk, hard: { ...disk.hard, term: makeTerm(term) } };
     member.state = this.#boot(member.voter, member.disk);
   }
@@ -85,13 +82,13 @@ export class CoreCluster {
     this.#step(number, member, input);
   }
 
-  /** So much time passes, and every running member looks at the clock. */
+  /** Advances time and ticks every running member. */
   wait(ms: number): void {
     this.now += ms;
     for (const number of this.members.keys()) this.input(number, { kind: 'tick' });
   }
 
-  /** Time passes until nobody hears a leader any more; only this member looks at the clock. */
+  /** Advances time past the election timeout, and ticks only this member. */
   timeout(number: number): void {
     const { state } = this.#member(number);
     this.now = Math.max(this.now + state.timing.electionMs, state.electionDueAt);
@@ -103,33 +100,33 @@ export class CoreCluster {
   }
 
   /** Returns the id of the request. */
-  ask(number: number, input: (id: number) => InputBody): number {
+  request(number: number, input: (id: number) => InputBody): number {
     const id = ++this.#ids;
     this.input(number, input(id));
     return id;
   }
 
-  /** Delivers what lies between two members or all, and what that brings forth, until it is quiet. */
-  deliver(chosen: (from: number, to: number, message: Envelope) => boolean, most = 1_000): void {
-    for (let rounds = 0; rounds < most; rounds++) {
-      const at = this.messages.findIndex((message) => chosen(...ends(message), message));
+  /** Delivers matching messages, including those sent in response, until none is left. */
+  deliver(matches: (from: number, to: number, message: Envelope) => boolean, limit = 1_000): void {
+    for (let rounds = 0; rounds < limit; rounds++) {
+      const at = this.messages.findIndex((message) => matches(...endpoints(message), message));
       const [message] = at < 0 ? [] : this.messages.splice(at, 1);
       if (message === undefined) return;
       this.input(nodeIdOf(message.to), { kind: 'message', message });
     }
-    if (most === 1_000) this.told.push('it never became quiet');
+    if (limit === 1_000) this.output.push('message delivery did not settle');
   }
 
-  drop(chosen: (from: number, to: number) => boolean): void {
-    this.messages = this.messages.filter((message) => !chosen(...ends(message)));
+  drop(matches: (from: number, to: number) => boolean): void {
+    this.messages = this.messages.filter((message) => !matches(...endpoints(message)));
   }
 
-  /** The disk of a member takes long from its next write on. */
+  /** Holds the member's next write. */
   hold(number: number): void {
     this.#member(number).isSlow = true;
   }
 
-  /** The held write is done: what waited for it goes on. */
+  /** Completes the held write and runs everything that waited for it. */
   flush(number: number): void {
     const member = this.#member(number);
     const { held, state } = member;
@@ -160,7 +157,7 @@ export class CoreCluster {
     }
   }
 
-  /** It is back before the others saw its stream end. */
+  /** Restarts a member before its peers notice that its stream closed. */
   restartUnseen(number: number, damage?: HardState['damage']): void {
     const member = this.#member(number);
     if (damage !== undefined) {
@@ -197,8 +194,8 @@ export class CoreCluster {
       if (effect.kind === 'send') this.messages.push(effect.message);
       if (effect.kind === 'read-ready')
         this.served.push(...effect.ids.map((id) => ({ id, index: effect.index })));
-      const line = lineOf(effect);
-      if (line !== undefined) this.told.push(`${number} ${line}`);
+      const line = formatEffect(effect);
+      if (line !== undefined) this.output.push(`${number} ${line}`);
     }
   }
 
@@ -207,7 +204,7 @@ export class CoreCluster {
       self: voter.id,
       timing: {
         ...raftTiming(1_000),
-        maxAppendBytes: this.appendBytesMax,
+        maxAppendBytes: this.maxAppendBytes,
         trailingBytes: 0,
         chunkBytes: 8,
       },
@@ -226,7 +223,7 @@ export class CoreCluster {
 
   #member(number: number): CoreMember {
     const member = this.members.get(number);
-    if (member === undefined) throw new Error(`the story has no member ${number}`);
+    if (member === undefined) throw new Error(`the cluster has no member ${number}`);
     return member;
   }
 }
@@ -234,7 +231,7 @@ export class CoreCluster {
 const writes: ReadonlySet<Effect['kind']> = new Set([
   'persist-hard-state',
   'append',
-  'cut',
+  'truncate',
   'save-snapshot',
   'install-snapshot',
 ]);
@@ -245,8 +242,8 @@ export function voterOf(number: number): Voter {
   return { id: voterId(node, storage), nodeId: node, storageId: storage, host: 'h', port: 1 };
 }
 
-/** The disk of a member that has these entries, all flushed. */
-export function formed(bodies: readonly EntryBody[], terms: readonly number[]): Disk {
+/** Builds a disk that holds these entries. */
+export function diskWith(bodies: readonly EntryBody[], terms: readonly number[]): Disk {
   const entries = bodies.map(
     (body, at): LogEntry => ({ index: logIndex(at + 1), term: makeTerm(terms[at] ?? 1), body }),
   );
@@ -258,6 +255,6 @@ export function formed(bodies: readonly EntryBody[], terms: readonly number[]): 
   };
 }
 
-function ends({ from, to }: Envelope): [number, number] {
+function endpoints({ from, to }: Envelope): [number, number] {
   return [nodeIdOf(from), nodeIdOf(to)];
 }

@@ -4,7 +4,7 @@
  *
  * With it S21: equal applied index, equal state, whether replayed or restored from a snapshot.
  */
-import type { LogEntry } from '../../../controller/raft/core/entry.ts';
+import type { LogEntry } from '../../../controller/raft/core/log.ts';
 import type { RaftState } from '../../../controller/raft/core/state.ts';
 import { hashAfter } from '../hash-machine.ts';
 import type { Member } from '../quorum-process.ts';

@@ -2,7 +2,7 @@
  * A commit is on the disks of a majority when it is made (S19), whatever the processes believe. Sees
  * the disks by their ghosts, those of machines that are down included.
  */
-import { activeConfigurations } from '../../../controller/raft/core/turn.ts';
+import { activeConfigurations } from '../../../controller/raft/core/step-context.ts';
 import type { LogIndex } from '../../../proto/model/offset.ts';
 import type { Member } from '../quorum-process.ts';
 import { Violation } from '../world.ts';

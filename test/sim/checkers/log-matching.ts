@@ -2,7 +2,7 @@
  * Log matching: an index and a term name one entry and one history before it. Each pair is noted with
  * its entry and with the term before it; by induction equal pairs have equal prefixes.
  */
-import type { LogView } from '../../../controller/raft/core/log-view.ts';
+import type { LogView } from '../../../controller/raft/core/log.ts';
 import type { LogIndex } from '../../../proto/model/offset.ts';
 import { hashAfter } from '../hash-machine.ts';
 import type { Member } from '../quorum-process.ts';

@@ -8,7 +8,7 @@ it('a controller says that its quorum log is damaged, at each start until it is 
   const { world, cluster } = calmCluster(['controller', 'controller', 'controller']);
   const { time, reached } = world;
   const [damaged, second, third] = cluster.nodes as [SimNode, SimNode, SimNode];
-  const told = () => [reached.get('quorum-damaged') ?? 0, reached.get('quorum-healed') ?? 0];
+  const told = () => [reached.get('quorum-damaged') ?? 0, reached.get('quorum-log-repaired') ?? 0];
   const run = async (...nodes: readonly SimNode[]): Promise<void> => {
     for (const node of nodes) node.start();
     await time.advance(3_000);

@@ -37,9 +37,9 @@ export const clusterGoals: readonly string[] = [
   'write without a lease refused',
   'node-stopped in order',
   'disk-lost',
-  'quorum-stepped-down no-majority-heard',
+  'quorum-stepped-down majority-unreachable',
   'quorum-stepped-down higher-term',
-  'quorum-log-cut',
+  'quorum-log-truncated',
   'quorum-snapshot-installed',
   'quorum-campaign transfer',
   // Disks.

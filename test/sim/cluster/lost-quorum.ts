@@ -6,8 +6,11 @@
  */
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { openClient } from '../../../client/client.ts';
-import { inspectControllerStore, recoverAsSoleVoter } from '../../../controller/lost-quorum.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
+import {
+  inspectControllerStore,
+  recoverAsSoleVoter,
+} from '../../../controller/state/quorum-recovery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { Violation } from '../world.ts';
 import type { SimCluster } from './sim-cluster.ts';

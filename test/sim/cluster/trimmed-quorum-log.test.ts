@@ -79,7 +79,7 @@ it('one without room for its snapshot says so, goes on with its log, and takes a
   await create('meanwhile');
   await time.advance(100);
   expect([saved(), third.running?.controller?.image.topics.size]).toEqual([before, 2]);
-  expect(world.reached.get('quorum-snapshot-no-room')).toBeGreaterThan(0);
+  expect(world.reached.get('quorum-snapshot-no-space')).toBeGreaterThan(0);
   makeRoom();
   await create('late');
   await time.advance(100);
@@ -96,7 +96,7 @@ it('one without room for the snapshot of the leader says so once, and takes it w
   const makeRoom = fill(third);
   const known = () => third.running?.controller?.image.topics.size;
   await time.advance(3_000);
-  expect([known(), world.reached.get('quorum-snapshot-no-room')]).toEqual([1, 1]);
+  expect([known(), world.reached.get('quorum-snapshot-no-space')]).toEqual([1, 1]);
   makeRoom();
   await time.advance(1_000);
   expect(known()).toBe(3);

@@ -1,0 +1,211 @@
+/**
+ * The RPCs that a controller serves to other nodes. Every controller accepts heartbeats and
+ * election reports. Only the active controller accepts changes.
+ */
+import type {
+  AllocateProducerIdsRequest,
+  AlterPartitionsRequest,
+  HeartbeatRequest,
+  HeartbeatResponse,
+  PromiseAnswersRequest,
+  ReadEventsRequest,
+  ReadEventsResponse,
+  RegisterBrokerRequest,
+} from '../../proto/generated/highwater/peer/v1/control.ts';
+import {
+  type ControlMethod,
+  controlHandler,
+  controlMethods,
+} from '../../proto/link/control-methods.ts';
+import type { LinkService } from '../../proto/link/requests.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
+import { brokerEpoch } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import type { EventJournal } from '../events/event-journal.ts';
+import { EventQueryThrottle } from '../events/event-query-throttle.ts';
+import type { Quorum } from '../raft/quorum.ts';
+import type { ClusterMonitor } from '../state/cluster-monitor.ts';
+import { decideAlterPartitions } from '../state/core/alter-partitions.ts';
+import { decideProducerIds } from '../state/core/cluster-facts.ts';
+import { decideHeartbeat } from '../state/core/heartbeat.ts';
+import { decideRegistration } from '../state/core/registration.ts';
+import { everyClusterRule } from '../state/core/rules.ts';
+import { presenceOf, takeStampTurn } from '../state/core/sessions.ts';
+import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
+import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
+import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
+import type { ConnectedNodes } from './connections.ts';
+import type { VoterChanges } from './voter-changes.ts';
+
+export interface ControlServiceOptions {
+  /** Returned to nodes that have no cluster yet, so that they join instead of bootstrapping one. */
+  readonly identity: { readonly clusterId: ClusterId; readonly storageId: StorageId };
+  readonly quorum: Quorum;
+  readonly machine: MetadataStateMachine;
+  readonly queue: DecisionQueue;
+  readonly monitor: ClusterMonitor;
+  readonly clock: Clock;
+  readonly sessionMs: number;
+  readonly electionMs: number;
+  readonly admin: AdminHandlers;
+  readonly voters: VoterChanges;
+  readonly journal: EventJournal;
+  readonly connectedNodes: ConnectedNodes;
+}
+
+export function createControlService(options: ControlServiceOptions): LinkService {
+  const adminRequests = new AdminRequests(options.queue, options.admin, options.voters.calls);
+  const throttle = new EventQueryThrottle(options.clock);
+  return {
+    calls: new Map([
+      brokerMethod(controlMethods.register, (request) => register(options, request)),
+      brokerMethod(controlMethods.heartbeat, (request) => heartbeat(options, request)),
+      brokerMethod(controlMethods.alterPartitions, (request) => alterPartitions(options, request)),
+      brokerMethod(controlMethods.promiseAnswers, (request) =>
+        acceptElectionReports(options, request),
+      ),
+      controlHandler(controlMethods.meet, () => Promise.resolve(options.identity)),
+      brokerMethod(controlMethods.allocateProducerIds, (request) =>
+        allocateProducerIds(options, request),
+      ),
+      controlHandler(controlMethods.readEvents, (request, { deadlineMs }) =>
+        readEvents(options, request, (count) => throttle.admit(count, deadlineMs)),
+      ),
+      controlHandler(controlMethods.readCommitted, () => readCommitted(options)),
+      controlHandler(controlMethods.readCallers, () =>
+        Promise.resolve({ nodeIds: options.connectedNodes.nodeIds }),
+      ),
+      controlHandler(controlMethods.forward, (request) => adminRequests.handle(request)),
+    ]),
+  };
+}
+
+/**
+ * Serves a method that a broker may call only for itself. The broker epoch is easy to guess, so the
+ * node ID is checked against the peer link's identity.
+ */
+function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
+  method: ControlMethod<Request, Response>,
+  handle: (request: Request) => Promise<Response>,
+) {
+  return controlHandler(method, (request, { peer }) => {
+    if (request.nodeId === peer.nodeId) return handle(request);
+    const message = `node ${peer.nodeId} cannot send a request on behalf of broker ${request.nodeId}`;
+    throw new HighwaterError('INVALID_REQUEST', message);
+  });
+}
+
+/** Returns the latest committed revision by a linearizable read (rule B4.14). */
+async function readCommitted({ quorum, machine }: ControlServiceOptions) {
+  await quorum.readIndex();
+  return { revision: machine.image.revision };
+}
+
+async function register({ queue, monitor }: ControlServiceOptions, request: RegisterBrokerRequest) {
+  const { response, revision } = await queue.decide((image) => {
+    const before = image.brokers.get(request.nodeId);
+    return decideRegistration(
+      image,
+      request,
+      before === undefined ? 'gone' : presenceOf(monitor.upkeep.sessions, before),
+    );
+  });
+  const epoch = response.brokerEpoch === 'revision' ? brokerEpoch(revision) : response.brokerEpoch;
+  monitor.recordContact(request.nodeId, epoch);
+  return { brokerEpoch: epoch, revision };
+}
+
+/** Renews the lease only if a majority responded within the last election timeout (rule 6.7). */
+async function heartbeat(
+  options: ControlServiceOptions,
+  request: HeartbeatRequest,
+): Promise<HeartbeatResponse> {
+  const { quorum, machine, queue, monitor, clock, sessionMs, electionMs } = options;
+  const { nodeId } = request;
+  monitor.recordContact(nodeId, request.brokerEpoch, request.diskFull);
+  const { isActive, term } = quorum.status;
+  const wallMs = Math.max(0, clock.wall());
+  const common = { sessionMs, revision: machine.image.revision, term, wallMs };
+  if (!isActive) {
+    return {
+      ...common,
+      isActive: false,
+      renewsLease: false,
+      fenced: false,
+      wasFenced: false,
+      mayShutDown: false,
+      nextStorageStamp: 0,
+    };
+  }
+  const renewsStamp = takeStampTurn(monitor.upkeep.sessions, nodeId);
+  const { fences, rounds, moves } = monitor.upkeep;
+  const context = { renewsStamp, fences, rounds, moves };
+  // Respond with the decision's revision: a fence may have been committing when the request came.
+  const { response, revision } = await queue.decide((image) =>
+    decideHeartbeat(image, request, context),
+  );
+  const contactAt = quorum.status.quorumContactAt;
+  const renewsLease =
+    quorum.status.isActive && contactAt !== undefined && clock.now() - contactAt <= electionMs;
+  return { ...common, ...response, revision, isActive: true, renewsLease };
+}
+
+async function alterPartitions(
+  { queue, monitor }: ControlServiceOptions,
+  request: AlterPartitionsRequest,
+) {
+  monitor.recordContact(request.nodeId, request.brokerEpoch);
+  const { response, isChange } = await queue.decide((image) =>
+    decideAlterPartitions(image, request, everyClusterRule, monitor.upkeep.moves),
+  );
+  // Every proposal was rejected. Confirm leadership first: a deposed controller may not know the
+  // current partition leader, and a rejected resignation is never resent.
+  if (!isChange) await queue.confirm();
+  return { partitions: response };
+}
+
+async function allocateProducerIds(
+  { queue }: ControlServiceOptions,
+  request: AllocateProducerIdsRequest,
+) {
+  const { response } = await queue.decide((image) => decideProducerIds(image, request));
+  return response;
+}
+
+function acceptElectionReports(
+  { monitor }: ControlServiceOptions,
+  request: PromiseAnswersRequest,
+): Promise<Record<string, never>> {
+  monitor.recordContact(request.nodeId, request.brokerEpoch);
+  monitor.onElectionReports(request, request.answers);
+  return Promise.resolve({});
+}
+
+/** The long-poll timeout of an event query. */
+const eventsWaitMs = 1_000;
+
+/** Served only by the active controller, because a standby's journal may be incomplete. */
+async function readEvents(
+  { quorum, journal }: ControlServiceOptions,
+  request: ReadEventsRequest,
+  admit: (eventCount: number) => Promise<void>,
+): Promise<ReadEventsResponse> {
+  const { knownSequence } = request;
+  if (knownSequence > 0 && quorum.status.isActive)
+    await journal.waitForEventAfter(knownSequence, eventsWaitMs);
+  if (!quorum.status.isActive) throw notActiveError();
+  const page = journal.read({
+    fromSequence: request.fromSequence,
+    kind: request.kind === '' ? undefined : request.kind,
+    subject: request.subject === '' ? undefined : request.subject,
+    limit: Math.min(Math.max(request.limit, 1), 1_000),
+  });
+  await admit(page.events.length);
+  const recorded = page.events.map((event) => ({
+    ...event,
+    evidence: new Map(Object.entries(event.evidence).map(([name, value]) => [name, String(value)])),
+  }));
+  const { nextSequence, isCaughtUp: caughtUp, revision } = page;
+  return { events: recorded, nextSequence, caughtUp, revision };
+}

@@ -1,0 +1,184 @@
+/**
+ * Streams committed metadata changes to brokers, in order, from each subscriber's revision. A
+ * subscriber that is too far behind gets a snapshot, which it applies after the last frame.
+ *
+ * Recent changes are kept up to a byte limit. A subscriber without flow-control credit is paused.
+ * It resumes from its position, or from a snapshot if those changes have been evicted.
+ */
+import {
+  MetadataFrame,
+  MetadataSubscribe,
+} from '../../proto/generated/highwater/peer/v1/metadata.ts';
+import { ChangeHistory } from '../../proto/metadata/change-history.ts';
+import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { encodeRecords, type MetadataRecord } from '../../proto/metadata/records.ts';
+import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { type Revision, revision } from '../../proto/model/offset.ts';
+import type {
+  LinkEndpoint,
+  LinkStream,
+  LinkStreamHandlers,
+  PeerIdentity,
+} from '../../proto/runtime/link.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import type {
+  AppliedChange,
+  MetadataStateMachine,
+  MetadataWatcher,
+} from '../state/metadata-state-machine.ts';
+
+const snapshotFrameBytes = 256 * 1024;
+/**
+ * A starting broker gets a snapshot if it would have to replay more changes than this. The history
+ * can hold a hundred times as many, most of them superseded.
+ */
+const maxChangesAtStartup = 1_000;
+
+export class MetadataPublisher implements MetadataWatcher {
+  readonly #machine: MetadataStateMachine;
+  readonly #logger: Logger;
+  readonly #subscribers = new Set<Subscriber>();
+  readonly #historyBytes: number | undefined;
+  #history: ChangeHistory;
+
+  constructor(machine: MetadataStateMachine, logger: Logger, historyBytes?: number) {
+    this.#machine = machine;
+    this.#logger = logger;
+    this.#historyBytes = historyBytes;
+    this.#history = new ChangeHistory(revision(0), historyBytes);
+    machine.watch(this);
+  }
+
+  /** Accepts subscriptions on `endpoint`. */
+  serve(endpoint: LinkEndpoint): void {
+    endpoint.accept('metadata', (stream, peer) => this.#accept(stream, peer));
+  }
+
+  /** Makes subscribers try another controller. They may reconnect here if they find none. */
+  disconnectSubscribers(): void {
+    for (const { stream } of this.#subscribers) stream.close();
+  }
+
+  onChange({ revision: position, bytes }: AppliedChange): void {
+    this.#history.add({ revision: position, bytes });
+    for (const subscriber of this.#subscribers) this.#publish(subscriber);
+  }
+
+  onRestored(image: MetadataImage): void {
+    this.#history = new ChangeHistory(image.revision, this.#historyBytes);
+    for (const subscriber of this.#subscribers) this.#publish(subscriber);
+  }
+
+  #accept(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
+    const subscriber: Subscriber = {
+      stream,
+      position: undefined,
+      snapshot: undefined,
+      hasCredit: true,
+    };
+    this.#subscribers.add(subscriber);
+    return {
+      onFrame: (header) => {
+        try {
+          subscriber.position = MetadataSubscribe.decode(header).revision;
+        } catch (caught) {
+          const { message } = HighwaterError.from(caught);
+          this.#logger.warn(
+            'metadata-subscription-rejected',
+            'Rejected a malformed metadata subscription.',
+            {
+              peer: peer.nodeId,
+              message,
+            },
+          );
+          stream.close();
+          return;
+        }
+        this.#publish(subscriber);
+      },
+      onDrain: () => {
+        subscriber.hasCredit = true;
+        this.#publish(subscriber);
+      },
+      onClose: () => this.#subscribers.delete(subscriber),
+    };
+  }
+
+  #publish(subscriber: Subscriber): void {
+    const { image } = this.#machine;
+    if (subscriber.snapshot !== undefined) sendSnapshot(subscriber, subscriber.snapshot);
+    if (
+      subscriber.position === undefined ||
+      !subscriber.hasCredit ||
+      subscriber.position >= image.revision
+    )
+      return;
+    const missed = this.#history.since(subscriber.position);
+    if (
+      missed === undefined ||
+      (subscriber.position === 0 && missed.length > maxChangesAtStartup)
+    ) {
+      subscriber.snapshot = { revision: image.revision, remaining: snapshotRecords(image) };
+      return sendSnapshot(subscriber, subscriber.snapshot);
+    }
+    for (const change of missed) {
+      if (!subscriber.hasCredit) return;
+      const header = {
+        revision: change.revision,
+        isSnapshot: false,
+        isLast: true,
+        records: 0,
+      };
+      subscriber.hasCredit = subscriber.stream.send(Buffer.concat(MetadataFrame.encode(header)), [
+        change.bytes,
+      ]);
+      subscriber.position = change.revision;
+    }
+  }
+}
+
+interface Subscriber {
+  readonly stream: LinkStream;
+  /** The last revision sent, or undefined until the subscription request arrives. */
+  position: Revision | undefined;
+  /** Must be sent completely before any further change. */
+  snapshot: SnapshotTransfer | undefined;
+  hasCredit: boolean;
+}
+
+/** A partially sent snapshot. It reads from an immutable image, so it stays consistent. */
+interface SnapshotTransfer {
+  readonly revision: Revision;
+  readonly remaining: Iterator<MetadataRecord>;
+}
+
+/** Sends frames while there is credit. A whole snapshot may exceed the link's buffer. */
+function sendSnapshot(
+  subscriber: Subscriber,
+  { revision: position, remaining }: SnapshotTransfer,
+): void {
+  let isLast = false;
+  while (subscriber.hasCredit && !isLast) {
+    const parts: Uint8Array[] = [];
+    for (let bytes = 0; bytes < snapshotFrameBytes && !isLast; ) {
+      const next = remaining.next();
+      if (next.done === true) isLast = true;
+      else {
+        const encoded = encodeRecords([next.value]);
+        parts.push(encoded);
+        bytes += encoded.length;
+      }
+    }
+    const header = MetadataFrame.encode({
+      revision: position,
+      isSnapshot: true,
+      isLast,
+      records: 0,
+    });
+    subscriber.hasCredit = subscriber.stream.send(Buffer.concat(header), parts);
+  }
+  if (!isLast) return;
+  subscriber.snapshot = undefined;
+  subscriber.position = position;
+}

@@ -1,0 +1,255 @@
+/**
+ * Drives the decisions that need no request: fencing brokers whose sessions expire, completing
+ * partition elections, and moving leadership off departing brokers and back to preferred replicas.
+ *
+ * Brokers report to every controller, so standbys also track sessions and election reports. Only
+ * the active controller acts on them. Time during which this process was stalled does not count
+ * against a broker's session (rule 6.8).
+ */
+import { deltaBetween } from '../../proto/metadata/delta.ts';
+import type { BrokerImage, MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { IncarnationId, NodeId } from '../../proto/model/ids.ts';
+import type { BrokerEpoch } from '../../proto/model/offset.ts';
+import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
+import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import type { RoundRules } from './core/election-round.ts';
+import { decideElections } from './core/elections.ts';
+import { noteDisk } from './core/moves-state.ts';
+import { hasEnded } from './core/registration.ts';
+import { type PromiseAnswer, takeAnswers } from './core/rounds.ts';
+import { heard, linkBroke, listen, soonestEndMs } from './core/sessions.ts';
+import {
+  createUpkeep,
+  decideUpkeep,
+  defaultUpkeep,
+  followImage,
+  isUpkeepDue,
+  type UpkeepState,
+} from './core/upkeep.ts';
+import type { Decision, DecisionQueue } from './decision-queue.ts';
+import type {
+  AppliedChange,
+  MetadataStateMachine,
+  MetadataWatcher,
+} from './metadata-state-machine.ts';
+
+export interface ClusterMonitorOptions {
+  readonly machine: MetadataStateMachine;
+  readonly queue: DecisionQueue;
+  readonly isActive: () => boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly sessionMs: number;
+  readonly roundRules: RoundRules | undefined;
+  /**
+   * Overrides the number of partitions that one metadata change releases from a broker being
+   * fenced.
+   */
+  readonly fenceBatchSize?: number | undefined;
+  /** Dials a broker whose connection broke. */
+  readonly probe: (broker: BrokerImage) => Promise<ProbeResult>;
+}
+
+type PeerProcess = Pick<PeerIdentity, 'nodeId' | 'incarnationId'>;
+
+/**
+ * The tick interval as a fraction of the session timeout. Broken connections do not wait for it.
+ */
+const tickFraction = 0.1;
+const maxTickMs = 200;
+
+export class ClusterMonitor implements MetadataWatcher {
+  readonly upkeep: UpkeepState;
+  readonly #options: ClusterMonitorOptions;
+  readonly #tickMs: number;
+  #image: MetadataImage;
+  #sessionClockAdvancedAtMs: number;
+  /** Prevents concurrent maintenance runs. */
+  #isDeciding = false;
+  readonly #timer: DeadlineTimer;
+  #isClosed = false;
+
+  constructor(options: ClusterMonitorOptions) {
+    this.#options = options;
+    this.#image = options.machine.image;
+    this.#sessionClockAdvancedAtMs = options.clock.now();
+    this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
+    const {
+      sessionMs,
+      roundRules,
+      fenceBatchSize: releasedAtOnce = defaultUpkeep.releasedAtOnce,
+    } = options;
+    this.#tickMs = Math.min(maxTickMs, tickFraction * sessionMs);
+    this.upkeep = createUpkeep({
+      ...defaultUpkeep,
+      sessionMs,
+      releasedAtOnce,
+      ...(roundRules === undefined ? {} : { roundRules }),
+    });
+    options.machine.watch(this);
+  }
+
+  start(): void {
+    this.#scheduleTick();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer.cancel();
+  }
+
+  /** Runs overdue work now: the previous controller may have died along with a partition leader. */
+  onActive(): void {
+    this.#runMaintenance();
+  }
+
+  /**
+   * Renews a broker's session. Only the registered epoch counts: a bogus higher epoch would outrank
+   * later registrations and make their sessions expire. Only heartbeats supply `isDiskFull`.
+   */
+  recordContact(nodeId: NodeId, brokerEpoch: BrokerEpoch, isDiskFull?: boolean): void {
+    if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
+    // Advance the session clock first, or the session would be renewed as of the last tick.
+    this.#advanceSessionClock();
+    heard(this.upkeep.sessions, nodeId, brokerEpoch);
+    if (isDiskFull !== undefined) noteDisk(this.upkeep.moves, nodeId, isDiskFull);
+  }
+
+  /**
+   * Probes a registered broker whose connection closed. Other processes with the same node ID, such
+   * as an earlier or rejected incarnation, are ignored.
+   *
+   * @param isSilent The link was closed for inactivity, which by itself does not shorten the
+   * session.
+   */
+  onLinkDown({ nodeId, incarnationId }: PeerProcess, isSilent = false): void {
+    const broker = this.#image.brokers.get(nodeId);
+    if (broker?.incarnationId !== incarnationId || hasEnded(broker)) return;
+    if (this.#isClosed) return;
+    this.#advanceSessionClock();
+    if (!isSilent) linkBroke(this.upkeep.sessions, nodeId, false);
+    this.#scheduleTick();
+    void this.#options.probe(broker).then((result) => this.#onProbeResult(broker, result));
+  }
+
+  #onProbeResult({ nodeId, brokerEpoch }: BrokerImage, result: ProbeResult): void {
+    if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
+    if (result === 'alive') this.recordContact(nodeId, brokerEpoch);
+    else if (result === 'gone') linkBroke(this.upkeep.sessions, nodeId, true);
+    if (result === 'gone' && this.#options.isActive()) this.#runMaintenance();
+  }
+
+  /** Records a broker's election reports, and commits any elections that they decide. */
+  onElectionReports(
+    from: { readonly nodeId: NodeId; readonly brokerEpoch: BrokerEpoch },
+    reports: readonly PromiseAnswer[],
+  ): void {
+    const { rounds } = this.upkeep;
+    const touched = takeAnswers(rounds, this.#image, from, reports);
+    if (touched.length === 0 || !this.#options.isActive()) return;
+    const nowMs = this.#options.clock.now();
+    void this.#decide((image) => decideElections(rounds, image, touched, nowMs));
+  }
+
+  onChange({ image }: AppliedChange): void {
+    this.#onImage(image);
+  }
+
+  onRestored(image: MetadataImage): void {
+    this.#onImage(image);
+  }
+
+  #onImage(image: MetadataImage): void {
+    followImage(this.upkeep, deltaBetween(this.#image, image), this.#options.clock.now());
+    this.#image = image;
+    if (this.#options.isActive()) this.#runMaintenance();
+  }
+
+  #scheduleTick(): void {
+    if (this.#isClosed) return;
+    const expiresInMs = soonestEndMs(this.upkeep.sessions, this.#image);
+    const waitMs = expiresInMs >= 0 ? Math.min(this.#tickMs, expiresInMs + 1) : this.#tickMs;
+    this.#timer.arm(this.#options.clock.now() + waitMs);
+  }
+
+  #tick(): void {
+    this.#advanceSessionClock();
+    if (this.#options.isActive()) this.#runMaintenance();
+    this.#scheduleTick();
+  }
+
+  /** Advances by at most two ticks, so that a stall of this process does not expire sessions. */
+  #advanceSessionClock(): void {
+    const nowMs = this.#options.clock.now();
+    listen(
+      this.upkeep.sessions,
+      Math.min(nowMs - this.#sessionClockAdvancedAtMs, 2 * this.#tickMs),
+    );
+    this.#sessionClockAdvancedAtMs = nowMs;
+  }
+
+  /** Makes maintenance decisions until none is due. */
+  #runMaintenance(): void {
+    const { clock } = this.#options;
+    if (this.#isDeciding || !isUpkeepDue(this.upkeep, this.#image, clock.now())) return;
+    this.#isDeciding = true;
+    const run = async (): Promise<void> => {
+      let isDue = true;
+      while (isDue && !this.#isClosed) {
+        isDue = await this.#decide((image) => decideUpkeep(this.upkeep, image, clock.now()));
+      }
+      this.#isDeciding = false;
+    };
+    void run();
+  }
+
+  /** Returns true if the decision committed a change. */
+  async #decide(decision: Decision<unknown>): Promise<boolean> {
+    let hasFailed = false;
+    try {
+      const { isChange } = await this.#options.queue.decide(decision);
+      return isChange;
+    } catch (caught) {
+      hasFailed = true;
+      const { code, message } = HighwaterError.from(caught);
+      this.#options.logger.warn(
+        'decision-not-committed',
+        'Failed to commit a controller decision; it will be retried.',
+        { code, message },
+      );
+      return false;
+    } finally {
+      // Wake up when an election's grace period ends, which may be before the next tick.
+      const { graceEndsMs } = this.upkeep.rounds;
+      // After a failure, an immediate retry would spin while the quorum rejects proposals.
+      const wouldSpin = hasFailed && graceEndsMs <= this.#options.clock.now();
+      if (!this.#isClosed && !wouldSpin && graceEndsMs < Infinity) this.#timer.arm(graceEndsMs);
+    }
+  }
+}
+
+type ProbeResult = 'alive' | 'gone' | 'unknown';
+
+/**
+ * Dials a broker whose connection broke, to find out whether its process is still running. A
+ * refused connection or a different incarnation proves that it is gone, well before its session
+ * expires (rule 6.8). A hung process yields `unknown` and is left to the session timeout.
+ */
+export function probeBroker(
+  endpoint: LinkEndpoint,
+  address: PeerAddress,
+  incarnation: IncarnationId,
+): Promise<ProbeResult> {
+  return new Promise((resolve) => {
+    const stream = endpoint.open(address, 'control', {
+      onOpen: (peer) => {
+        resolve(peer.incarnationId === incarnation ? 'alive' : 'gone');
+        stream.close();
+      },
+      onFrame: () => undefined,
+      onClose: (reason) => resolve(reason === 'refused' ? 'gone' : 'unknown'),
+    });
+  });
+}

@@ -1,0 +1,96 @@
+/**
+ * The Raft state machine: applies committed entries to the metadata image. Every controller
+ * computes the same image, and it never contains uncommitted changes (rule B4.18).
+ */
+import type { MetadataRecord } from '../../proto/generated/highwater/metadata/v1/records.ts';
+import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
+import { eachRecord, encodeRecords } from '../../proto/metadata/records.ts';
+import {
+  type Replayed,
+  replay,
+  replaySnapshot,
+  whyUnreadable,
+} from '../../proto/metadata/replay.ts';
+import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { type LogIndex, type Revision, revision } from '../../proto/model/offset.ts';
+import type { Logger } from '../../proto/runtime/logger.ts';
+import type { LogEntry } from '../raft/core/log.ts';
+import type { QuorumStateMachine } from '../raft/state-machine.ts';
+
+/** A committed change, its encoded records and the resulting image. */
+export interface AppliedChange {
+  readonly revision: Revision;
+  readonly bytes: Uint8Array;
+  readonly image: MetadataImage;
+}
+
+export interface MetadataWatcher {
+  onChange(change: AppliedChange): void;
+  /** Called when a snapshot has replaced the image. */
+  onRestored(image: MetadataImage): void;
+}
+
+export class MetadataStateMachine implements QuorumStateMachine {
+  readonly #logger: Logger;
+  readonly #watchers = new Set<MetadataWatcher>();
+  #image: MetadataImage = emptyImage;
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  get image(): MetadataImage {
+    return this.#image;
+  }
+
+  watch(watcher: MetadataWatcher): void {
+    this.#watchers.add(watcher);
+  }
+
+  apply(entries: readonly LogEntry[]): void {
+    for (const { index, body } of entries)
+      if (body.kind === 'command') this.#applyCommand(index, body.data);
+  }
+
+  restore(data: Uint8Array, index: LogIndex): void {
+    this.#image = requireSupported(replaySnapshot(revision(index), eachRecord(data)));
+    for (const watcher of this.#watchers) watcher.onRestored(this.#image);
+  }
+
+  snapshot(): Uint8Array {
+    const chunks: Uint8Array[] = [];
+    let batch: MetadataRecord[] = [];
+    for (const record of snapshotRecords(this.#image)) {
+      batch.push(record);
+      if (batch.length < encodeBatchSize) continue;
+      chunks.push(encodeRecords(batch));
+      batch = [];
+    }
+    chunks.push(encodeRecords(batch));
+    return Buffer.concat(chunks);
+  }
+
+  #applyCommand(index: LogIndex, bytes: Uint8Array): void {
+    const result = replay(this.#image, revision(index), eachRecord(bytes));
+    if (result.refused !== undefined) {
+      const { kind, reason } = result.refused;
+      this.#logger.error(
+        'metadata-change-rejected',
+        'Skipped an invalid committed metadata change. Every controller skips it.',
+        { index, kind, reason },
+      );
+    }
+    this.#image = requireSupported(result);
+    for (const watcher of this.#watchers)
+      watcher.onChange({ revision: revision(index), bytes, image: this.#image });
+  }
+}
+
+const encodeBatchSize = 256;
+
+function requireSupported(replayed: Replayed): MetadataImage {
+  const problem = whyUnreadable(replayed);
+  if (problem !== undefined) throw new HighwaterError('UNSUPPORTED_VERSION', problem);
+  return replayed.image;
+}

@@ -1,0 +1,146 @@
+/**
+ * Rebuilds the quorum from one surviving controller after a majority has permanently lost its
+ * storage. This runs only when an operator calls `cluster recover`.
+ *
+ * Changes committed beyond the survivor's log are lost, but brokers and clients may have seen them.
+ * Recovery therefore makes sure that no number from the lost history is reused:
+ *
+ * - The log restarts with a snapshot far beyond its end. A broker at a lost revision receives the
+ *   snapshot instead of a delta, and the jump signals it to keep logs that are no longer assigned
+ *   to it.
+ * - The term jumps, so that any remnant of the old quorum is stale.
+ * - Every partition starts an election in a much higher leader epoch, which the replica with the
+ *   most data wins. Partitions created later also start in such an epoch.
+ * - Every broker is fenced until it sends a heartbeat, and each ISR moves to the ELR. After the
+ *   election, only replicas with as much data as the winner stay eligible.
+ * - Producer IDs skip past any blocks that may have been allocated.
+ */
+import { epochLeap, revisionLeap } from '../../proto/metadata/forgotten-history.ts';
+import type { MetadataImage } from '../../proto/metadata/image.ts';
+import {
+  encodeRecords,
+  type MetadataRecord,
+  type PartitionState,
+  record,
+} from '../../proto/metadata/records.ts';
+import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { producerId } from '../../proto/model/ids.ts';
+import {
+  type LogIndex,
+  leaderEpoch,
+  logIndex,
+  partitionEpoch,
+  type Term,
+  term,
+} from '../../proto/model/offset.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
+import { silentLogger } from '../../proto/runtime/logger.ts';
+import type { Voter } from '../raft/core/voter.ts';
+import { loadQuorum, openQuorumStore } from '../raft/store.ts';
+import { MetadataStateMachine } from './metadata-state-machine.ts';
+
+export interface ControllerStoreSummary {
+  readonly term: Term;
+  /** The best survivor has the highest `lastTerm`, and among those the highest `lastIndex`. */
+  readonly lastTerm: Term;
+  readonly lastIndex: LogIndex;
+  /** The first damaged index. `lastTerm` and `lastIndex` describe the log before it. */
+  readonly damagedFrom: LogIndex | undefined;
+  readonly voters: readonly Voter[];
+  readonly image: MetadataImage;
+}
+
+/** More producer IDs than the lost history can have allocated. */
+const producerIdJump = 1_000_000_000;
+
+/** Summarizes a controller's store without changing it. */
+export function inspectControllerStore(store: KeyValueStore): ControllerStoreSummary {
+  const { loaded, recovery } = loadQuorum(store);
+  if (recovery.isEmpty)
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      'this data directory has never belonged to a controller quorum',
+    );
+  const { snapshot, entries, base, hard } = loaded;
+  const machine = new MetadataStateMachine(silentLogger);
+  if (snapshot !== undefined) machine.restore(snapshot.data, snapshot.index);
+  const after = entries.filter(({ index }) => index > (snapshot?.index ?? 0));
+  machine.apply(after);
+  const configured = entries.findLast(({ body }) => body.kind === 'config')?.body;
+  const last = entries.at(-1) ?? snapshot ?? base;
+  return {
+    term: hard.term,
+    lastTerm: last.term,
+    lastIndex: last.index,
+    // Use the durable marker, since an earlier start may already have truncated the damage.
+    damagedFrom: hard.damage === undefined ? undefined : logIndex(last.index + 1),
+    voters: configured?.kind === 'config' ? configured.voters : (snapshot?.voters ?? []),
+    image: machine.image,
+  };
+}
+
+/** Durably makes `self` the only voter. */
+export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Promise<void> {
+  const summary = inspectControllerStore(store);
+  if (summary.image.clusterId === undefined)
+    throw new HighwaterError(
+      'DAMAGED_LOG',
+      "this controller's metadata is unreadable, so recovering from it would lose all topics; choose another surviving controller",
+    );
+  const newTerm = term(Math.max(summary.term, summary.lastTerm) + epochLeap);
+  const data = Buffer.from(encodeRecords(recoveredRecords(summary.image, self)));
+  const snapshot = {
+    index: logIndex(summary.lastIndex + revisionLeap),
+    term: newTerm,
+    voters: [self],
+    bytes: data.length,
+    checksum: crc32c(data),
+    data,
+  };
+  const quorum = await openQuorumStore(store);
+  await quorum.persist([
+    { kind: 'persist-hard-state', hard: { term: newTerm, vote: undefined, damage: undefined } },
+    { kind: 'install-snapshot', snapshot },
+  ]);
+}
+
+/** Producer IDs are rewritten below, and broker states are restored by heartbeats. */
+const omittedRecordKinds: ReadonlySet<string | undefined> = new Set([
+  'producerIdsAllocated',
+  'brokerUnfenced',
+  'brokerStopping',
+]);
+
+/** Yields the image's snapshot records, with counters raised above the lost history. */
+function* recoveredRecords(
+  image: MetadataImage,
+  { nodeId, storageId, host, port }: Voter,
+): IterableIterator<MetadataRecord> {
+  const voters = [{ nodeId, storageId, host, port, isLearner: false }];
+  for (const original of snapshotRecords(image)) {
+    const { body } = original;
+    if (body?.kind === 'clusterFormed') yield record('clusterFormed', { ...body.value, voters });
+    else if (body?.kind === 'topicCreated' || body?.kind === 'partitionsAdded') {
+      const partitions = body.value.partitions.map(withRecoveryElection);
+      if (body.kind === 'topicCreated') yield record(body.kind, { ...body.value, partitions });
+      else yield record(body.kind, { ...body.value, partitions });
+    } else if (!omittedRecordKinds.has(body?.kind)) yield original;
+  }
+  const count = image.nextProducerId + producerIdJump;
+  yield record('producerIdsAllocated', { first: producerId(0), count });
+}
+
+function withRecoveryElection(state: PartitionState): PartitionState {
+  return {
+    ...state,
+    isr: [],
+    elr: [...state.isr, ...state.elr],
+    leader: undefined,
+    successor: undefined,
+    leaderEpoch: leaderEpoch(state.leaderEpoch + epochLeap),
+    partitionEpoch: partitionEpoch(state.partitionEpoch + epochLeap),
+    roundPurpose: 'operator',
+  };
+}

@@ -1,0 +1,90 @@
+import { describe, expect, it } from 'vitest';
+import {
+  MetadataFollower,
+  type MetadataFollowerOptions,
+} from '../../../broker/cluster/metadata-follower.ts';
+import { MetadataPublisher } from '../../../controller/api/metadata-publisher.ts';
+import { MetadataStateMachine } from '../../../controller/state/metadata-state-machine.ts';
+import { encodeRecords, record } from '../../../proto/metadata/records.ts';
+import { topicId } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
+import { silentLogger } from '../../../proto/runtime/logger.ts';
+import { createMemoryWorld } from '../../proto/link/memory-world.ts';
+import { state, uuid } from '../../proto/metadata/metadata-builders.ts';
+import { loneController } from '../lone-controller.ts';
+
+/** A broker that has not started to follow yet. */
+async function createSubscriber(
+  publisher: MetadataPublisher,
+  onImage: MetadataFollowerOptions['onImage'],
+) {
+  const world = createMemoryWorld();
+  const [controller, broker] = [await world.node(1), await world.node(2)];
+  publisher.serve(controller.endpoint);
+  const follower = new MetadataFollower({
+    endpoint: broker.endpoint,
+    controllers: [controller.address],
+    clock: world.time.clock,
+    logger: silentLogger,
+    onImage,
+    onUnreadable() {},
+  });
+  return { world, follower };
+}
+
+describe('MetadataPublisher', () => {
+  it('sends a snapshot to a starting broker but every change to a reconnecting one', async () => {
+    const machine = new MetadataStateMachine(silentLogger);
+    const publisher = new MetadataPublisher(machine, silentLogger);
+    const { log } = loneController(machine);
+    const changes = 2_000;
+    const commitChanges = async (): Promise<void> => {
+      for (let count = 0; count < changes; count++) {
+        const block = { first: machine.image.nextProducerId, count: 1 };
+        await log.propose(encodeRecords([record('producerIdsAllocated', block)]));
+      }
+    };
+    const seen: number[] = [];
+    const { world, follower } = await createSubscriber(publisher, (image) =>
+      seen.push(image.nextProducerId),
+    );
+    await commitChanges();
+    follower.start();
+    await world.time.advance(500);
+    expect(seen).toEqual([changes]);
+    publisher.disconnectSubscribers();
+    await commitChanges();
+    await world.time.advance(500);
+    expect(seen).toHaveLength(1 + changes);
+    follower.close();
+    await world.close();
+  });
+
+  it('delivers a snapshot larger than the link buffer, then the changes committed meanwhile', async () => {
+    const { machine, log } = loneController();
+    // A few huge topics stand in for 100,000 with long names and full configs.
+    const weight = 2 * 1024 * 1024;
+    const config = new Map([['weight', 'x'.repeat(weight)]]);
+    const topics = limits.maxLinkBufferBytes / weight + 1;
+    const partitions = [state([1], { leader: undefined, isr: [], roundPurpose: 'leader-lost' })];
+    for (let i = 0; i < topics; i++) {
+      const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };
+      await log.propose(encodeRecords([record('topicCreated', { ...topic, config, partitions })]));
+    }
+    const publisher = new MetadataPublisher(machine, silentLogger);
+    publisher.onRestored(machine.image);
+    const seen: number[] = [];
+    const { world, follower } = await createSubscriber(publisher, (image) =>
+      seen.push(image.topics.size),
+    );
+    world.network.setDefaultDelay({ latencyMs: 10, jitterMs: 0 });
+    follower.start();
+    // The subscription has arrived by then, and the first credit is not back.
+    await world.time.advance(55);
+    await log.propose(encodeRecords([record('topicDeleted', { topicId: topicId(uuid(100)) })]));
+    await world.time.advance(500);
+    expect(seen).toEqual([topics, topics - 1]);
+    follower.close();
+    await world.close();
+  });
+});
