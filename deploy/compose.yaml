@@ -1,12 +1,12 @@
-# Three nodes, each broker and controller. docker compose -f deploy/compose.yaml up --build
+# Three nodes, each a broker and a controller. Run: docker compose -f deploy/compose.yaml up --build
 x-node: &node
   image: highwater
   build:
     context: ..
     dockerfile: deploy/Dockerfile
-  # With on-failure nodes would stay down after the host has restarted.
+  # With on-failure, the nodes would stay down after a host reboot.
   restart: unless-stopped
-  # Leaderships move before a node stops, and every open log is flushed.
+  # Time to transfer leadership and flush every open log.
   stop_grace_period: 90s
   read_only: true
   tmpfs: [/tmp]
@@ -20,7 +20,7 @@ x-settings: &settings
   HIGHWATER_HTTP_LISTEN: 0.0.0.0:9094
   # Plaintext, inside this network only.
   HIGHWATER_INSECURE_LISTEN: "true"
-  # Its port is published on the host's loopback only; without tokens it would be off beyond loopback.
+  # Off by default on non-loopback addresses. The port is only published on the host's loopback.
   HIGHWATER_DASHBOARD: "on"
 
 services:

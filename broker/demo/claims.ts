@@ -1,9 +1,7 @@
-/**
- * What a lesson claims, beside what was observed. A claim is judged from data that was read back, and a
- * lesson without claims does not hold: saying nothing proves nothing.
- */
+/** A lesson's assertions. Each records the expected and the observed value for the verdict. */
+
 export interface Claim {
-  /** A sentence. */
+  /** What is being checked, as shown to the user. */
   readonly claim: string;
   readonly expected: string;
   readonly observed: string;
@@ -17,48 +15,51 @@ export class Claims {
     return this.#claims;
   }
 
-  /** True if there are claims, and all of them hold. */
+  /** True if all claims hold. A lesson that claims nothing proves nothing, so it fails. */
   get hold(): boolean {
     return this.#claims.length > 0 && this.#claims.every(({ holds }) => holds);
   }
 
-  /** The observed value is the expected one. */
   equals(claim: string, observed: ClaimValue, expected: ClaimValue): void {
-    const [seen, wanted] = [valueText(observed), valueText(expected)];
+    const [seen, wanted] = [formatValue(observed), formatValue(expected)];
     this.#claims.push({ claim, expected: wanted, observed: seen, holds: seen === wanted });
   }
 
-  /** The observed number is at most this. */
-  atMost(claim: string, observed: number, most: number): void {
-    this.#number(claim, { observed, expected: `at most ${valueText(most)}` }, observed <= most);
+  atMost(claim: string, observed: number, max: number): void {
+    this.#addNumeric(claim, { observed, expected: `at most ${formatValue(max)}` }, observed <= max);
   }
 
-  /** The observed number is at least this. */
-  atLeast(claim: string, observed: number, least: number): void {
-    this.#number(claim, { observed, expected: `at least ${valueText(least)}` }, observed >= least);
+  atLeast(claim: string, observed: number, min: number): void {
+    this.#addNumeric(
+      claim,
+      { observed, expected: `at least ${formatValue(min)}` },
+      observed >= min,
+    );
   }
 
-  /** The observed number lies above `from` and below `to`. */
+  /** Both bounds are exclusive. */
   between(claim: string, observed: number, [from, to]: readonly [number, number]): void {
-    const expected = `between ${valueText(from)} and ${valueText(to)}`;
-    this.#number(claim, { observed, expected }, observed > from && observed < to);
+    const expected = `between ${formatValue(from)} and ${formatValue(to)}`;
+    this.#addNumeric(claim, { observed, expected }, observed > from && observed < to);
   }
 
-  #number(
+  #addNumeric(
     claim: string,
     { observed, expected }: { readonly observed: number; readonly expected: string },
     holds: boolean,
   ): void {
-    this.#claims.push({ claim, expected, observed: valueText(observed), holds });
+    this.#claims.push({ claim, expected, observed: formatValue(observed), holds });
   }
 }
 
 export type ClaimValue = string | number | bigint | boolean | readonly ClaimValue[];
 
-/** A value as it is printed and compared: lists by their members, numbers without noise. */
-export function valueText(value: ClaimValue): string {
+/** Formats a value for display. `equals` also compares values in this form. */
+export function formatValue(value: ClaimValue): string {
   if (Array.isArray(value))
-    return value.length === 0 ? 'none' : value.map((one: ClaimValue) => valueText(one)).join(', ');
+    return value.length === 0
+      ? 'none'
+      : value.map((item: ClaimValue) => formatValue(item)).join(', ');
   if (typeof value === 'boolean') return value ? 'yes' : 'no';
   if (typeof value !== 'number') return String(value);
   if (Number.isInteger(value)) return String(value);

@@ -1,4 +1,4 @@
-/** `highwater demo`: lessons in replication, played by real processes, each with a verdict. */
+/** `highwater demo`: runs replication lessons on real processes and checks their claims. */
 import { closeSync, openSync, writeFileSync } from 'node:fs';
 import {
   type Command,
@@ -7,15 +7,14 @@ import {
   UsageError,
 } from '../../client/cli/command.ts';
 import { toJson } from '../../client/cli/output.ts';
-import type { LazyLesson } from './lesson.ts';
+import { type LazyLesson, type LessonOutcome, playLesson } from './lesson.ts';
 import { lessons } from './lesson-table.ts';
-import { type LessonOutcome, playLesson } from './play-lesson.ts';
 import { reportPage } from './report.ts';
-import { lookOf } from './story.ts';
+import { detectStyle } from './story.ts';
 
 const all = 'all';
 
-export const demoVerb: Command = {
+export const demoCommand: Command = {
   positionals: ['[lesson]'],
   options: [
     {
@@ -23,8 +22,13 @@ export const demoVerb: Command = {
       value: 'FILE',
       description: 'Write an HTML report with plots and the timeline.',
     },
-    { name: 'times', value: 'COUNT', description: 'Play so many times, and count.', default: '1' },
-    { name: 'stay', description: 'Keep the cluster after the verdict until Ctrl-C.' },
+    {
+      name: 'times',
+      value: 'COUNT',
+      description: 'Run this many times and count the passes.',
+      default: '1',
+    },
+    { name: 'stay', description: 'Keep the cluster running after the verdict, until Ctrl-C.' },
   ],
   examples: [
     'highwater demo',
@@ -32,15 +36,15 @@ export const demoVerb: Command = {
     'highwater demo isr --record isr.html',
     'highwater demo all --times 20',
   ],
-  async run(input) {
-    const [name] = input.positionals;
-    if (name === undefined) return list(input);
+  async run(context) {
+    const [name] = context.positionals;
+    if (name === undefined) return list(context);
     const chosen = name === all ? lessons : lessons.filter((lesson) => lesson.name === name);
     if (chosen.length === 0)
       throw new UsageError(
-        `no lesson ${JSON.stringify(name)}; there are ${lessons.map((one) => one.name).join(', ')}, all`,
+        `unknown lesson ${JSON.stringify(name)}; expected one of ${lessons.map((lesson) => lesson.name).join(', ')}, all`,
       );
-    return playAll(input, chosen, timesOf(input));
+    return playAll(context, chosen, parseTimes(context));
   },
 };
 
@@ -50,51 +54,52 @@ function list({ output }: CommandContext): number {
     lessons.map(({ name, summary }) => ({ lesson: name, claim: summary })),
   );
   output.print('');
-  output.print('highwater demo <lesson> plays one, highwater demo all plays them all.');
+  output.print('Run one with "highwater demo <lesson>", or all with "highwater demo all".');
   return exitCodes.ok;
 }
 
 async function playAll(
-  input: CommandContext,
+  context: CommandContext,
   chosen: readonly LazyLesson[],
   times: number,
 ): Promise<number> {
-  const isOne = chosen.length === 1 && times === 1;
+  const isSingleRun = chosen.length === 1 && times === 1;
   for (const name of ['record', 'stay'])
-    if (input.has(name) && !isOne) throw new UsageError(`--${name} takes one lesson, played once`);
-  const record = input.option('record');
-  // A place that cannot be written is told before the lesson, not behind it.
+    if (context.has(name) && !isSingleRun)
+      throw new UsageError(`--${name} requires a single run of a single lesson`);
+  const record = context.option('record');
+  // Fail on an unwritable report path before running the lesson.
   if (record !== undefined) closeSync(openSync(record, 'a'));
-  const tally = new Map(chosen.map(({ name }) => [name, { held: 0, slowestMs: 0 }]));
+  const tally = new Map(chosen.map(({ name }) => [name, { passed: 0, slowestMs: 0 }]));
   for (let round = 0; round < times; round++) {
     for (const lazy of chosen) {
-      if (input.signal.aborted) return exitCodes.interrupted;
-      const outcome = await playOne(input, lazy);
-      const kept = tally.get(lazy.name);
-      if (kept === undefined) continue;
-      kept.held += outcome.holds ? 1 : 0;
-      kept.slowestMs = Math.max(kept.slowestMs, outcome.elapsedMs);
+      if (context.signal.aborted) return exitCodes.interrupted;
+      const outcome = await playOne(context, lazy);
+      const entry = tally.get(lazy.name);
+      if (entry === undefined) continue;
+      entry.passed += outcome.holds ? 1 : 0;
+      entry.slowestMs = Math.max(entry.slowestMs, outcome.elapsedMs);
     }
   }
-  if (!isOne) summary(input, tally, times);
-  const isGood = [...tally.values()].every(({ held }) => held === times);
-  return isGood ? exitCodes.ok : exitCodes.checkFailed;
+  if (!isSingleRun) printSummary(context, tally, times);
+  const allPassed = [...tally.values()].every(({ passed }) => passed === times);
+  return allPassed ? exitCodes.ok : exitCodes.checkFailed;
 }
 
-async function playOne(input: CommandContext, lazy: LazyLesson): Promise<LessonOutcome> {
-  const { output, environment, signal } = input;
+async function playOne(context: CommandContext, lazy: LazyLesson): Promise<LessonOutcome> {
+  const { output, environment, signal } = context;
   const outcome = await playLesson(lazy, {
-    say: (line) => output.print(line),
-    look: lookOf(output, environment),
+    print: (line) => output.print(line),
+    style: detectStyle(output, environment),
     environment,
     signal,
-    onVerdict: async (told) => {
-      const record = input.option('record');
+    onVerdict: async (result) => {
+      const record = context.option('record');
       if (record !== undefined) {
-        writeFileSync(record, reportPage(told));
-        output.print(`The report: ${record}`);
+        writeFileSync(record, reportPage(result));
+        output.print(`Wrote the report to ${record}`);
       }
-      if (input.has('stay')) await lingering(input);
+      if (context.has('stay')) await waitForInterrupt(context);
     },
   });
   if (output.isJson) {
@@ -104,32 +109,32 @@ async function playOne(input: CommandContext, lazy: LazyLesson): Promise<LessonO
   return outcome;
 }
 
-async function lingering({ output, signal }: CommandContext): Promise<void> {
+async function waitForInterrupt({ output, signal }: CommandContext): Promise<void> {
   output.print('');
-  output.print('The cluster goes on. Ctrl-C stops it.');
+  output.print('The cluster is still running. Press Ctrl-C to stop it.');
   if (!signal.aborted)
     await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
 }
 
-function summary(
+function printSummary(
   { output }: CommandContext,
-  tally: ReadonlyMap<string, { readonly held: number; readonly slowestMs: number }>,
+  tally: ReadonlyMap<string, { readonly passed: number; readonly slowestMs: number }>,
   times: number,
 ): void {
   if (output.isJson) return;
   output.print('');
   output.rows(
-    ['lesson', 'held', 'slowest'],
-    [...tally].map(([lesson, { held, slowestMs }]) => ({
+    ['lesson', 'passed', 'slowest'],
+    [...tally].map(([lesson, { passed, slowestMs }]) => ({
       lesson,
-      held: `${held} of ${times}`,
+      passed: `${passed} of ${times}`,
       slowest: `${(slowestMs / 1_000).toFixed(1)} s`,
     })),
   );
 }
 
-function timesOf(input: CommandContext): number {
-  const text = input.option('times') ?? '1';
+function parseTimes(context: CommandContext): number {
+  const text = context.option('times') ?? '1';
   if (!/^[1-9]\d{0,3}$/.test(text)) throw new UsageError(`--times ${text}: expected 1 to 9999`);
   return Number(text);
 }

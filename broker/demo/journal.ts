@@ -1,12 +1,10 @@
-/**
- * The cluster's own account of what happens, told as it comes. The journal is the active controller's:
- * when that one goes, the next one's is followed, and what both tell is told once.
- */
+/** Reads the cluster's event journal, to narrate a lesson and to inspect its elections. */
 import type { Client, ClusterEvent } from '../../client/index.ts';
+import { type PartitionRef, until } from '../testing/cluster-view.ts';
 
 const retryMs = 200;
-/** Events of the start that every lesson has. */
-const untold = new Set([
+/** Routine events that would only add noise to every lesson. */
+const hiddenKinds = new Set([
   'cluster-formed',
   'broker-registered',
   'topic-created',
@@ -14,13 +12,13 @@ const untold = new Set([
   'broker-intent-changed',
 ]);
 
-/** Tells every event from this moment on, until it is closed. */
+/** Reports each event once until closed, continuing across controller failovers. */
 export function followJournal(
   client: Client,
-  tell: (text: string) => void,
+  onEvent: (text: string) => void,
 ): { close(): Promise<void> } {
   const stop = new AbortController();
-  const ended = follow(client, tell, stop.signal);
+  const ended = follow(client, onEvent, stop.signal);
   return {
     async close() {
       stop.abort();
@@ -31,31 +29,101 @@ export function followJournal(
 
 async function follow(
   client: Client,
-  tell: (text: string) => void,
+  onEvent: (text: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const told = new Set<string>();
+  const seen = new Set<string>();
   while (!signal.aborted) {
     try {
       for await (const event of client.admin.events({ follow: true, signal })) {
         const key = `${event.wallMs} ${event.kind} ${event.subject}`;
-        if (told.has(key)) continue;
-        told.add(key);
-        if (!untold.has(event.kind)) tell(eventText(event));
+        if (seen.has(key)) continue;
+        seen.add(key);
+        if (!hiddenKinds.has(event.kind)) onEvent(formatEvent(event));
       }
     } catch {
-      // The broker or the controller behind it is gone: the next one is asked.
+      // The broker or the active controller is gone. Retry with the next one.
     }
     await new Promise((resolve) => setTimeout(resolve, retryMs));
   }
 }
 
-/** Such as `leader-elected orders/0: leader-lost (leader 3; leaderEpoch 2; …)`. */
-export function eventText({ kind, subject, reason, evidence }: ClusterEvent): string {
-  const facts = Object.entries(evidence)
+/** For example `leader-elected orders/0: leader-lost (leader 3; leaderEpoch 2; …)`. */
+export function formatEvent({ kind, subject, reason, evidence }: ClusterEvent): string {
+  const details = Object.entries(evidence)
     .filter(([, value]) => value !== '')
     .map(([name, value]) => `${name} ${value.replace(/^(\d+)\.\d+$/, '$1')}`)
     .join('; ');
-  const why = reason === '' ? '' : `: ${reason}`;
-  return `${kind} ${subject}${why}${facts === '' ? '' : ` (${facts})`}`;
+  const cause = reason === '' ? '' : `: ${reason}`;
+  return `${kind} ${subject}${cause}${details === '' ? '' : ` (${details})`}`;
+}
+
+/** One replica's election report. */
+export interface ObservedReport {
+  readonly node: number;
+  /** The verified epoch: the latest in which the replica had all that the leader started with. */
+  readonly epoch: number;
+  readonly end: number;
+  readonly isSuspect: boolean;
+}
+
+export interface ObservedElection {
+  readonly leader: number;
+  readonly epoch: number;
+  readonly reports: readonly ObservedReport[];
+  /** The non-suspect replica with the best report, which should have won. */
+  readonly best: number;
+}
+
+/** Waits for the journal to record an election of the partition in a later epoch. */
+export async function waitForElection(
+  client: Client,
+  target: PartitionRef,
+  epoch: number,
+): Promise<ObservedElection> {
+  const subject = `${target.topic}/${target.partition}`;
+  const found = await until(
+    async () => {
+      for await (const event of client.admin.events({ subject })) {
+        const election = parseElection(event);
+        if (election !== undefined && election.epoch > epoch) return election;
+      }
+      return undefined;
+    },
+    (election) => election !== undefined,
+    `an election of ${subject} after epoch ${epoch}`,
+  );
+  return found ?? { leader: 0, epoch: 0, reports: [], best: 0 };
+}
+
+/** Returns undefined if the event is not an election. */
+export function parseElection({ kind, evidence }: ClusterEvent): ObservedElection | undefined {
+  if (kind !== 'leader-elected' && kind !== 'unclean-election') return undefined;
+  const reports = parseReports(evidence['answers'] ?? '');
+  const [best] = reports
+    .filter(({ isSuspect }) => !isSuspect)
+    .toSorted((a, b) => b.epoch - a.epoch || b.end - a.end);
+  const leader = Number(evidence['leader'] ?? 0);
+  // In a tie, any of the best replicas may win.
+  const winner = reports.find(({ node }) => node === leader);
+  const isBest = winner?.epoch === best?.epoch && winner?.end === best?.end;
+  return {
+    leader,
+    epoch: Number(evidence['leaderEpoch'] ?? 0),
+    reports,
+    best: isBest ? leader : (best?.node ?? 0),
+  };
+}
+
+/** Parses text such as `1: epoch 4 end 100, 3: epoch 3 end 120 suspect`. */
+function parseReports(text: string): ObservedReport[] {
+  return Array.from(
+    text.matchAll(/(\d+): epoch (\d+) end (\d+)( suspect)?/g),
+    ([, node, epoch, end, suspect]) => ({
+      node: Number(node),
+      epoch: Number(epoch),
+      end: Number(end),
+      isSuspect: suspect !== undefined,
+    }),
+  );
 }

@@ -1,6 +1,6 @@
 /**
- * A cluster of processes as a lesson sees it: a client that reaches everybody, clients that reach one
- * node only, one topic, and who leads it.
+ * A process cluster with conveniences for lessons: a default topic, leader lookup, and clients that
+ * can reach all nodes or only some.
  */
 
 import { openClient } from '../../client/client.ts';
@@ -12,23 +12,23 @@ import { type PartitionRef, partitionInfo, until, waitForLeader } from '../testi
 import type { ProcessCluster } from '../testing/process-cluster.ts';
 import type { ProcessNode } from '../testing/process-node.ts';
 
-/** Who is who while all is well. The controller leads nothing, so that a fault meets one role only. */
+/** Three distinct nodes, so that a fault on one of them affects only one role. */
 export interface Roles {
   readonly leader: ProcessNode;
-  /** The active controller; it follows. */
+  /** The active controller, which is also a follower. */
   readonly controller: ProcessNode;
-  /** Follows, and is not the active controller. */
+  /** The other follower. */
   readonly follower: ProcessNode;
 }
 
-/** Nothing listens there: a connection to it is refused at once. */
-const nowhere = '127.0.0.1:1';
-const askMs = 1_000;
+/** Nothing listens here, so connections fail immediately. */
+const unreachableAddress = '127.0.0.1:1';
+const requestTimeoutMs = 1_000;
 
 export class LessonCluster {
   readonly processes: ProcessCluster;
   readonly client: Client;
-  readonly place: PartitionRef = { topic: 'orders', partition: 0 };
+  readonly target: PartitionRef = { topic: 'orders', partition: 0 };
   readonly #clients: Client[] = [];
   readonly #producers: Producer[] = [];
 
@@ -45,46 +45,45 @@ export class LessonCluster {
     return this.processes.node(id);
   }
 
-  /** The nodes that are brokers. */
   get brokers(): readonly ProcessNode[] {
     const { nodes, brokers } = this.processes;
     return nodes.slice(0, brokers.length);
   }
 
-  /** The numbers of all brokers but this one. */
+  /** The IDs of all other brokers. */
   othersThan(id: number): number[] {
     return this.brokers.map((node) => node.id).filter((other) => other !== id);
   }
 
-  /** Creates the topic of the lesson: one partition, three replicas, if nothing else is said. */
+  /** Creates the lesson's topic, by default with one partition and three replicas. */
   async createTopic(
     config: Readonly<Record<string, string>> = {},
     shape: { readonly partitions?: number; readonly replicationFactor?: number } = {},
   ): Promise<void> {
     const { partitions = 1, replicationFactor = 3 } = shape;
     await this.client.admin.createTopic({
-      name: this.place.topic,
+      name: this.target.topic,
       partitions,
       replicationFactor,
       config,
     });
   }
 
-  /** The leader, once there is one and so many are in sync. */
+  /** Waits for a leader and an ISR of this size. */
   async leader(isrSize = 3): Promise<ProcessNode> {
-    return this.node(await waitForLeader(this.client, this.place, isrSize));
+    return this.node(await waitForLeader(this.client, this.target, isrSize));
   }
 
-  /** Moves the lead away from the active controller, if it is there. */
+  /** Transfers partition leadership away from the active controller if necessary. */
   async roles(): Promise<Roles> {
     const controller = await this.activeController();
-    await waitForLeader(this.client, this.place, 3);
-    let { leader } = await partitionInfo(this.client, this.place);
+    await waitForLeader(this.client, this.target, 3);
+    let { leader } = await partitionInfo(this.client, this.target);
     if (leader === controller) {
       const [next] = this.othersThan(controller);
-      await this.client.admin.elect(this.place, next === undefined ? {} : { leader: next });
+      await this.client.admin.elect(this.target, next === undefined ? {} : { leader: next });
       ({ leader } = await until(
-        () => partitionInfo(this.client, this.place),
+        () => partitionInfo(this.client, this.target),
         (info) => info.leader === next,
         `node ${next ?? 0} leads`,
       ));
@@ -99,23 +98,23 @@ export class LessonCluster {
 
   async activeController(): Promise<number> {
     const { controller } = await until(
-      () => this.client.admin.describeCluster({ timeoutMs: askMs }),
+      () => this.client.admin.describeCluster({ timeoutMs: requestTimeoutMs }),
       (cluster) => cluster.controller !== undefined,
       'an active controller',
     );
     return controller ?? 0;
   }
 
-  /** A client that another side of a cut has: it reaches these nodes and nobody else. */
-  clientOf(...nodes: readonly ProcessNode[]): Promise<Client> {
+  /** Opens a client that can reach only these nodes, as on one side of a network partition. */
+  clientLimitedTo(...nodes: readonly ProcessNode[]): Promise<Client> {
     const brokers = nodes.map(({ grpc }) => grpc);
     return this.clientThrough(
-      (address) => (brokers.includes(address) ? address : nowhere),
+      (address) => (brokers.includes(address) ? address : unreachableAddress),
       brokers,
     );
   }
 
-  /** A client whose connections go where `route` says. */
+  /** Opens a client whose connections are redirected by `route`. */
   async clientThrough(
     route: (address: string, purpose: string) => string,
     brokers: readonly string[] = this.processes.brokers,
@@ -139,7 +138,7 @@ export class LessonCluster {
     return producer;
   }
 
-  /** Closes producers and clients. The nodes go at the same time: nothing that is under way is waited for. */
+  /** Closes producers and clients without waiting for pending sends: the nodes are stopping too. */
   async close(): Promise<void> {
     await Promise.all([
       ...this.#producers.map((producer) => producer.close({ timeoutMs: 0 })),

@@ -1,69 +1,67 @@
-/** Every lesson, in the order of the list; each is loaded when it is played. */
+/** The lessons, in display order. Each is loaded only when it runs. */
 import type { LazyLesson } from './lesson.ts';
 
 export const lessons: readonly LazyLesson[] = [
   {
     name: 'routing',
-    summary: 'Writes go to the leader, reads to any replica; a session always reads what it wrote.',
+    summary: 'Writes go to the leader and reads to any replica; a session reads its own writes.',
     load: async () => (await import('./lessons/routing.ts')).routingLesson,
   },
   {
     name: 'async-loss',
     summary:
-      'A record acknowledged by the leader alone can die with it; at semi-sync and all it does not.',
+      'A leader crash can lose acks=leader records, but not acks=semi-sync or acks=all records.',
     load: async () => (await import('./lessons/async-loss.ts')).asyncLossLesson,
   },
   {
     name: 'isr',
     summary:
-      'A slow follower leaves the in-sync set, writes are refused below the minimum, and it comes back.',
+      'Slow followers leave the ISR and rejoin; below min ISR, acks=all writes are rejected.',
     load: async () => (await import('./lessons/isr.ts')).isrLesson,
   },
   {
     name: 'failover',
-    summary: 'The leader is killed under load: a short gap, nothing lost, nothing doubled.',
+    summary: 'Killing the leader under load causes a short stall, but no loss or duplicates.',
     load: async () => (await import('./lessons/failover.ts')).failoverLesson,
   },
   {
     name: 'split-brain',
-    summary:
-      'A leader that is cut off is fenced; what it took alone was promised to nobody beyond that node.',
+    summary: 'An isolated leader is fenced, and the records that only it accepted are truncated.',
     load: async () => (await import('./lessons/split-brain.ts')).splitBrainLesson,
   },
   {
     name: 'controller',
-    summary: 'Controllers may die: a standby takes over, and without any the data path goes on.',
+    summary: 'A standby replaces a failed controller; acks=all writes continue without a quorum.',
     load: async () => (await import('./lessons/controller.ts')).controllerLesson,
   },
   {
     name: 'semi-sync-degrade',
-    summary: 'A topic may let semi-sync go on as leader, and then every answer says so.',
+    summary: 'A topic can let semi-sync degrade to acks=leader; every affected receipt reports it.',
     load: async () => (await import('./lessons/semi-sync-degrade.ts')).semiSyncDegradeLesson,
   },
   {
     name: 'lag',
-    summary:
-      'Replicas share the reads; what a follower serves is a little older, and how much is measured.',
+    summary: 'Follower reads add throughput, at the cost of measurable staleness.',
     load: async () => (await import('./lessons/lag.ts')).lagLesson,
   },
   {
     name: 'scale',
-    summary: 'Followers do not raise the write rate; partitions over more leaders do.',
+    summary: 'Write throughput scales with leaders, not with followers.',
     load: async () => (await import('./lessons/scale.ts')).scaleLesson,
   },
   {
     name: 'acks',
-    summary: 'One load at all four levels: what each costs, and what a crash takes of it.',
+    summary: 'The four acks levels trade latency against records lost in a crash.',
     load: async () => (await import('./lessons/acks.ts')).acksLesson,
   },
   {
     name: 'detection',
-    summary: 'A short session elects for nothing, a long one lets everybody wait.',
+    summary: 'Short session timeouts cause needless elections; long ones cause long stalls.',
     load: async () => (await import('./lessons/detection.ts')).detectionLesson,
   },
   {
     name: 'rolling',
-    summary: 'All nodes are restarted one after the other under load, and no send fails.',
+    summary: 'A rolling restart under load fails no sends.',
     load: async () => (await import('./lessons/rolling.ts')).rollingLesson,
   },
 ];

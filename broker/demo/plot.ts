@@ -1,47 +1,46 @@
 /**
- * Small plots as inline SVG: lines or steps over seconds, and bars. Colours come from the page's style
- * sheet by class, so that light and dark are the page's matter.
+ * Renders line, step and bar charts as inline SVG. Colours come from the page's style sheet, which
+ * handles light and dark mode.
  */
 import type { BarPlot, LinePlot, Plot } from './recording.ts';
 
 const size = { width: 860, height: 260, left: 64, right: 16, top: 16, bottom: 34 };
 const barHeight = 26;
 const barLabelWidth = 230;
-/** Colours of series, in order; they begin again after the last. */
+/** Number of series colours in the style sheet. Further series reuse them. */
 export const seriesColours = 6;
 const gridLines = 4;
 
-/** One plot as SVG. */
 export function plotSvg(plot: Plot): string {
   return plot.kind === 'lines' ? linesSvg(plot) : barsSvg(plot);
 }
 
-/** Text that is safe inside HTML and SVG, attributes included. */
-export function escaped(text: string): string {
+/** Escapes text for use in HTML and SVG, including attribute values. */
+export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
 function linesSvg(plot: LinePlot): string {
   const points = [...plot.series.values()].flat();
-  const [msMin, msMax] = rangeOf(points.map(([ms]) => ms));
-  const valueMax = niceAbove(Math.max(...points.map(([, value]) => value), 1));
+  const [minMs, maxMs] = timeRange(points.map(([ms]) => ms));
+  const maxValue = roundUpToNice(Math.max(...points.map(([, value]) => value), 1));
   const x = (ms: number): number =>
-    size.left + ((ms - msMin) / (msMax - msMin)) * (size.width - size.left - size.right);
+    size.left + ((ms - minMs) / (maxMs - minMs)) * (size.width - size.left - size.right);
   const y = (value: number): number =>
-    size.height - size.bottom - (value / valueMax) * (size.height - size.top - size.bottom);
-  // Counts have a line each.
-  const lines = plot.shape === 'steps' && valueMax <= 10 ? valueMax : gridLines;
-  const rows = Array.from({ length: lines + 1 }, (_, index) => (index * valueMax) / lines);
-  const seconds = ticks(msMin / 1_000, msMax / 1_000);
+    size.height - size.bottom - (value / maxValue) * (size.height - size.top - size.bottom);
+  // For small counts, draw one grid line per integer.
+  const lines = plot.shape === 'steps' && maxValue <= 10 ? maxValue : gridLines;
+  const rows = Array.from({ length: lines + 1 }, (_, index) => (index * maxValue) / lines);
+  const seconds = ticks(minMs / 1_000, maxMs / 1_000);
   const paths = [...plot.series.values()].map(
     (series, index) =>
-      `<path class="line s${index % seriesColours}" d="${pathOf(series, plot.shape, { x, y })}"/>`,
+      `<path class="line s${index % seriesColours}" d="${svgPath(series, plot.shape, { x, y })}"/>`,
   );
   const names = [...plot.series.keys()].map(
-    (name, index) => `<span class="key k${index % seriesColours}">${escaped(name)}</span>`,
+    (name, index) => `<span class="key k${index % seriesColours}">${escapeHtml(name)}</span>`,
   );
   return [
-    `<svg viewBox="0 0 ${size.width} ${size.height}" role="img" aria-label="${escaped(plot.title)}">`,
+    `<svg viewBox="0 0 ${size.width} ${size.height}" role="img" aria-label="${escapeHtml(plot.title)}">`,
     ...rows.map(
       (value) =>
         `<line class="grid" x1="${size.left}" x2="${size.width - size.right}" y1="${y(value)}" y2="${y(value)}"/><text class="tick" x="${size.left - 8}" y="${y(value) + 4}" text-anchor="end">${shortNumber(value)}</text>`,
@@ -56,7 +55,7 @@ function linesSvg(plot: LinePlot): string {
   ].join('');
 }
 
-function pathOf(
+function svgPath(
   series: readonly (readonly [ms: number, value: number])[],
   shape: LinePlot['shape'],
   { x, y }: { readonly x: (ms: number) => number; readonly y: (value: number) => number },
@@ -71,26 +70,26 @@ function pathOf(
 }
 
 function barsSvg(plot: BarPlot): string {
-  const most = Math.max(...plot.bars.map(({ value }) => value), Number.MIN_VALUE);
+  const maxValue = Math.max(...plot.bars.map(({ value }) => value), Number.MIN_VALUE);
   const height = plot.bars.length * barHeight + 8;
-  const room = size.width - barLabelWidth - 110;
+  const maxWidth = size.width - barLabelWidth - 110;
   const bars = plot.bars.map(({ label, value }, index) => {
     const top = index * barHeight + 4;
-    const width = Math.max(1, (value / most) * room);
-    return `<text class="label" x="${barLabelWidth - 10}" y="${top + 15}" text-anchor="end">${escaped(label)}</text><rect class="bar" x="${barLabelWidth}" y="${top}" width="${width.toFixed(1)}" height="${barHeight - 8}"/><text class="tick" x="${barLabelWidth + width + 8}" y="${top + 14}">${shortNumber(value)} ${escaped(plot.unit)}</text>`;
+    const width = Math.max(1, (value / maxValue) * maxWidth);
+    return `<text class="label" x="${barLabelWidth - 10}" y="${top + 15}" text-anchor="end">${escapeHtml(label)}</text><rect class="bar" x="${barLabelWidth}" y="${top}" width="${width.toFixed(1)}" height="${barHeight - 8}"/><text class="tick" x="${barLabelWidth + width + 8}" y="${top + 14}">${shortNumber(value)} ${escapeHtml(plot.unit)}</text>`;
   });
-  return `<svg viewBox="0 0 ${size.width} ${height}" role="img" aria-label="${escaped(plot.title)}">${bars.join('')}</svg>`;
+  return `<svg viewBox="0 0 ${size.width} ${height}" role="img" aria-label="${escapeHtml(plot.title)}">${bars.join('')}</svg>`;
 }
 
-/** From whole seconds below the first to the last value. */
-function rangeOf(values: readonly number[]): [from: number, to: number] {
+/** The time axis: from the first value, rounded down to a second, to the last value. */
+function timeRange(values: readonly number[]): [from: number, to: number] {
   const from = values.length === 0 ? 0 : Math.floor(Math.min(...values) / 1_000) * 1_000;
   return [from, Math.max(from + 1, ...values)];
 }
 
-/** Round values between these, about eight of them. */
+/** About eight round values between `from` and `to`. */
 function ticks(from: number, to: number): number[] {
-  const step = niceAbove((to - from) / 8);
+  const step = roundUpToNice((to - from) / 8);
   const first = Math.ceil(from / step);
   return Array.from(
     { length: Math.floor(to / step) - first + 1 },
@@ -98,14 +97,14 @@ function ticks(from: number, to: number): number[] {
   );
 }
 
-/** The next 1, 2 or 5 times a power of ten. */
-export function niceAbove(value: number): number {
+/** Rounds up to 1, 2 or 5 times a power of ten. */
+export function roundUpToNice(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   const factor = [1, 2, 5, 10].find((candidate) => candidate * power >= value) ?? 10;
   return factor * power;
 }
 
-/** Such as 0.25, 12, 3400, 1.2M. */
+/** Formats a number as, for example, 0.25, 12, 3400 or 1.2M. */
 export function shortNumber(value: number): string {
   if (value >= 1_000_000) return `${Number((value / 1_000_000).toPrecision(3))}M`;
   return String(value >= 100 ? Math.round(value) : Number(value.toPrecision(3)));

@@ -1,26 +1,27 @@
 /**
- * Single writes, sent one after the other to see what is answered, and kept apart from the load by
- * their first word, so that each is looked for in what is read back.
+ * Probes are single writes whose outcome a lesson shows. Their values carry a prefix, so that
+ * `verifyReplicas` can check them separately from the background load.
  */
 import type { Acks, Client, Receipt } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { PartitionRef } from '../testing/cluster-view.ts';
-import { type FoundRecord, History } from '../testing/history.ts';
+import { type PartitionRef, readReplica, until } from '../testing/cluster-view.ts';
+import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
+import type { Claims } from './claims.ts';
+import type { LessonCluster } from './lesson-cluster.ts';
 
-export interface ProbeWish {
+export interface ProbeOptions {
   readonly acks: Acks;
-  /** How long to wait for the outcome; 10 s by default. One that is to be refused takes all of it, and so names less. */
-  readonly withinMs?: number;
-  /** False where no controller can give out the id that an idempotent producer needs. */
+  /** Delivery timeout, 10 s by default. Lower it for a write that is expected to be rejected. */
+  readonly timeoutMs?: number;
+  /** Set to false when no controller is available to allocate a producer ID. */
   readonly idempotent?: boolean;
 }
 
-/** What became of one write. */
-export interface ProbeAnswer {
-  /** `acknowledged`, or the code and whether it may have been written. */
+export interface ProbeResult {
+  /** `acknowledged`, or the error code and outcome, such as `LEASE_LOST, not-written`. */
   readonly text: string;
   readonly receipt: Receipt | undefined;
-  readonly tookMs: number;
+  readonly latencyMs: number;
 }
 
 const prefix = 'probe ';
@@ -28,39 +29,39 @@ const prefix = 'probe ';
 export class Probes {
   readonly history = new History();
 
-  /** Sends one record and waits for its outcome, for so long at most. */
+  /** Sends one record and waits for its outcome. */
   async send(
     client: Client,
-    place: PartitionRef,
-    { acks, withinMs = 10_000, idempotent = true }: ProbeWish,
-  ): Promise<ProbeAnswer> {
+    target: PartitionRef,
+    { acks, timeoutMs = 10_000, idempotent = true }: ProbeOptions,
+  ): Promise<ProbeResult> {
     const value = this.history.next(acks);
     const producer = client.producer({
       acks,
       idempotent,
-      deliveryTimeoutMs: withinMs,
+      deliveryTimeoutMs: timeoutMs,
       closeTimeoutMs: 1,
     });
-    const began = performance.now();
-    const answer = (text: string, receipt?: Receipt): ProbeAnswer => ({
+    const startMs = performance.now();
+    const result = (text: string, receipt?: Receipt): ProbeResult => ({
       text,
       receipt,
-      tookMs: performance.now() - began,
+      latencyMs: performance.now() - startMs,
     });
     try {
-      const receipt = await producer.send({ ...place, value: prefix + value });
+      const receipt = await producer.send({ ...target, value: prefix + value });
       this.history.acknowledged(value, receipt.offset);
-      return answer('acknowledged', receipt);
+      return result('acknowledged', receipt);
     } catch (caught) {
       const { code, outcome, facts } = HighwaterError.from(caught);
       this.history.failed(value, outcome);
-      return answer(`${facts['lastCode'] ?? code}, ${outcome}`);
+      return result(`${facts['lastCode'] ?? code}, ${outcome}`);
     } finally {
       await producer.close();
     }
   }
 
-  /** What was found, without the probes, and the probes by themselves. */
+  /** Separates the probes from the load, removing their prefix. */
   static split(found: readonly FoundRecord[]): { load: FoundRecord[]; probes: FoundRecord[] } {
     const load: FoundRecord[] = [];
     const probes: FoundRecord[] = [];
@@ -72,4 +73,53 @@ export class Probes {
     }
     return { load, probes };
   }
+}
+
+const catchUpMs = 5_000;
+
+/** The outcomes reported to the background load and to the probes. */
+interface WriteOutcomes {
+  readonly load?: History;
+  readonly probes?: Probes;
+}
+
+/** Reads every replica and claims that no record is lost, duplicated, altered or reordered. */
+export async function verifyReplicas(
+  claims: Claims,
+  cluster: LessonCluster,
+  outcomes: WriteOutcomes,
+): Promise<{ readonly acknowledged: number }> {
+  const total = { acknowledged: 0, lost: 0, duplicated: 0, unexpected: 0, wrong: 0 };
+  for (const { id } of cluster.brokers) {
+    const [load, probes] = await verifyReplica(cluster, id, outcomes);
+    total.acknowledged = load.acknowledged + probes.acknowledged;
+    total.lost = Math.max(total.lost, load.lost + probes.lost);
+    total.duplicated = Math.max(total.duplicated, load.duplicated + probes.duplicated);
+    total.unexpected = Math.max(total.unexpected, load.unexpected + probes.unexpected);
+    for (const { damaged, misplaced } of [load, probes])
+      total.wrong = Math.max(total.wrong, damaged + misplaced);
+  }
+  claims.atLeast('Records acknowledged', total.acknowledged, 1);
+  claims.equals('Acknowledged records missing from a replica', total.lost, 0);
+  claims.equals('Duplicate records on a replica', total.duplicated, 0);
+  claims.equals('Records found although reported as not written', total.unexpected, 0);
+  claims.equals('Records altered or out of order', total.wrong, 0);
+  return total;
+}
+
+async function verifyReplica(
+  { client, target }: LessonCluster,
+  node: number,
+  { load = new History(), probes = new Probes() }: WriteOutcomes,
+): Promise<[Verdict, Verdict]> {
+  const read = (): Promise<FoundRecord[]> => readReplica(client, target, node);
+  const isComplete = (found: readonly FoundRecord[]): boolean => {
+    const parts = Probes.split(found);
+    const missing = load.missing(parts.load).length + probes.history.missing(parts.probes).length;
+    return missing === 0;
+  };
+  // Records acknowledged at a level below `all` only become readable once the whole ISR has them.
+  const found = await until(read, isComplete, `node ${node} has everything`, catchUpMs).catch(read);
+  const parts = Probes.split(found);
+  return [load.check(parts.load), probes.history.check(parts.probes)];
 }

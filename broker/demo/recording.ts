@@ -1,19 +1,15 @@
-/**
- * What happened during a lesson, in the order of time: what was told, what the cluster reported, and
- * the figures that were measured. The terminal shows it as it grows; the report is made from it.
- */
-export type MomentKind = 'chapter' | 'act' | 'why' | 'look' | 'event';
+/** The timeline and measurements of a lesson, from which its HTML report is built. */
 
-/** One line of the timeline. */
-export interface Moment {
+export type TimelineEntryKind = 'chapter' | 'step' | 'explanation' | 'observation' | 'event';
+
+export interface TimelineEntry {
   /** Since the lesson began. */
   readonly atMs: number;
-  /** A new part; something done; why it is so; where to look; an event of the cluster. */
-  readonly kind: MomentKind;
+  readonly kind: TimelineEntryKind;
   readonly text: string;
 }
 
-/** Values over time: each holds until the next where `shape` is `steps`. */
+/** Time series. With the shape `steps`, each value holds until the next one. */
 export interface LinePlot {
   readonly kind: 'lines';
   readonly title: string;
@@ -22,7 +18,6 @@ export interface LinePlot {
   readonly series: Map<string, [ms: number, value: number][]>;
 }
 
-/** Values side by side. */
 export interface BarPlot {
   readonly kind: 'bars';
   readonly title: string;
@@ -32,52 +27,58 @@ export interface BarPlot {
 
 export type Plot = LinePlot | BarPlot;
 
-/** Points of one series beyond which every second one is left out. */
-const pointsMax = 4_000;
-/** Lines of a timeline; what comes later is not kept. */
-const momentsMax = 5_000;
+/** A series that grows beyond this is thinned out by dropping every second point. */
+const maxPoints = 4_000;
+/** Later timeline entries are dropped. */
+const maxEntries = 5_000;
 
 export class Recording {
-  readonly moments: Moment[] = [];
+  readonly timeline: TimelineEntry[] = [];
   readonly plots: Plot[] = [];
   readonly #now: () => number;
-  readonly #beganMs: number;
+  readonly #startMs: number;
 
-  /** `now` gives milliseconds of any clock that does not jump. */
+  /** `now` is a monotonic clock in milliseconds. */
   constructor(now: () => number) {
     this.#now = now;
-    this.#beganMs = now();
+    this.#startMs = now();
   }
 
   /** Since the lesson began. */
   get elapsedMs(): number {
-    return this.#now() - this.#beganMs;
+    return this.#now() - this.#startMs;
   }
 
-  tell(kind: MomentKind, text: string): Moment {
-    const moment = { atMs: this.elapsedMs, kind, text };
-    if (this.moments.length < momentsMax) this.moments.push(moment);
-    return moment;
+  add(kind: TimelineEntryKind, text: string): TimelineEntry {
+    const entry = { atMs: this.elapsedMs, kind, text };
+    if (this.timeline.length < maxEntries) this.timeline.push(entry);
+    return entry;
   }
 
-  /** A plot over time, to which points are added. */
+  /** Adds an empty time-series plot. */
   lines(title: string, unit: string, shape: LinePlot['shape'] = 'line'): LinePlot {
     const plot: LinePlot = { kind: 'lines', title, unit, shape, series: new Map() };
     this.plots.push(plot);
     return plot;
   }
 
-  /** One value of this moment. */
+  /** Adds a value at the current time. */
   point(plot: LinePlot, series: string, value: number): void {
     const points = plot.series.get(series) ?? [];
     points.push([this.elapsedMs, value]);
     plot.series.set(
       series,
-      points.length > pointsMax ? points.filter((_, index) => index % 2 === 0) : points,
+      points.length > maxPoints ? points.filter((_, index) => index % 2 === 0) : points,
     );
   }
 
   bars(title: string, unit: string, bars: BarPlot['bars']): void {
     this.plots.push({ kind: 'bars', title, unit, bars });
   }
+}
+
+/** The nearest-rank quantile, or NaN for an empty sample. */
+export function quantile(values: readonly number[], share: number): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? Number.NaN;
 }

@@ -1,7 +1,7 @@
-/** A lesson as one HTML page that needs nothing else: the verdict, the plots, the timeline. */
-import type { LessonOutcome } from './play-lesson.ts';
-import { escaped, plotSvg } from './plot.ts';
-import type { Moment } from './recording.ts';
+/** Renders a lesson as a self-contained HTML page with its verdict, plots and timeline. */
+import type { LessonOutcome } from './lesson.ts';
+import { escapeHtml, plotSvg } from './plot.ts';
+import type { TimelineEntry } from './recording.ts';
 
 const style = `
 :root{color-scheme:light dark;--ink:#1c2430;--dim:#5b6675;--paper:#fff;--rule:#d8dde4;--good:#1a7f4b;--bad:#b3261e;
@@ -13,7 +13,7 @@ h1{font-size:1.5rem;margin-bottom:.2rem}h2{font-size:1.1rem;margin-top:2rem}p.di
 table{border-collapse:collapse;width:100%}th{text-align:left;color:var(--dim);font-weight:500}
 td,th{padding:.3rem .6rem .3rem 0;border-top:1px solid var(--rule);vertical-align:top}
 .good{color:var(--good)}.bad{color:var(--bad)}td.time{white-space:nowrap;text-align:right;font-variant-numeric:tabular-nums}
-tr.chapter td{font-weight:600}tr.event td{color:var(--dim);font-size:.9em}tr.why td{font-style:italic}
+tr.chapter td{font-weight:600}tr.event td{color:var(--dim);font-size:.9em}tr.explanation td{font-style:italic}
 svg{width:100%;height:auto}.grid{stroke:var(--rule)}.tick,.label{fill:var(--dim);font-size:12px}
 .line{fill:none;stroke-width:2}.bar{fill:var(--c0)}.keys{margin:0}.key{margin-right:1rem}.key::before{content:"■ "}
 ${[0, 1, 2, 3, 4, 5].map((index) => `.s${index}{stroke:var(--c${index})}.k${index}::before{color:var(--c${index})}`).join('')}`;
@@ -22,28 +22,28 @@ export function reportPage(outcome: LessonOutcome): string {
   const { lesson, summary, holds, elapsedMs, claims, recording } = outcome;
   const rows = claims.map(
     ({ claim, expected, observed, holds: isTrue }) =>
-      `<tr><td class="${isTrue ? 'good' : 'bad'}">${isTrue ? '✓' : '✗'}</td><td>${escaped(claim)}</td><td>${escaped(observed)}</td><td class="dim">${escaped(expected)}</td></tr>`,
+      `<tr><td class="${isTrue ? 'good' : 'bad'}">${isTrue ? '✓' : '✗'}</td><td>${escapeHtml(claim)}</td><td>${escapeHtml(observed)}</td><td class="dim">${escapeHtml(expected)}</td></tr>`,
   );
   const plots = recording.plots
     .filter((plot) => (plot.kind === 'bars' ? plot.bars.length : plot.series.size) > 0)
-    .map((plot) => `<h2>${escaped(plot.title)} (${escaped(plot.unit)})</h2>${plotSvg(plot)}`);
+    .map((plot) => `<h2>${escapeHtml(plot.title)} (${escapeHtml(plot.unit)})</h2>${plotSvg(plot)}`);
   return [
     '<!doctype html><html lang="en"><head><meta charset="utf-8">',
     '<meta name="viewport" content="width=device-width,initial-scale=1">',
-    `<title>Highwater: ${escaped(lesson)}</title><style>${style}</style></head><body>`,
-    `<h1>${escaped(lesson)}</h1><p>${escaped(summary)}</p>`,
+    `<title>Highwater: ${escapeHtml(lesson)}</title><style>${style}</style></head><body>`,
+    `<h1>${escapeHtml(lesson)}</h1><p>${escapeHtml(summary)}</p>`,
     `<p class="${holds ? 'good' : 'bad'}">${holds ? 'The claim holds.' : 'The claim does not hold.'}</p>`,
-    `<p class="dim">Played by real processes on one machine in ${(elapsedMs / 1_000).toFixed(1)} s.</p>`,
+    `<p class="dim">Ran with real processes on one machine in ${(elapsedMs / 1_000).toFixed(1)} s.</p>`,
     '<table><thead><tr><th></th><th>claim</th><th>observed</th><th>expected</th></tr></thead><tbody>',
     ...rows,
     '</tbody></table>',
     ...plots,
     '<h2>Timeline</h2><table><tbody>',
-    ...recording.moments.map(momentRow),
+    ...recording.timeline.map(timelineRow),
     '</tbody></table></body></html>\n',
   ].join('\n');
 }
 
-function momentRow({ atMs, kind, text }: Moment): string {
-  return `<tr class="${kind}"><td class="time">${(atMs / 1_000).toFixed(2)} s</td><td>${escaped(text)}</td></tr>`;
+function timelineRow({ atMs, kind, text }: TimelineEntry): string {
+  return `<tr class="${kind}"><td class="time">${(atMs / 1_000).toFixed(2)} s</td><td>${escapeHtml(text)}</td></tr>`;
 }

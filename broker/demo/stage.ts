@@ -1,10 +1,10 @@
 /**
- * Where a lesson plays: its clusters, its story, its claims and what is recorded. Everything opened here
- * is closed with the stage, so that a lesson that is interrupted leaves nothing behind.
+ * The context in which a lesson runs: its clusters, narration, claims and recording. Closing the
+ * stage closes everything opened through it, so an interrupted lesson leaves nothing behind.
  */
 
+import { ProcessControl } from '../testing/dev/cluster-control.ts';
 import { startConsoleProxy } from '../testing/dev/console-proxy.ts';
-import { ProcessControl } from '../testing/dev/process-control.ts';
 import { ProcessCluster, type ProcessClusterOptions } from '../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
 import { followJournal } from './journal.ts';
@@ -12,22 +12,22 @@ import { LessonCluster } from './lesson-cluster.ts';
 import type { Recording } from './recording.ts';
 import type { Story } from './story.ts';
 
-export interface StageParts {
+export interface StageOptions {
   readonly story: Story;
   readonly claims: Claims;
   readonly recording: Recording;
-  /** Variables for the nodes' processes. */
+  /** Environment variables for the node processes. */
   readonly environment: NodeJS.ProcessEnv;
 }
 
-export interface ClusterChoice
+export interface LessonClusterOptions
   extends Omit<ProcessClusterOptions, 'environment' | 'program' | 'signal'> {
-  /** What it is called in the story, where there are several. */
-  readonly called?: string;
+  /** Labels the cluster in the narration, for lessons that start several. */
+  readonly label?: string;
 }
 
-/** A machine that does much else takes its time; a lesson is no bench. */
-const readyMsMax = 60_000;
+/** Generous, so that lessons also work on a busy machine. */
+const readyTimeoutMs = 60_000;
 
 export class Stage implements AsyncDisposable {
   readonly story: Story;
@@ -37,48 +37,47 @@ export class Stage implements AsyncDisposable {
   readonly #closers: (() => Promise<void>)[] = [];
   readonly #closed = new AbortController();
 
-  constructor(parts: StageParts) {
-    this.story = parts.story;
-    this.claims = parts.claims;
-    this.recording = parts.recording;
-    this.#environment = nodeEnvironment(parts.environment);
+  constructor(options: StageOptions) {
+    this.story = options.story;
+    this.claims = options.claims;
+    this.recording = options.recording;
+    this.#environment = nodeEnvironment(options.environment);
   }
 
-  /** Starts node processes, says where they are seen, and tells what their journal tells. */
-  async cluster(choice: Partial<ClusterChoice> = {}): Promise<LessonCluster> {
-    const { called, ...options } = choice;
+  /** Starts a cluster with a web console, and narrates its events. */
+  async cluster(clusterOptions: Partial<LessonClusterOptions> = {}): Promise<LessonCluster> {
+    const { label, ...options } = clusterOptions;
     const processes = await ProcessCluster.start({
       nodes: 3,
       ...options,
       environment: this.#environment,
-      readyMs: readyMsMax,
+      readyMs: readyTimeoutMs,
       signal: this.#closed.signal,
     });
-    this.keep(() => processes.stop());
+    this.onClose(() => processes.stop());
     const cluster = await LessonCluster.open(processes);
-    this.keep(() => cluster.close());
-    const name = called ?? 'cluster';
+    this.onClose(() => cluster.close());
+    const name = label ?? 'cluster';
     const network = options.hasProxies === true ? processes.network : undefined;
-    const front = await startConsoleProxy(new ProcessControl(processes.nodes, network), 0);
-    this.keep(() => front.close());
-    this.story.look(`The ${name} is up; its dashboard, with buttons: ${front.address}`);
+    const proxy = await startConsoleProxy(new ProcessControl(processes.nodes, network), 0);
+    this.onClose(() => proxy.close());
+    this.story.observe(`The ${name} is up. Web console: ${proxy.address}`);
     const journal = followJournal(cluster.client, (text) =>
-      this.story.event(called === undefined ? text : `${called}: ${text}`),
+      this.story.event(label === undefined ? text : `${label}: ${text}`),
     );
-    this.keep(() => journal.close());
+    this.onClose(() => journal.close());
     return cluster;
   }
 
-  /** Closes this with the stage; at once if the stage was closed meanwhile. */
-  keep(close: () => Promise<void>): void {
+  /** Registers a cleanup function. If the stage is already closed, it runs immediately. */
+  onClose(close: () => Promise<void>): void {
     if (this.#closed.signal.aborted) void close();
     else this.#closers.push(close);
   }
 
-  /** Always returns. */
   async close(): Promise<void> {
     this.#closed.abort();
-    // All at once: a writer that waits for a cluster that is gone is not waited for first.
+    // Close in parallel, so that a writer stuck on a dead cluster does not hold up the rest.
     await Promise.allSettled(this.#closers.splice(0).map((close) => close()));
   }
 
@@ -87,7 +86,7 @@ export class Stage implements AsyncDisposable {
   }
 }
 
-/** A lesson has its own settings: those of the surroundings would make it another one. */
+/** Drops HIGHWATER_* variables, because the user's settings would change the lesson. */
 function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(
     Object.entries(environment).filter(([name]) => !name.startsWith('HIGHWATER_')),

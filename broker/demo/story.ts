@@ -1,124 +1,125 @@
 /**
- * A lesson told on a terminal: each line with the time since the beginning, wrapped to the width, in
- * colour where there is a terminal that wants it. What is told is kept in the recording as well.
+ * Narrates a lesson on the terminal with timestamps, word wrapping and optional colour. Each
+ * message is also added to the recording.
  */
 import type { Output } from '../../client/cli/output.ts';
 import type { Claims } from './claims.ts';
-import type { Moment, MomentKind, Recording } from './recording.ts';
+import type { Recording, TimelineEntry, TimelineEntryKind } from './recording.ts';
 
-export interface StoryLook {
-  /** Characters in a line. */
+export interface TerminalStyle {
+  /** Maximum line length. */
   readonly width: number;
   readonly hasColour: boolean;
 }
 
-const widthDefault = 100;
-const widthMin = 40;
-const widthMax = 120;
+const defaultWidth = 100;
+const minWidth = 40;
+const maxWidth = 120;
 const escape = '\u001b[';
 const colours = { bold: '1', dim: '2', red: '31', green: '32', yellow: '33', cyan: '36' } as const;
 type Colour = keyof typeof colours;
 
-const looks: Readonly<Record<MomentKind, { readonly mark: string; readonly colour?: Colour }>> = {
+const entryStyles: Readonly<
+  Record<TimelineEntryKind, { readonly mark: string; readonly colour?: Colour }>
+> = {
   chapter: { mark: '■', colour: 'bold' },
-  act: { mark: '•' },
-  why: { mark: '?', colour: 'cyan' },
-  look: { mark: '→', colour: 'yellow' },
+  step: { mark: '•' },
+  explanation: { mark: '?', colour: 'cyan' },
+  observation: { mark: '→', colour: 'yellow' },
   event: { mark: '·', colour: 'dim' },
 };
 
-/** How the story looks here: plain and 100 wide where the output is no terminal. */
-export function lookOf(
+/** Output that is not a terminal gets no colour and the default width. */
+export function detectStyle(
   output: Output,
   environment: Readonly<Record<string, string | undefined>>,
-): StoryLook {
+): TerminalStyle {
   const { columns } = output;
-  const wantsNone = (environment['NO_COLOR'] ?? '') !== '' || environment['TERM'] === 'dumb';
+  const isColourDisabled = (environment['NO_COLOR'] ?? '') !== '' || environment['TERM'] === 'dumb';
   return {
-    width: Math.min(widthMax, Math.max(widthMin, columns ?? widthDefault)),
-    hasColour: columns !== undefined && !wantsNone,
+    width: Math.min(maxWidth, Math.max(minWidth, columns ?? defaultWidth)),
+    hasColour: columns !== undefined && !isColourDisabled,
   };
 }
 
 export class Story {
   readonly #recording: Recording;
-  readonly #say: (line: string) => void;
-  readonly #look: StoryLook;
+  readonly #print: (line: string) => void;
+  readonly #style: TerminalStyle;
 
-  constructor(recording: Recording, say: (line: string) => void, look: StoryLook) {
+  constructor(recording: Recording, print: (line: string) => void, style: TerminalStyle) {
     this.#recording = recording;
-    this.#say = say;
-    this.#look = look;
+    this.#print = print;
+    this.#style = style;
   }
 
-  /** A new part begins. */
+  /** Starts a new section. */
   chapter(text: string): void {
-    this.#say('');
-    this.#tell('chapter', text);
+    this.#print('');
+    this.#narrate('chapter', text);
   }
 
-  /** Something was done, or was seen. */
-  act(text: string): void {
-    this.#tell('act', text);
+  /** Describes an action or its result. */
+  step(text: string): void {
+    this.#narrate('step', text);
   }
 
-  /** Why it is so. */
-  why(text: string): void {
-    this.#tell('why', text);
+  /** Explains the mechanism behind a step. */
+  explain(text: string): void {
+    this.#narrate('explanation', text);
   }
 
-  /** Where to look. */
-  look(text: string): void {
-    this.#tell('look', text);
+  /** Highlights something that the user should look at. */
+  observe(text: string): void {
+    this.#narrate('observation', text);
   }
 
-  /** Something that the cluster reported by itself. */
+  /** Shows an event from the cluster's journal. */
   event(text: string): void {
-    this.#tell('event', text);
+    this.#narrate('event', text);
   }
 
-  /** What was claimed and observed; what to take along if all of it holds. */
+  /** Prints every claim, and the takeaway if they all hold. */
   verdict(claims: Claims, takeaway: string): void {
-    this.#say('');
-    this.#say(this.#painted('Verdict', 'bold'));
+    this.#print('');
+    this.#print(this.#colourize('Verdict', 'bold'));
     for (const { claim, expected, observed, holds } of claims.all) {
-      const mark = this.#painted(holds ? '✓' : '✗', holds ? 'green' : 'red');
-      this.#lines(`  ${mark} `, 4, claim);
+      const mark = this.#colourize(holds ? '✓' : '✗', holds ? 'green' : 'red');
+      this.#printWrapped(`  ${mark} `, 4, claim);
       const values = expected === observed ? observed : `${observed} (expected ${expected})`;
-      this.#lines('      ', 6, values, 'dim');
+      this.#printWrapped('      ', 6, values, 'dim');
     }
     const text = claims.hold ? 'The claim holds.' : 'The claim does not hold.';
-    this.#say(this.#painted(text, claims.hold ? 'green' : 'red'));
+    this.#print(this.#colourize(text, claims.hold ? 'green' : 'red'));
     if (!claims.hold) return;
-    this.#say('');
-    this.#lines('Take along: ', 12, takeaway);
+    this.#print('');
+    this.#printWrapped('Takeaway: ', 10, takeaway);
   }
 
-  #tell(kind: MomentKind, text: string): void {
-    const moment = this.#recording.tell(kind, text);
-    const { mark, colour } = looks[kind];
-    this.#lines(`${timeText(moment)} ${mark} `, 10, text, colour);
+  #narrate(kind: TimelineEntryKind, text: string): void {
+    const entry = this.#recording.add(kind, text);
+    const { mark, colour } = entryStyles[kind];
+    this.#printWrapped(`${formatTime(entry)} ${mark} `, 10, text, colour);
   }
 
-  #lines(head: string, indent: number, text: string, colour?: Colour): void {
-    wrapped(text, this.#look.width - indent).forEach((line, index) => {
+  #printWrapped(head: string, indent: number, text: string, colour?: Colour): void {
+    wrapText(text, this.#style.width - indent).forEach((line, index) => {
       const before = index === 0 ? head : ' '.repeat(indent);
-      this.#say(before + (colour === undefined ? line : this.#painted(line, colour)));
+      this.#print(before + (colour === undefined ? line : this.#colourize(line, colour)));
     });
   }
 
-  #painted(text: string, colour: Colour): string {
-    return this.#look.hasColour ? `${escape}${colours[colour]}m${text}${escape}0m` : text;
+  #colourize(text: string, colour: Colour): string {
+    return this.#style.hasColour ? `${escape}${colours[colour]}m${text}${escape}0m` : text;
   }
 }
 
-/** Such as ` 3.2 s` in seven characters. */
-function timeText({ atMs }: Moment): string {
+function formatTime({ atMs }: TimelineEntry): string {
   return `${(atMs / 1_000).toFixed(1)} s`.padStart(7);
 }
 
-/** Lines of at most this many characters, cut between words; a word that is longer keeps its line. */
-export function wrapped(text: string, width: number): string[] {
+/** Wraps text at spaces. A word longer than `width` gets a line of its own. */
+export function wrapText(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = '';
   for (const word of text.split(' ')) {

@@ -6,12 +6,12 @@ export const commands: readonly LazyCommand[] = [
   {
     name: 'dev',
     summary: 'Run a local cluster with its web console.',
-    load: async () => (await import('../testing/dev/dev-command.ts')).devVerb,
+    load: async () => (await import('../testing/dev/dev-command.ts')).devCommand,
   },
   {
     name: 'demo',
     summary: 'Run a lesson that demonstrates replication under failures.',
-    load: async () => (await import('../demo/demo-command.ts')).demoVerb,
+    load: async () => (await import('../demo/demo-command.ts')).demoCommand,
   },
   {
     name: 'server',

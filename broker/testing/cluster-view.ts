@@ -1,4 +1,4 @@
-/** Questions about a running cluster, asked until the answer is the one that is waited for. */
+/** Helpers that query a running cluster, or poll it until it reaches an expected state. */
 import type { Client, PartitionInfo } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { FoundRecord } from './history.ts';
@@ -8,22 +8,22 @@ export interface PartitionRef {
   readonly partition: number;
 }
 
-/** Asks every few milliseconds until `isGood`; what was seen last is in the error. */
-export async function until<Seen>(
-  ask: () => Promise<Seen>,
-  isGood: (seen: Seen) => boolean,
-  what: string,
-  withinMs = 20_000,
-): Promise<Seen> {
-  const deadline = performance.now() + withinMs;
+/** Polls `read` until its result passes `isDone`. A timeout error includes the last result. */
+export async function until<Result>(
+  read: () => Promise<Result>,
+  isDone: (result: Result) => boolean,
+  description: string,
+  timeoutMs = 20_000,
+): Promise<Result> {
+  const deadline = performance.now() + timeoutMs;
   let last: unknown;
   while (performance.now() < deadline) {
     try {
-      const seen = await ask();
-      last = seen;
-      if (isGood(seen)) return seen;
+      const result = await read();
+      last = result;
+      if (isDone(result)) return result;
     } catch (caught) {
-      // A client that was closed will not answer any more.
+      // Retrying on a closed client can never succeed.
       if (caught instanceof HighwaterError && caught.code === 'CLOSED') throw caught;
       last = caught;
     }
@@ -31,42 +31,41 @@ export async function until<Seen>(
   }
   throw new HighwaterError(
     'DEADLINE_EXCEEDED',
-    `not within ${withinMs} ms: ${what}; last seen: ${describe(last)}`,
+    `timed out after ${timeoutMs} ms waiting for: ${description}; last result: ${describe(last)}`,
   );
 }
 
-/** What the brokers say of one partition. */
-export async function partitionInfo(client: Client, place: PartitionRef): Promise<PartitionInfo> {
-  const { partitions } = await client.admin.describeTopic(place.topic, { timeoutMs: 1_000 });
-  const info = partitions.find((one) => one.partition === place.partition);
+export async function partitionInfo(client: Client, ref: PartitionRef): Promise<PartitionInfo> {
+  const { partitions } = await client.admin.describeTopic(ref.topic, { timeoutMs: 1_000 });
+  const info = partitions.find((candidate) => candidate.partition === ref.partition);
   if (info === undefined)
-    throw new HighwaterError('UNKNOWN_PARTITION', `no partition ${place.topic}/${place.partition}`);
+    throw new HighwaterError('UNKNOWN_PARTITION', `no partition ${ref.topic}/${ref.partition}`);
   return info;
 }
 
-/** The leader, once there is one and the in-sync set is this large. */
+/** Waits for the partition to have a leader and an ISR of this size. Returns the leader's ID. */
 export async function waitForLeader(
   client: Client,
-  place: PartitionRef,
+  ref: PartitionRef,
   isrSize: number,
 ): Promise<number> {
   const info = await until(
-    () => partitionInfo(client, place),
+    () => partitionInfo(client, ref),
     ({ leader, isr }) => leader !== undefined && isr.length === isrSize,
-    `a leader and ${isrSize} in sync`,
+    `a leader and an ISR of ${isrSize}`,
   );
   return info.leader ?? 0;
 }
 
-/** Everything that one replica serves, from the start to the leader's watermark of this moment. */
+/** Reads a replica (by default the leader) up to the leader's current high watermark. */
 export async function readReplica(
   client: Client,
-  place: PartitionRef,
+  ref: PartitionRef,
   node?: number,
 ): Promise<FoundRecord[]> {
-  const found: FoundRecord[] = [];
+  const records: FoundRecord[] = [];
   const reader = client.reader({
-    ...place,
+    ...ref,
     from: 'earliest',
     to: 'latest',
     level: node === undefined ? 'leader' : 'any',
@@ -74,8 +73,8 @@ export async function readReplica(
     signal: AbortSignal.timeout(30_000),
   });
   for await (const { offset, value } of reader)
-    found.push({ offset, value: Buffer.from(value ?? '') });
-  return found;
+    records.push({ offset, value: Buffer.from(value ?? '') });
+  return records;
 }
 
 function describe(last: unknown): string {

@@ -10,7 +10,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { createNodeConfig } from '../../proto/model/node-settings.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
-import { type Disturbance, disturbedMachine } from './faults/disturbed-machine.ts';
+import { createFaultyMachine, type FaultInjector } from './faults/faulty-machine.ts';
 
 export interface ClusterOptions {
   /**
@@ -106,7 +106,7 @@ export class Cluster implements AsyncDisposable {
 
   /** A port reserved for the cluster-wide web console of `highwater dev`. */
   get frontPort(): number {
-    return this.#layout.front;
+    return this.#layout.consolePort;
   }
 
   /** The HTTP address of each node, which serves its web console, metrics and health checks. */
@@ -164,30 +164,30 @@ export class Cluster implements AsyncDisposable {
 
   /** Suspends a node's timers and incoming traffic, like SIGSTOP. */
   pause(id: number): void {
-    const { outages, disturbance } = this.#requireRunning(id);
+    const { outages, faults } = this.#requireRunning(id);
     outages.add('paused');
-    disturbance.pause();
+    faults.pause();
   }
 
   /** Resumes a paused node and delivers everything that was held back. */
   resume(id: number): void {
-    const { outages, disturbance } = this.#requireRunning(id);
+    const { outages, faults } = this.#requireRunning(id);
     outages.delete('paused');
-    disturbance.resume();
+    faults.resume();
   }
 
   /** Drops a node's client and peer connections, and rejects new ones. */
   isolate(id: number): void {
-    const { outages, disturbance } = this.#requireRunning(id);
+    const { outages, faults } = this.#requireRunning(id);
     outages.add('isolated');
-    disturbance.isolate(true);
+    faults.isolate(true);
   }
 
   /** Reconnects an isolated node. */
   heal(id: number): void {
-    const { outages, disturbance } = this.#requireRunning(id);
+    const { outages, faults } = this.#requireRunning(id);
     outages.delete('isolated');
-    disturbance.isolate(false);
+    faults.isolate(false);
   }
 
   /** Delays all incoming client and peer traffic of a node by `ms`. Pass 0 to remove the delay. */
@@ -197,7 +197,7 @@ export class Cluster implements AsyncDisposable {
         'INVALID_REQUEST',
         `invalid delay ${ms}: expected a non-negative number of milliseconds`,
       );
-    this.#requireRunning(id).disturbance.slow(ms);
+    this.#requireRunning(id).faults.slow(ms);
   }
 
   /** Kills every node, including those still starting, and removes a temporary data directory. */
@@ -234,9 +234,9 @@ export class Cluster implements AsyncDisposable {
     const entry = this.#nodes.get(id);
     if (entry === undefined) return;
     this.#nodes.delete(id);
-    entry.disturbance.beginEnd();
+    entry.faults.beforeKill();
     await entry.node.kill();
-    await entry.disturbance.end();
+    await entry.faults.afterKill();
   }
 
   async #start(node: DevNode): Promise<void> {
@@ -247,9 +247,9 @@ export class Cluster implements AsyncDisposable {
       ...Object.fromEntries(devSettings(this.#layout, node)),
       ...this.#options.settings,
     });
-    const { machine, disturbance } = disturbedMachine(config);
+    const { machine, faults } = createFaultyMachine(config);
     const running = await startNode(config, machine, this.#stop.signal);
-    this.#nodes.set(node.id, { node: running, disturbance, outages: new Set() });
+    this.#nodes.set(node.id, { node: running, faults, outages: new Set() });
     void running.failed.then((cause) =>
       this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),
     );
@@ -289,7 +289,7 @@ export class Cluster implements AsyncDisposable {
 
 interface HostedNode {
   readonly node: RunningNode;
-  readonly disturbance: Disturbance;
+  readonly faults: FaultInjector;
   /** The faults that currently keep the node from serving. */
   readonly outages: Set<'paused' | 'isolated'>;
 }

@@ -1,45 +1,46 @@
-/** Ports for a cluster on this machine: the usual ones where they are wanted and free, else any. */
+/** Finds free ports for a local cluster. */
 
 import { randomInt } from 'node:crypto';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { createHttpServer } from '../listeners/http/http-server.ts';
 
-/** So many ports that were free a moment ago, all different: from `first` on if those are free. */
+/** Returns `count` distinct ports that were just free, preferring the range starting at `first`. */
 export async function freePorts(count: number, first?: number): Promise<number[]> {
-  for (const begin of [...(first === undefined ? [] : [first]), ...quietPlaces(count)]) {
-    const row = await freeFrom(begin, count);
-    if (row.length === count) return row;
+  for (const start of [...(first === undefined ? [] : [first]), ...randomRangeStarts(count)]) {
+    const free = await probeRange(start, count);
+    if (free.length === count) return free;
   }
-  const held = await Promise.all(Array.from({ length: count }, () => hold(0)));
-  await Promise.all(held.map((one) => one.release()));
-  return held.map((one) => one.port);
+  const bindings = await Promise.all(Array.from({ length: count }, () => bind(0)));
+  await Promise.all(bindings.map((binding) => binding.release()));
+  return bindings.map((binding) => binding.port);
 }
 
-/** Where Linux begins to give ports to whoever asks for any, and to connections. */
-const givenFrom = 32_768;
-const quietFrom = 10_240;
+/** The start of Linux's default ephemeral port range. */
+const firstEphemeralPort = 32_768;
+const minPort = 10_240;
 
 /**
- * Where nobody is given a port by chance: a cluster that is about to start, or whose node is being restarted,
- * would lose one of its own to a test that runs beside it. Other systems do not say whether such a port is free:
- * they let one program listen on loopback where another listens everywhere.
+ * Picks ranges below the ephemeral ports, which the kernel could hand to a concurrent test while a
+ * node is starting or restarting. Linux only: elsewhere, binding to loopback can succeed while
+ * another program listens on the wildcard address, so the probe would be unreliable.
  */
-function quietPlaces(count: number): number[] {
+function randomRangeStarts(count: number): number[] {
   if (process.platform !== 'linux') return [];
-  return Array.from({ length: 8 }, () => randomInt(quietFrom, givenFrom - count));
+  return Array.from({ length: 8 }, () => randomInt(minPort, firstEphemeralPort - count));
 }
 
-/** Those of a row of ports that are free. */
-async function freeFrom(first: number, count: number): Promise<number[]> {
+/** Returns the free ports of a range. */
+async function probeRange(first: number, count: number): Promise<number[]> {
   const wanted = Array.from({ length: count }, (_, index) => first + index);
-  const held = await Promise.allSettled(wanted.map((port) => hold(port)));
-  const free = held.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-  await Promise.all(free.map((one) => one.release()));
-  return free.map((one) => one.port);
+  const bindings = await Promise.allSettled(wanted.map((port) => bind(port)));
+  const free = bindings.flatMap((binding) =>
+    binding.status === 'fulfilled' ? [binding.value] : [],
+  );
+  await Promise.all(free.map((binding) => binding.release()));
+  return free.map((binding) => binding.port);
 }
 
-/** Takes a port for a moment. */
-async function hold(port: number): Promise<{ readonly port: number; release(): Promise<void> }> {
+async function bind(port: number): Promise<{ readonly port: number; release(): Promise<void> }> {
   const server = createHttpServer(silentLogger);
   const bound = await server.listen('127.0.0.1', port);
   return { port: bound, release: () => server.close() };

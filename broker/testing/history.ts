@@ -1,59 +1,61 @@
 /**
- * What a writer was told, and what a reader found, of one partition: the check that the two agree.
+ * Records the outcome of every send to one partition and checks it against the records read back.
+ * Values are unique, so each record identifies its send.
  *
- * Values are unique, so that each record that is read is known to be the one that was sent. What was
- * acknowledged is there once, what was definitely not written is not there, the rest may be; records
- * that were acknowledged lie where the receipt says, in the order in which they were sent.
+ * - Acknowledged records must appear exactly once, at the acknowledged offset, in send order.
+ * - `not-written` records must not appear.
+ * - `maybe-written` records may appear, at most once.
  */
-export type Fate = 'acknowledged' | 'not-written' | 'maybe-written';
+
+export type SendOutcome = 'acknowledged' | 'not-written' | 'maybe-written';
 
 export interface FoundRecord {
   readonly offset: bigint;
   readonly value: Buffer;
 }
 
-/** Counts of what went wrong; all zero for a history that keeps its promises. */
+/** The number of acknowledged records, and counts of violations that should all be zero. */
 export interface Verdict {
   readonly acknowledged: number;
   readonly lost: number;
   readonly duplicated: number;
-  /** Definitely not written, and found. */
+  /** Reported as `not-written`, but found. */
   readonly unexpected: number;
-  /** Found with other bytes than were sent, or never sent. */
+  /** Never sent, or found with different bytes. */
   readonly damaged: number;
-  /** Acknowledged at another offset than where it was found, or found before an earlier send. */
+  /** Found at a different offset than was acknowledged, or out of send order. */
   readonly misplaced: number;
 }
 
 interface Sent {
   readonly value: string;
-  fate: Fate;
+  outcome: SendOutcome;
   offset: bigint | undefined;
 }
 
 export class History {
   readonly #sent: Sent[] = [];
 
-  /** A value is about to be sent; its number is the first eight characters of the value. */
+  /** Registers a send and returns its value, which starts with an eight-digit sequence number. */
   next(filler: string): string {
     const value = `${String(this.#sent.length).padStart(8, '0')} ${filler}`;
-    this.#sent.push({ value, fate: 'maybe-written', offset: undefined });
+    this.#sent.push({ value, outcome: 'maybe-written', offset: undefined });
     return value;
   }
 
   acknowledged(value: string, offset: bigint): void {
-    const sent = this.#sent[numberOf(value)];
+    const sent = this.#sent[parseSequence(value)];
     if (sent === undefined) return;
-    sent.fate = 'acknowledged';
+    sent.outcome = 'acknowledged';
     sent.offset = offset;
   }
 
   failed(value: string, outcome: 'not-written' | 'maybe-written'): void {
-    const sent = this.#sent[numberOf(value)];
-    if (sent !== undefined) sent.fate = outcome;
+    const sent = this.#sent[parseSequence(value)];
+    if (sent !== undefined) sent.outcome = outcome;
   }
 
-  /** Judges one replica's records, in the order of their offsets. */
+  /** Checks one replica's records, given in offset order. */
   check(found: readonly FoundRecord[]): Verdict {
     const seen = new Map<number, number>();
     const verdict = {
@@ -67,37 +69,37 @@ export class History {
     let last = -1;
     for (const { offset, value } of found) {
       const text = value.toString();
-      const number = numberOf(text);
-      const sent = this.#sent[number];
+      const sequence = parseSequence(text);
+      const sent = this.#sent[sequence];
       if (sent?.value !== text) {
         verdict.damaged++;
         continue;
       }
-      const times = (seen.get(number) ?? 0) + 1;
-      seen.set(number, times);
-      if (times > 1) verdict.duplicated++;
-      if (sent.fate === 'not-written') verdict.unexpected++;
-      if (sent.fate !== 'acknowledged' || times > 1) continue;
-      if (sent.offset !== offset || number < last) verdict.misplaced++;
-      last = number;
+      const occurrences = (seen.get(sequence) ?? 0) + 1;
+      seen.set(sequence, occurrences);
+      if (occurrences > 1) verdict.duplicated++;
+      if (sent.outcome === 'not-written') verdict.unexpected++;
+      if (sent.outcome !== 'acknowledged' || occurrences > 1) continue;
+      if (sent.offset !== offset || sequence < last) verdict.misplaced++;
+      last = sequence;
     }
-    this.#sent.forEach(({ fate }, number) => {
-      if (fate !== 'acknowledged') return;
+    this.#sent.forEach(({ outcome }, sequence) => {
+      if (outcome !== 'acknowledged') return;
       verdict.acknowledged++;
-      if (!seen.has(number)) verdict.lost++;
+      if (!seen.has(sequence)) verdict.lost++;
     });
     return verdict;
   }
 
-  /** Numbers of acknowledged values that are not among these: for messages of failed tests. */
+  /** The sequence numbers of acknowledged values that are not in `found`. */
   missing(found: readonly FoundRecord[]): number[] {
-    const seen = new Set(found.map(({ value }) => numberOf(value.toString())));
-    return this.#sent.flatMap(({ fate }, number) =>
-      fate === 'acknowledged' && !seen.has(number) ? [number] : [],
+    const seen = new Set(found.map(({ value }) => parseSequence(value.toString())));
+    return this.#sent.flatMap(({ outcome }, sequence) =>
+      outcome === 'acknowledged' && !seen.has(sequence) ? [sequence] : [],
     );
   }
 }
 
-function numberOf(value: string): number {
+function parseSequence(value: string): number {
   return Number.parseInt(value.slice(0, 8), 10);
 }

@@ -1,7 +1,6 @@
 /**
- * A cluster of real processes on free ports of this machine, made to have things done to it: its nodes
- * are killed, paused and started again, and where it has proxies the network between them is cut and
- * slowed.
+ * A local cluster with one process per node, for fault injection. Nodes can be killed, paused and
+ * restarted. With proxies, the links between them can be cut and throttled.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,46 +11,46 @@ import { freePorts } from './free-ports.ts';
 import { ProcessNode } from './process-node.ts';
 
 export interface ProcessClusterOptions {
-  /** Brokers; each is a controller as well, unless there are controllers of their own. */
+  /** Number of brokers. They are also the controllers, unless `controllers` is set. */
   readonly nodes: number;
-  /** Nodes that are controllers only, numbered after the brokers. */
+  /** Number of controller-only nodes. Their IDs follow those of the brokers. */
   readonly controllers?: number;
   /** Settings of every node, by name. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** The nodes reach each other through proxies that can be held and slowed. */
+  /** Routes peer links through the fault proxy. */
   readonly hasProxies?: boolean;
-  /** Clients reach the nodes through proxies as well. */
+  /** Routes client connections through the fault proxy. */
   readonly hasClientProxies?: boolean;
-  /** An empty directory; one is made if none is given. It goes with the cluster. */
+  /** An empty directory, by default a temporary one. `stop` removes it in either case. */
   readonly directory?: string;
-  /** The command, as built; this product's own if absent. */
+  /** Script to run for each node. Defaults to the built `highwater` executable. */
   readonly program?: string;
-  /** Variables of the processes; this one's if absent. */
+  /** Defaults to the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv;
-  /** How long the nodes may take until they serve. */
+  /** Timeout for the nodes to become ready. */
   readonly readyMs?: number;
-  /** Ends a start that nobody waits for any more. */
+  /** Cancels start-up. */
   readonly signal?: AbortSignal;
 }
 
 const portsPerNode = 5;
 
-/** Where one node listens, and where it is found. */
-interface Place {
+/** A node's roles and ports. An advertised port is a proxy's, or else the listening port. */
+interface NodePlan {
   readonly id: number;
   readonly isBroker: boolean;
   readonly isController: boolean;
   readonly listen: number;
-  readonly found: number;
+  readonly advertised: number;
   readonly peerListen: number;
-  readonly peerFound: number;
+  readonly peerAdvertised: number;
   readonly http: number;
 }
 
 export class ProcessCluster {
   readonly nodes: readonly ProcessNode[];
   readonly directory: string;
-  /** Has a say only where the cluster has proxies. */
+  /** Has no effect unless the cluster was started with proxies. */
   readonly network: FaultProxy;
   readonly #brokers: readonly string[];
 
@@ -67,50 +66,52 @@ export class ProcessCluster {
     this.#brokers = brokers;
   }
 
-  /** Resolves once every node serves. */
+  /** Resolves once every node is ready. */
   static async start(options: ProcessClusterOptions): Promise<ProcessCluster> {
     const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'highwater-')));
-    const places = await placesOf(options);
+    const plans = await planNodes(options);
     const network = new FaultProxy();
-    const quorum = places
+    const quorum = plans
       .filter(({ isController }) => isController)
-      .map(({ id, peerFound }) => `${id}@127.0.0.1:${peerFound}`)
+      .map(({ id, peerAdvertised }) => `${id}@127.0.0.1:${peerAdvertised}`)
       .join(',');
-    for (const place of places) {
-      if (place.peerFound !== place.peerListen)
-        await network.proxyPeers(place.id, place.peerFound, place.peerListen);
-      if (place.found !== place.listen)
-        await network.proxyClients(place.id, place.found, place.listen);
+    for (const plan of plans) {
+      if (plan.peerAdvertised !== plan.peerListen)
+        await network.proxyPeers(plan.id, plan.peerAdvertised, plan.peerListen);
+      if (plan.advertised !== plan.listen)
+        await network.proxyClients(plan.id, plan.advertised, plan.listen);
     }
-    const nodes = places.map(
-      (place) =>
+    const nodes = plans.map(
+      (plan) =>
         new ProcessNode({
-          id: place.id,
+          id: plan.id,
           settings: new Map([
-            ...settingsOf(place, directory, quorum),
+            ...serverSettings(plan, directory, quorum),
             ...Object.entries(options.settings ?? {}),
           ]),
-          logPath: join(directory, `node-${place.id}.log`),
+          logPath: join(directory, `node-${plan.id}.log`),
           directory,
           ...(options.program === undefined ? {} : { program: options.program }),
           ...(options.environment === undefined ? {} : { environment: options.environment }),
         }),
     );
-    const brokers = places.filter(({ isBroker }) => isBroker).map(({ found }) => at(found));
+    const brokers = plans
+      .filter(({ isBroker }) => isBroker)
+      .map(({ advertised }) => loopback(advertised));
     const cluster = new ProcessCluster(directory, network, nodes, brokers);
     for (const node of nodes) node.start();
-    const giveUp = (): void => {
+    const killAll = (): void => {
       for (const node of nodes) void node.kill('SIGKILL');
     };
-    options.signal?.addEventListener('abort', giveUp);
+    options.signal?.addEventListener('abort', killAll);
     try {
-      if (options.signal?.aborted === true) giveUp();
+      if (options.signal?.aborted === true) killAll();
       await Promise.all(nodes.map((node) => node.ready(options.readyMs)));
     } catch (error) {
       await cluster.stop();
       throw error;
     } finally {
-      options.signal?.removeEventListener('abort', giveUp);
+      options.signal?.removeEventListener('abort', killAll);
     }
     return cluster;
   }
@@ -126,7 +127,7 @@ export class ProcessCluster {
     return node;
   }
 
-  /** Ends every node at once, and removes what they kept. */
+  /** Kills every node and removes the directory. */
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.close('SIGKILL')));
     await this.network.close();
@@ -134,7 +135,7 @@ export class ProcessCluster {
   }
 }
 
-async function placesOf(options: ProcessClusterOptions): Promise<Place[]> {
+async function planNodes(options: ProcessClusterOptions): Promise<NodePlan[]> {
   const { nodes, controllers = 0, hasProxies = false, hasClientProxies = false } = options;
   const ports = await freePorts((nodes + controllers) * portsPerNode);
   return Array.from({ length: nodes + controllers }, (_, index) => {
@@ -148,16 +149,16 @@ async function placesOf(options: ProcessClusterOptions): Promise<Place[]> {
       isBroker,
       isController: controllers === 0 || !isBroker,
       listen,
-      found: hasClientProxies && isBroker ? proxy : listen,
+      advertised: hasClientProxies && isBroker ? proxy : listen,
       peerListen,
-      peerFound: hasProxies ? peerProxy : peerListen,
+      peerAdvertised: hasProxies ? peerProxy : peerListen,
       http,
     };
   });
 }
 
-function settingsOf(place: Place, directory: string, quorum: string): [string, string][] {
-  const { id, isBroker, isController } = place;
+function serverSettings(plan: NodePlan, directory: string, quorum: string): [string, string][] {
+  const { id, isBroker, isController } = plan;
   const roles = [...(isBroker ? ['broker'] : []), ...(isController ? ['controller'] : [])];
   return [
     ['node-id', String(id)],
@@ -165,14 +166,14 @@ function settingsOf(place: Place, directory: string, quorum: string): [string, s
     ['data', join(directory, `node-${id}`)],
     ['disk-reserve-bytes', '0'],
     ['quorum', quorum],
-    ['listen', at(place.listen)],
-    ['advertised-listen', at(place.found)],
-    ['peer-listen', at(place.peerListen)],
-    ['advertised-peer-listen', at(place.peerFound)],
-    ['http-listen', at(place.http)],
+    ['listen', loopback(plan.listen)],
+    ['advertised-listen', loopback(plan.advertised)],
+    ['peer-listen', loopback(plan.peerListen)],
+    ['advertised-peer-listen', loopback(plan.peerAdvertised)],
+    ['http-listen', loopback(plan.http)],
   ];
 }
 
-function at(port: number): string {
+function loopback(port: number): string {
   return `127.0.0.1:${port}`;
 }

@@ -1,6 +1,6 @@
 /**
- * One node as a process of its own, run from here: started, killed, paused, started again. It keeps its
- * settings and its data over its restarts. Its log goes to a file, and the last of it is kept here.
+ * A node running as a child process, which can be killed, paused and restarted with the same
+ * settings and data. Its log is written to a file, and the tail is also kept in memory.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
@@ -13,27 +13,27 @@ export interface ProcessNodeOptions {
   /** Settings of `highwater server` by name. */
   readonly settings: ReadonlyMap<string, string>;
   readonly logPath: string;
-  /** The command, as built; this product's own if absent. */
+  /** Script to run. Defaults to the built `highwater` executable. */
   readonly program?: string;
-  /** Variables of the process; this one's if absent. */
+  /** Defaults to the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv;
-  /** Where it runs; here if absent. */
+  /** Working directory. Defaults to that of this process. */
   readonly directory?: string;
 }
 
-const logChunksMax = 500;
-const askEveryMs = 20;
-const ownProgram = packagePath('dist/broker/main/highwater.cjs');
+const maxLogChunks = 500;
+const pollMs = 20;
+const defaultProgram = packagePath('dist/broker/main/highwater.cjs');
 
 export class ProcessNode {
   readonly id: number;
-  /** What the node logged, as far as it was kept. */
+  /** The most recent chunks of the node's log output. */
   readonly log: string[] = [];
   readonly #options: ProcessNodeOptions;
   #child: ChildProcess | undefined;
   #exited: Promise<number | null> = Promise.resolve(null);
-  /** The process of the last start has its ports: until then, who answers there may be another. */
-  #listens = false;
+  /** Until the child has bound its ports, a response from them may come from another process. */
+  #isListening = false;
   #isClosed = false;
 
   constructor(options: ProcessNodeOptions) {
@@ -41,7 +41,7 @@ export class ProcessNode {
     this.#options = options;
   }
 
-  /** Where clients reach it. */
+  /** The address for clients. */
   get grpc(): string {
     const { settings } = this.#options;
     return settings.get('advertised-listen') ?? settings.get('listen') ?? '';
@@ -73,31 +73,32 @@ export class ProcessNode {
     return child !== undefined && child.exitCode === null && child.signalCode === null;
   }
 
-  /** Resolves with the exit code once the process of the last start has ended. */
+  /** Resolves with the exit code of the most recently started process. */
   get ended(): Promise<number | null> {
     return this.#exited;
   }
 
-  /** Does nothing once it is closed. */
+  /** Does nothing after `close`. */
   start(): void {
     if (this.#isClosed) return;
     const { settings, program, environment, directory, logPath } = this.#options;
     const flags = [...settings].flatMap(([name, value]) => [`--${name}`, value]);
-    const child = spawn(process.execPath, [program ?? ownProgram, 'server', ...flags], {
+    const child = spawn(process.execPath, [program ?? defaultProgram, 'server', ...flags], {
       env: environment ?? process.env,
-      // Nothing is said on the channel: its end tells the node that this process has ended.
+      // The IPC channel carries no messages. It closes when this process exits, which stops the
+      // node.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       ...(directory === undefined ? {} : { cwd: directory }),
     });
     const file = createWriteStream(logPath, { flags: 'a' });
-    // The directory may go before the last line is written; that line is nobody's loss.
+    // The directory may be removed before the last line is written, which is harmless.
     file.on('error', () => file.destroy());
     this.#child = child;
-    this.#listens = false;
-    // All that a server prints there is where it listens, once it does.
-    child.stdout?.on('data', () => (this.#listens = true));
+    this.#isListening = false;
+    // A server writes to stdout only to print its addresses, once it is listening.
+    child.stdout?.on('data', () => (this.#isListening = true));
     this.#exited = new Promise((resolve) => {
-      // Its last words have been read by then.
+      // Unlike 'exit', 'close' fires after all output has been read.
       child.once('close', (code) => resolve(code));
       child.once('error', (error) => {
         this.log.push(String(error));
@@ -107,19 +108,19 @@ export class ProcessNode {
     child.stderr?.on('data', (chunk: Buffer) => {
       file.write(chunk);
       this.log.push(chunk.toString());
-      if (this.log.length > logChunksMax) this.log.shift();
+      if (this.log.length > maxLogChunks) this.log.shift();
     });
     child.stderr?.once('close', () => file.end());
   }
 
-  /** Sends a signal that ends the process; resolves once it has ended. */
+  /** Sends the signal and resolves with the exit code. */
   async kill(signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     if (this.#child === undefined || this.#child.exitCode !== null) return this.#exited;
     this.#child.kill(signal);
     return this.#exited;
   }
 
-  /** Ends it for good: whoever is restarting it just now would leave a process that nobody ends. */
+  /** Kills the node and blocks later starts, so that a concurrent restart cannot leak a process. */
   close(signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     this.#isClosed = true;
     return this.kill(signal);
@@ -133,40 +134,40 @@ export class ProcessNode {
     this.#child?.kill('SIGCONT');
   }
 
-  /** Resolves once `/readyz` says so; rejects once the process has ended. */
-  async ready(withinMs = 30_000): Promise<void> {
-    const deadline = performance.now() + withinMs;
+  /** Resolves once `/readyz` succeeds. Rejects on timeout or if the process exits. */
+  async ready(timeoutMs = 30_000): Promise<void> {
+    const deadline = performance.now() + timeoutMs;
     for (;;) {
-      const answer = await this.#ask('/readyz');
-      if (answer?.status === 200 && this.#listens) return;
+      const response = await this.#get('/readyz');
+      if (response?.status === 200 && this.#isListening) return;
       if (!this.isRunning) {
         const code = await this.#exited;
         throw new HighwaterError(
           'SHUTTING_DOWN',
-          `node ${this.id} ended before it was ready, with exit code ${code}\n${this.#lastWords}`,
+          `node ${this.id} stopped before it was ready, with exit code ${code}\n${this.#logTail}`,
         );
       }
       if (performance.now() > deadline)
         throw new HighwaterError(
           'DEADLINE_EXCEEDED',
-          `node ${this.id} is not ready: ${answer?.text ?? 'no answer'}\n${this.#lastWords}`,
+          `node ${this.id} was not ready after ${timeoutMs} ms: ${response?.text ?? 'no response'}\n${this.#logTail}`,
         );
-      await new Promise((resolve) => setTimeout(resolve, askEveryMs));
+      await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
   }
 
-  /** The value of a metric without labels; undefined if the node does not tell. */
+  /** Scrapes an unlabelled metric. Undefined if it is absent or the node does not respond. */
   async metric(name: string): Promise<number | undefined> {
-    const lines = (await this.#ask('/metrics'))?.text.split('\n') ?? [];
-    const line = lines.find((one) => one.startsWith(`${name} `));
+    const lines = (await this.#get('/metrics'))?.text.split('\n') ?? [];
+    const line = lines.find((text) => text.startsWith(`${name} `));
     return line === undefined ? undefined : Number(line.slice(name.length + 1));
   }
 
-  get #lastWords(): string {
+  get #logTail(): string {
     return this.log.slice(-20).join('');
   }
 
-  #ask(path: string): Promise<{ status: number; text: string } | undefined> {
+  #get(path: string): Promise<{ status: number; text: string } | undefined> {
     return new Promise((resolve) => {
       const request = get(`http://${this.http}${path}`, { timeout: 1_000 }, (response) => {
         let text = '';

@@ -1,6 +1,6 @@
 /**
- * A producer that sends a record every few milliseconds, come what may, and keeps the history: what was
- * acknowledged, what failed and how, and the longest time without an acknowledgement.
+ * A load generator that sends a record every few milliseconds, regardless of failures. It records
+ * each outcome and the longest gap between acknowledgements.
  */
 import type { Acks, Client, Producer, ProducerOptions } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -14,10 +14,10 @@ export interface SteadyWriterOptions {
   readonly valueBytes?: number;
   readonly producer?: ProducerOptions;
   /** Called for each acknowledged record, with the time it took. */
-  readonly onAcknowledged?: (tookMs: number) => void;
+  readonly onAcknowledged?: (latencyMs: number) => void;
 }
 
-const stopMsMax = 30_000;
+const stopTimeoutMs = 30_000;
 
 export class SteadyWriter {
   readonly history = new History();
@@ -33,9 +33,9 @@ export class SteadyWriter {
 
   constructor(client: Client, options: SteadyWriterOptions) {
     this.#options = options;
-    // Only `stop` waits for outcomes: who closes the client before that has given its cluster up.
+    // Only `stop` waits for pending sends. A caller that closes the client first is tearing down.
     this.#producer = client.producer({ closeTimeoutMs: 1, ...options.producer });
-    // Whoever fails before `stop` is not kept from ending.
+    // The timer must not keep the process alive if the caller fails before calling `stop`.
     this.#timer = setInterval(() => this.#send(), options.everyMs ?? 2).unref();
   }
 
@@ -49,7 +49,7 @@ export class SteadyWriter {
     return count;
   }
 
-  /** The longest time without an acknowledgement since the last call, the present one included. */
+  /** The longest gap between acknowledgements since the last call, including an ongoing gap. */
   takeLongestGapMs(): number {
     const now = performance.now();
     const gap = Math.max(this.#longestGapMs, now - this.#lastAckAt);
@@ -59,26 +59,26 @@ export class SteadyWriter {
   }
 
   /** Resolves once that many more records are acknowledged. */
-  async waitForAcks(count: number, withinMs = 20_000): Promise<void> {
+  async waitForAcks(count: number, timeoutMs = 20_000): Promise<void> {
     const goal = this.#acknowledged + count;
-    const deadline = performance.now() + withinMs;
+    const deadline = performance.now() + timeoutMs;
     while (this.#acknowledged < goal) {
       if (this.#isStopped) throw new HighwaterError('CLOSED', 'the writer was stopped');
       if (performance.now() > deadline)
         throw new HighwaterError(
           'DEADLINE_EXCEEDED',
-          `${goal - this.#acknowledged} acknowledgements are missing after ${withinMs} ms; failures: ${JSON.stringify([...this.failures])}`,
+          `still waiting for ${goal - this.#acknowledged} acknowledgements after ${timeoutMs} ms; failures: ${JSON.stringify([...this.failures])}`,
         );
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }
 
-  /** Stops to send; resolves when every send has its outcome. */
+  /** Stops sending and waits for every pending send to settle. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     this.#isStopped = true;
-    await this.#producer.flush({ signal: AbortSignal.timeout(stopMsMax) });
-    await this.#producer.close({ timeoutMs: stopMsMax });
+    await this.#producer.flush({ signal: AbortSignal.timeout(stopTimeoutMs) });
+    await this.#producer.close({ timeoutMs: stopTimeoutMs });
   }
 
   #send(): void {

@@ -1,4 +1,4 @@
-/** What is deployed names metrics and settings that exist. */
+/** Checks the files in deploy/ against the metrics, settings and package layout. */
 import { describe, expect, it } from 'vitest';
 import { nodeMetrics } from '../../broker/observability/metrics/node-metrics.ts';
 import { createNodeView } from '../../broker/observability/node-view.ts';
@@ -8,7 +8,7 @@ import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { textOf } from '../house/sources.ts';
 
-/** The document is made from the registry, and a test of its own keeps it true. */
+/** The page is generated from the registry, and another test checks that it is current. */
 const metrics = new Set(metricsNamedIn('docs/metrics.md'));
 
 function metricsNamedIn(path: string): string[] {
@@ -21,9 +21,9 @@ function settingsNamedIn(path: string): string[] {
   );
 }
 
-describe('the Grafana files', () => {
+describe('Grafana files', () => {
   it.each(['deploy/grafana/dashboard.json', 'deploy/grafana/alerts.json'])(
-    '%s is JSON and asks only for metrics that nodes serve',
+    '%s is valid JSON and queries only metrics that exist',
     (path) => {
       expect(() => JSON.parse(textOf(path)) as unknown).not.toThrow();
       const named = metricsNamedIn(path);
@@ -32,33 +32,33 @@ describe('the Grafana files', () => {
     },
   );
 
-  it('tell of a node that is down: it serves no metric that could say so', () => {
+  it('the not-ready alert also fires for a node that is down and exports nothing', () => {
     const [rule = ''] =
       textOf('deploy/grafana/alerts.json')
         .split('highwater-not-ready')[1]
         ?.match(/"expr": .*/) ?? [];
     expect(rule).toMatch(/highwater_ready or .*\bup\b/);
   });
-});
 
-it('no alert takes it for a fault that there are no followers yet, or no certificates', async () => {
-  // It has met its cluster: that no node has is a fault.
-  const ofNewNode = {
-    ...createNodeView({ nodeId: nodeId(1), clock: nodeClock }),
-    image: () => emptyImage,
-  };
-  const served = await nodeMetrics(ofNewNode).render();
-  const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
-  const unfounded = rules.filter((rule) => {
-    const [, metric = ''] = /"expr": .*?(highwater_[a-z0-9_]+)/.exec(rule) ?? [];
-    return !served.includes(`\n${metric} `) && !rule.includes('"noDataState": "OK"');
+  it('no alert fires just because there are no followers or no certificates', async () => {
+    // Give the node metadata: if no node has any, an alert should fire.
+    const newNode = {
+      ...createNodeView({ nodeId: nodeId(1), clock: nodeClock }),
+      image: () => emptyImage,
+    };
+    const served = await nodeMetrics(newNode).render();
+    const rules = textOf('deploy/grafana/alerts.json').split('"title": ').slice(1);
+    const falseAlarms = rules.filter((rule) => {
+      const [, metric = ''] = /"expr": .*?(highwater_[a-z0-9_]+)/.exec(rule) ?? [];
+      return !served.includes(`\n${metric} `) && !rule.includes('"noDataState": "OK"');
+    });
+    expect(falseAlarms).toEqual([]);
   });
-  expect(unfounded).toEqual([]);
 });
 
-describe('the image, the compose file and the unit', () => {
+describe('Docker and systemd files', () => {
   it.each(['deploy/Dockerfile', 'deploy/compose.yaml'])(
-    '%s sets only settings that a node knows',
+    '%s sets only known node settings',
     (path) => {
       const known = nodeSettings.map(({ name }) => name);
       const named = settingsNamedIn(path);
@@ -67,14 +67,14 @@ describe('the image, the compose file and the unit', () => {
     },
   );
 
-  it('leave the settings of a unit to its file: a variable would be stronger and say nothing', () => {
+  it('the systemd unit sets no variables that would override the config file', () => {
     expect(settingsNamedIn('deploy/highwater.service')).toEqual([]);
   });
 
-  it('hold every folder that the package holds: what it serves is not only in dist', () => {
+  it('the image contains every runtime directory of the package', () => {
     const { files } = JSON.parse(textOf('package.json')) as { readonly files: readonly string[] };
     const folders = files
-      // What is there for people to read is not served.
+      // Documentation is not needed at runtime.
       .filter((path) => !/^([A-Z!]|docs$|deploy$)/.test(path))
       .map((path) => path.split('/*')[0]);
     expect(folders).toContain('client/console');
@@ -83,18 +83,18 @@ describe('the image, the compose file and the unit', () => {
       expect(image).toMatch(new RegExp(`^COPY --from=build /src/${folder}[ /]`, 'm'));
   });
 
-  it('bring nodes back after the host has restarted', () => {
-    // With `on-failure` Docker leaves them down then.
+  it('nodes restart after a host reboot', () => {
+    // With `on-failure`, Docker would leave them stopped.
     expect(textOf('deploy/compose.yaml')).toMatch(/^ {2}restart: unless-stopped$/m);
     expect(textOf('deploy/highwater.service')).toMatch(/^WantedBy=multi-user.target$/m);
   });
 
-  it('call no node sick that only waits for others', () => {
+  it('the health check uses /healthz, so a node waiting for its peers passes', () => {
     const [check = ''] = /^HEALTHCHECK[^\n]*\\\n.*$/m.exec(textOf('deploy/Dockerfile')) ?? [];
     expect(check).toContain('/healthz');
   });
 
-  it('run nobody as root', () => {
+  it('nodes do not run as root', () => {
     expect(textOf('deploy/Dockerfile')).toMatch(/^USER node$/m);
     expect(textOf('deploy/highwater.service')).toMatch(/^User=highwater$/m);
   });

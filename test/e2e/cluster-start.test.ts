@@ -1,4 +1,3 @@
-/** `highwater/testing`: a cluster that cannot start leaves nothing behind, and says why. */
 import { mkdtemp, readdir, readFile, readlink, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -15,7 +14,7 @@ beforeAll(async () => {
 
 afterAll(() => rm(data, { recursive: true, force: true }));
 
-it('one whose port is taken ends its other nodes, and starts once the port is free', async () => {
+it('cleans up when a port is in use, and starts once it is free', async () => {
   await (await startCluster({ nodes: 2, data })).close();
   const { ports } = JSON.parse(await readFile(join(data, 'cluster.json'), 'utf8')) as {
     readonly ports: readonly number[];
@@ -28,7 +27,7 @@ it('one whose port is taken ends its other nodes, and starts once the port is fr
   expect(cluster.brokers).toHaveLength(2);
 });
 
-it('a node that is restarted while its cluster is closed does not outlive it', async () => {
+it('does not leak a node that is restarting during close()', async () => {
   const cluster = await startCluster({ nodes: 1, data: join(data, 'one') });
   const restarted = cluster.restart(1).catch((error: unknown) => error);
   await cluster.close();
@@ -36,7 +35,7 @@ it('a node that is restarted while its cluster is closed does not outlive it', a
   await (await startCluster({ data: join(data, 'one') })).close();
 });
 
-it('a cluster that is closed twice, or while a node is killed, has ended when close returns', async () => {
+it('close() waits for a concurrent close() or kill() to finish', async () => {
   const options = { nodes: 1, data: join(data, 'twice') };
   const closed = await startCluster(options);
   const first = closed.close();
@@ -48,35 +47,35 @@ it('a cluster that is closed twice, or while a node is killed, has ended when cl
   await Promise.all([first, kill]);
 });
 
-it('a node that is killed while it restarts stays dead, and one that is restarted twice runs', async () => {
+it('applies concurrent kill() and restart() calls in order', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   const restarted = cluster.restart(1);
   await cluster.kill(1);
   await restarted;
-  expect(() => cluster.pause(1)).toThrow(/does not run/);
+  expect(() => cluster.pause(1)).toThrow(/is not running/);
   await Promise.all([cluster.restart(1), cluster.restart(1)]);
   await cluster.ready();
   cluster.pause(1);
 });
 
-it.each([0, -1, 1.5])('a cluster of %s nodes is refused', async (nodes) => {
+it.each([0, -1, 1.5])('rejects a node count of %s', async (nodes) => {
   await expect(startCluster({ nodes })).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
 });
 
-it('an option that there is not is refused: a mistyped count would start three nodes', async () => {
+it('rejects an unknown option', async () => {
   const options = { node: 1 } as never;
   await expect(startCluster(options)).rejects.toThrow(/there is no option "node"; expected nodes$/);
 });
 
-it.runIf(process.platform === 'linux')('a node that is killed keeps no file open', async () => {
-  const own = await mkdtemp(join(data, 'killed-'));
-  await using cluster = await startCluster({ nodes: 1, data: own });
+it.runIf(process.platform === 'linux')('closes all files of a killed node', async () => {
+  const directory = await mkdtemp(join(data, 'killed-'));
+  await using cluster = await startCluster({ nodes: 1, data: directory });
   await using hw = await connect({ brokers: cluster.brokers });
   await hw.admin.createTopic({ name: 'orders' });
   await hw.producer().send({ topic: 'orders', value: 'v' });
   await cluster.kill(1);
   const open = await Promise.all(
-    (await readdir('/proc/self/fd')).map((one) => readlink(`/proc/self/fd/${one}`).catch(() => '')),
+    (await readdir('/proc/self/fd')).map((fd) => readlink(`/proc/self/fd/${fd}`).catch(() => '')),
   );
-  expect(open.filter((path) => path.startsWith(own))).toEqual([]);
+  expect(open.filter((path) => path.startsWith(directory))).toEqual([]);
 });

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 
-it('a cluster in one process keeps what was acknowledged when its leader is killed', async () => {
+it('keeps acknowledged records when the leader of an in-process cluster is killed', async () => {
   await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });
   await using hw = await connect({ brokers: [...cluster.brokers] });
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 3 });

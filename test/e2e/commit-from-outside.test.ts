@@ -1,5 +1,3 @@
-/** Goal: who places a group by hand hears of a partition that there is not, and the group keeps nothing of it. */
-
 import { expect, test } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
@@ -10,7 +8,7 @@ import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { liveHeapBytes } from '../support/live-heap.ts';
 
-test('a commit from outside a group is refused where the topic has no such partition', async () => {
+test('rejects a commit for a partition that does not exist', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
@@ -32,14 +30,19 @@ test('a commit from outside a group is refused where the topic has no such parti
   expect(partitions.map(({ partition }) => partition)).toEqual([0]);
 });
 
-test('a commit without a position is told what it lacks', async () => {
+test('rejects a commit without a position', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
   const channel = new GrpcConnector({ clock: nodeClock }).connect(cluster.brokers[0] ?? '', 'test');
-  const place = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
-  const commit = { group: 'billing', member: '', generation: 0, offsets: [{ ...place, note: '' }] };
+  const target = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
+  const commit = {
+    group: 'billing',
+    member: '',
+    generation: 0,
+    offsets: [{ ...target, note: '' }],
+  };
   const { results } = await channel.unary(groupService.commitOffsets, commit, {
     deadlineMs: 5_000,
   });
@@ -50,32 +53,32 @@ test('a commit without a position is told what it lacks', async () => {
   });
 });
 
-test('a group tells nothing of a topic that was deleted, also once another has its name', async () => {
+test('hides the offsets of a deleted topic, even after it is recreated', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   const create = (name: string) =>
     client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 });
-  const told = async () =>
+  const committedTopics = async () =>
     (await client.groups.describe('billing')).partitions.map(({ topic }) => topic);
   for (const topic of ['orders', 'refunds']) {
     await create(topic);
     await client.groups.reset('billing', { topic, to: 'earliest' });
   }
   await client.admin.deleteTopic('orders');
-  expect(await told()).toEqual(['refunds']);
+  expect(await committedTopics()).toEqual(['refunds']);
   await create('orders');
-  expect(await told()).toEqual(['refunds']);
+  expect(await committedTopics()).toEqual(['refunds']);
 });
 
-test('of a note that is cut the node keeps no more than is left', async () => {
+test('does not retain the full text of a truncated commit note', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   await client.groups.reset('billing', { topic: 'orders', to: 'earliest' });
   const channel = new GrpcConnector({ clock: nodeClock }).connect(cluster.brokers[0] ?? '', 'test');
-  const place = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
+  const target = { topicId: '' as TopicId, topic: 'orders', partition: partitionNumber(0) };
   const position = { offset: offset(0), leaderEpoch: leaderEpoch(0) };
-  const offsets = [{ ...place, position, note: 'n'.repeat(500_000) }];
+  const offsets = [{ ...target, position, note: 'n'.repeat(500_000) }];
   const before = liveHeapBytes();
   for (let at = 0; at < 60; at++) {
     const commit = { group: `group-${at}`, member: '', generation: 0, offsets };

@@ -1,4 +1,3 @@
-/** `highwater dev --processes`: its nodes go with it, however it ends. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -17,17 +16,17 @@ beforeAll(async () => {
 
 afterAll(() => rm(data, { recursive: true, force: true }));
 
-it('the nodes of a cluster whose parent was killed end by themselves', async () => {
+it('stops its nodes when the parent process is killed', async () => {
   const { nodes } = await devLayout(data, { count: 1, hasProxies: true });
   const parent = spawn(process.execPath, [builtCommand, 'dev', '--processes', '--data', data]);
   await once(parent.stdout, 'data');
   parent.kill('SIGKILL');
   await once(parent, 'exit');
-  while (await listens(nodes[0]?.http)) await new Promise((next) => setTimeout(next, 20));
+  while (await isListening(nodes[0]?.http)) await new Promise((next) => setTimeout(next, 20));
 });
 
-/** By the connection alone: a request that is written while its server ends may never be answered. */
-function listens(address = ''): Promise<boolean> {
+/** Only connects, because a request sent to a stopping server may never get a response. */
+function isListening(address = ''): Promise<boolean> {
   const socket = connect(Number(address.slice(address.lastIndexOf(':') + 1)), '127.0.0.1');
   return once(socket, 'connect')
     .then(

@@ -1,14 +1,11 @@
-/**
- * Goal: the shortest proof that the built product is a cluster: three processes, a leader that is
- * killed, a planned restart, and every replica with what the producer was told. `test/wide` has the rest.
- */
+/** Smoke tests of failover. `test/wide` has the thorough ones. */
 import { expect, test } from 'vitest';
 import { leaderWithIsr } from '../support/cluster-view.ts';
 import { expectKept } from '../support/expect-kept.ts';
 import { SteadyWriter } from '../support/steady-writer.ts';
 import { withCluster } from '../support/with-cluster.ts';
 
-test('a killed leader and an orderly restart cost no send and no record', () =>
+test('fails no send and loses no record when leader processes are killed or restarted', () =>
   withCluster({}, async ({ cluster, client, place }) => {
     const writer = new SteadyWriter(client, { topic: place.topic });
     await writer.waitForAcks(50);

@@ -1,4 +1,3 @@
-/** A disk that keeps some threads busy leaves others to reads and writes: the command asks for enough. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
@@ -9,14 +8,16 @@ import { builtCommand } from '../support/built-command.ts';
 
 const run = promisify(execFile);
 
-/** Runs the command, and tells at its end how many threads the process has. Node 24 loads modules without making any. */
+/**
+ * Runs the CLI and prints its thread count on exit. On Node 24, only the `stat` starts the pool.
+ */
 const script = `
   process.on('exit', () => console.error(require('node:fs').readdirSync('/proc/self/task').length));
   require(process.argv[1]);
   require('node:fs').stat('/', () => {});
 `;
 
-async function threadsOf(poolSize: string | undefined): Promise<number> {
+async function countThreads(poolSize: string | undefined): Promise<number> {
   const { UV_THREADPOOL_SIZE: _, ...environment } = process.env;
   const env =
     poolSize === undefined ? environment : { ...environment, UV_THREADPOOL_SIZE: poolSize };
@@ -24,12 +25,12 @@ async function threadsOf(poolSize: string | undefined): Promise<number> {
   return Number(stderr);
 }
 
-// Elsewhere nothing tells how many threads a process has.
+// Counting threads needs /proc.
 test.runIf(process.platform === 'linux')(
-  'the command has eight threads for files, or as many as the environment says',
+  'has eight threads unless UV_THREADPOOL_SIZE is set',
   async () => {
-    const [own, one] = await Promise.all([threadsOf(undefined), threadsOf('1')]);
-    expect(own - one).toBe(7);
+    const [byDefault, withOne] = await Promise.all([countThreads(undefined), countThreads('1')]);
+    expect(byDefault - withOne).toBe(7);
   },
 );
 
@@ -37,16 +38,21 @@ test.each([
   { threads: '8', flushes: 4 },
   { threads: undefined, flushes: 2 },
   { threads: 'many', flushes: 1 },
-])('of $threads threads flushes hold $flushes', async ({ threads, flushes }) => {
-  const { root, dispose } = await scratch();
-  const { fileSystem } = createNodeMachine(singleNodeConfig(root), { UV_THREADPOOL_SIZE: threads });
-  const file = await fileSystem.open(`${root}/file`, 'create');
-  const inPool = (): number =>
-    process.getActiveResourcesInfo().filter((name) => name === 'FSReqCallback').length;
-  const before = inPool();
-  const flushing = Array.from({ length: 20 }, () => file.sync());
-  expect(inPool() - before).toBe(flushes);
-  await Promise.all(flushing);
-  await file.close();
-  await dispose();
-});
+])(
+  'runs at most $flushes flushes at once with UV_THREADPOOL_SIZE=$threads',
+  async ({ threads, flushes }) => {
+    const { root, dispose } = await scratch();
+    const { fileSystem } = createNodeMachine(singleNodeConfig(root), {
+      UV_THREADPOOL_SIZE: threads,
+    });
+    const file = await fileSystem.open(`${root}/file`, 'create');
+    const inPool = (): number =>
+      process.getActiveResourcesInfo().filter((name) => name === 'FSReqCallback').length;
+    const before = inPool();
+    const flushing = Array.from({ length: 20 }, () => file.sync());
+    expect(inPool() - before).toBe(flushes);
+    await Promise.all(flushing);
+    await file.close();
+    await dispose();
+  },
+);

@@ -9,7 +9,7 @@ import { freePorts } from '../../broker/testing/free-ports.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 it.skipIf(!existsSync('/dev/full'))(
-  'a node serves and stops while its log has no room',
+  'serves and shuts down cleanly when its log output is on a full disk',
   async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-full-log-'));
     const [grpc, peer, http] = await freePorts(3);
@@ -29,7 +29,7 @@ it.skipIf(!existsSync('/dev/full'))(
     const ended = once(node, 'exit');
     const isReady = () =>
       fetch(`http://127.0.0.1:${http}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(
-        (answer) => answer.ok,
+        (response) => response.ok,
         () => false,
       );
     try {

@@ -1,4 +1,3 @@
-/** Goal: a closed terminal, or a signal that was meant for certificates or log files, does no harm. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -8,12 +7,12 @@ import { expect, it } from 'vitest';
 import { builtCommand } from '../support/built-command.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 
-it('a node without TLS goes on after SIGHUP', async () => {
+it('a server without TLS keeps running after SIGHUP', async () => {
   const cluster = await ProcessCluster.start({ nodes: 1 });
   try {
     const node = cluster.node(1);
     process.kill(node.pid, 'SIGHUP');
-    // Whatever the signal did has happened before the next one is taken.
+    // SIGHUP is handled before the following SIGTERM.
     expect(await node.kill('SIGTERM')).toBe(0);
   } finally {
     await cluster.stop();
@@ -22,7 +21,7 @@ it('a node without TLS goes on after SIGHUP', async () => {
 
 const early = ['SIGHUP', 'SIGUSR1'];
 it.each(early)(
-  'a node takes no notice of a %s that comes while its code is loaded',
+  'a server ignores a %s that arrives while its modules are loading',
   async (signal) => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
     const atFirstListener = `process.on('newListener', function send(name) {
@@ -32,8 +31,8 @@ it.each(early)(
   });`;
     const preload = `--import=data:text/javascript,${encodeURIComponent(atFirstListener)}`;
     const ports = ['listen', 'peer-listen', 'http-listen'].map((name) => `--${name}=127.0.0.1:0`);
-    const words = [preload, '--inspect-port=0', builtCommand, 'server', '--data', data, ...ports];
-    const server = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
+    const args = [preload, '--inspect-port=0', builtCommand, 'server', '--data', data, ...ports];
+    const server = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] });
     const ended = once(server, 'close');
     try {
       let log = '';
@@ -51,7 +50,7 @@ it.each(early)(
   },
 );
 
-it('a development cluster whose terminal closes stops in order', async () => {
+it('highwater dev stops cleanly on SIGHUP', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
   const dev = spawn(process.execPath, [builtCommand, 'dev', '--nodes', '1', '--data', data], {
     stdio: ['ignore', 'pipe', 'ignore'],

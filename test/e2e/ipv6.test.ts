@@ -5,10 +5,10 @@ import { expect, it } from 'vitest';
 import { connect } from '../../client/connect.ts';
 import { startSingleNode } from '../broker/main/lone-node.ts';
 
-const addresses = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
+const addresses = Object.values(networkInterfaces()).flatMap((entries) => entries ?? []);
 const hasIpv6 = addresses.some(({ address }) => address === '::1');
 
-it.skipIf(!hasIpv6)('a client writes to an IPv6 address, and needs no brackets', async () => {
+it.skipIf(!hasIpv6)('accepts a bootstrap address with or without brackets', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-ipv6-'));
   const node = await startSingleNode(data, {}, '[::1]');
   expect(node.addresses.grpc).toMatch(/^\[::1\]:\d+$/);

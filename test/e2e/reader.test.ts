@@ -1,4 +1,3 @@
-/** What a reader does when what it reads changes under it. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect, type ReadRecord } from '../../client/index.ts';
@@ -16,7 +15,7 @@ afterAll(async () => {
   await cluster.close();
 });
 
-/** The next so many values; the reader goes on to live. */
+/** Reads the next `count` values without closing the reader. */
 async function next(records: AsyncIterator<ReadRecord>, count: number): Promise<string[]> {
   const values: string[] = [];
   while (values.length < count) {
@@ -33,7 +32,7 @@ async function createTopic(topic: string): Promise<void> {
   for (const value of ['0', '1', '2', '3']) await producer.send({ topic, value });
 }
 
-it('goes on where it was told to when its offset is not kept', async () => {
+it('follows onOutOfRange when its start offset is outside the log', async () => {
   const topic = 'cut';
   await createTopic(topic);
   await hw.admin.deleteRecords({ topic, partition: 0, before: 2n });
@@ -51,7 +50,7 @@ it('goes on where it was told to when its offset is not kept', async () => {
   clearInterval(sending);
 });
 
-it('reads the partitions that its topic is given later, from their beginning', async () => {
+it('reads partitions that are added later from their beginning', async () => {
   const topic = 'grown';
   await createTopic(topic);
   const records = hw.reader({ topic })[Symbol.asyncIterator]();

@@ -5,7 +5,7 @@ import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 
-it('a broker that was removed is not ready any more, and says why', async () => {
+it('reports not ready over HTTP and gRPC once it has been removed', async () => {
   await using cluster = await startCluster({ nodes: 2 });
   await using hw = await connect({ brokers: [...cluster.brokers] });
   const readiness = async () => (await fetch(`http://${cluster.dashboards[1]}/readyz`)).text();
@@ -14,8 +14,8 @@ it('a broker that was removed is not ready any more, and says why', async () => 
   expect(await readiness()).toBe('ready\n');
   expect(await health()).toEqual({ status: 1 });
   expect(await hw.admin.remove(2)).toEqual({ replicasLeft: 0, kept: [] });
-  await using there = await connect({ brokers: [cluster.brokers[1] ?? ''] });
-  expect(await there.admin.leaving(2)).toMatchObject({ isLeaving: true, replicasLeft: 0 });
+  await using viaRemoved = await connect({ brokers: [cluster.brokers[1] ?? ''] });
+  expect(await viaRemoved.admin.leaving(2)).toMatchObject({ isLeaving: true, replicasLeft: 0 });
   await expect.poll(readiness, { timeout: 10_000 }).toContain('does not know this broker any more');
   expect(await health()).toEqual({ status: 2 });
   await probe.close();

@@ -1,11 +1,9 @@
-/** Records are deleted by offset and sent in batches: a log may begin inside one. */
-
 import { expect, it } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { valuesOf } from '../client/support/records.ts';
 
-it('a replica that has nothing is filled by a leader whose log begins inside a batch', {
+it('fills an empty replica when the log start offset of the leader is inside a batch', {
   timeout: 60_000,
 }, async () => {
   const cluster = await startCluster({ nodes: 3 });

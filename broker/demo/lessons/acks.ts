@@ -1,75 +1,76 @@
 /**
- * One load at all four levels, through one crash. What is shown: what each level costs in time, beside
- * what the crash of the leader took of what was acknowledged.
+ * Runs the same load at all four acks levels through a leader crash, to compare latency and loss.
  */
 import type { Acks } from '../../../client/index.ts';
 import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
 import { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { quantile } from '../quantile.ts';
+import { quantile } from '../recording.ts';
 import type { Stage } from '../stage.ts';
 
 const levels = ['none', 'leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];
 const topic = 'orders';
-const aloneMs = 400;
+const isolatedMs = 400;
 const load = { everyMs: 10, valueBytes: 500, warm: 300 } as const;
 
 interface LevelLoad {
   readonly acks: Acks;
   readonly partition: number;
   readonly writer: SteadyWriter;
-  /** Milliseconds to the acknowledgement, before the fault. */
+  /** Acknowledgement latencies in ms, measured before the fault. */
   readonly latencies: number[];
 }
 
 export const acksLesson: Lesson = {
   takeaway:
-    'Choose the level by what you could not explain to have lost; the price is the wait for the slowest replica that has to answer.',
+    'Choose the acks level by what you can afford to lose. The cost is waiting for the slowest replica that the level requires.',
   async play(stage) {
     const { story } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
     const { client, processes } = cluster;
     await client.admin.createTopic({ name: topic, assignment: levels.map(() => [1, 2, 3]) });
     for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
-    let isWhole = true;
+    let isHealthy = true;
     const loads = levels.map((acks, partition): LevelLoad => {
       const latencies: number[] = [];
       const onAcknowledged = (ms: number): void => {
-        if (isWhole) latencies.push(ms);
+        if (isHealthy) latencies.push(ms);
       };
       const writer = new SteadyWriter(client, { topic, partition, acks, ...load, onAcknowledged });
-      stage.keep(() => writer.stop());
+      stage.onClose(() => writer.stop());
       return { acks, partition, writer, latencies };
     });
-    story.chapter('Four partitions with one leader, the same load on each, at four levels.');
+    story.chapter(
+      'Four partitions share one leader. Each gets the same load at a different acks level.',
+    );
     await Promise.all(loads.map(({ writer }) => writer.waitForAcks(load.warm)));
-    for (const { acks, latencies } of loads) story.act(`${acks}: ${latencyText(latencies)}`);
-    isWhole = false;
+    for (const { acks, latencies } of loads) story.step(`${acks}: ${formatLatencies(latencies)}`);
+    isHealthy = false;
 
-    story.chapter(`Node 1, which leads all four, is cut off; after ${aloneMs} ms it is killed.`);
+    story.chapter(`Node 1, the leader, is isolated, and killed ${isolatedMs} ms later.`);
     processes.network.isolate(1, [2, 3, 4]);
-    await new Promise((resolve) => setTimeout(resolve, aloneMs));
+    await new Promise((resolve) => setTimeout(resolve, isolatedMs));
     await processes.node(1).kill('SIGKILL');
     processes.network.drop(1);
     processes.network.heal();
     for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 2);
-    story.why(
-      'For none the producer calls a record sent when it has left; for leader when one disk has it. The others wait until it is where this crash cannot reach.',
+    story.explain(
+      'With acks=none a send succeeds once it leaves the producer, and with acks=leader once one disk has it. The other levels wait for copies that survive this crash.',
     );
     await Promise.all(loads.map(({ writer }) => writer.waitForAcks(50)));
     await Promise.all(loads.map(({ writer }) => writer.stop()));
-    await judge(stage, cluster, loads);
+    await checkClaims(stage, cluster, loads);
   },
 };
 
-async function judge(
+async function checkClaims(
   { story, claims, recording }: Stage,
   cluster: LessonCluster,
   loads: readonly LevelLoad[],
 ): Promise<void> {
   const lost = new Map<Acks, number>();
-  story.chapter('What was acknowledged is looked for in what is left.');
+  story.chapter('The partitions are read back to find the acknowledged records.');
   for (const { acks, partition, writer } of loads) {
     const read = () => readReplica(cluster.client, { topic, partition });
     const isSafe = acks === 'semi-sync' || acks === 'all';
@@ -83,22 +84,22 @@ async function judge(
       : await read();
     const missing = writer.history.missing(found).length;
     lost.set(acks, missing);
-    story.look(`${acks}: ${missing} of ${writer.acknowledged} acknowledged records are gone.`);
+    story.observe(`${acks}: ${missing} of ${writer.acknowledged} acknowledged records were lost.`);
   }
   const p50 = (acks: Acks): number =>
-    quantile(loads.find((one) => one.acks === acks)?.latencies ?? [], 0.5);
+    quantile(loads.find((level) => level.acks === acks)?.latencies ?? [], 0.5);
   for (const [share, name] of [
     [0.5, 'Median'],
     [0.99, '99th percentile'],
   ] as const) {
     recording.bars(
-      `${name} time to the acknowledgement`,
+      `${name} acknowledgement latency`,
       'ms',
       loads.map(({ acks, latencies }) => ({ label: acks, value: quantile(latencies, share) })),
     );
   }
   recording.bars(
-    'Acknowledged records that the crash took',
+    'Acknowledged records lost in the crash',
     'records',
     loads.map(({ acks }) => ({ label: acks, value: lost.get(acks) ?? 0 })),
   );
@@ -106,10 +107,10 @@ async function judge(
   claims.atLeast('Lost at acks=leader', lost.get('leader') ?? 0, 1);
   claims.equals('Lost at acks=semi-sync', lost.get('semi-sync') ?? -1, 0);
   claims.equals('Lost at acks=all', lost.get('all') ?? -1, 0);
-  claims.atMost('Median at acks=none against acks=all, times', p50('none') / p50('all'), 1);
+  claims.atMost('Median latency of acks=none relative to acks=all', p50('none') / p50('all'), 1);
 }
 
-function latencyText(latencies: readonly number[]): string {
+function formatLatencies(latencies: readonly number[]): string {
   const text = (share: number): string => quantile(latencies, share).toFixed(1);
-  return `p50 ${text(0.5)} ms, p99 ${text(0.99)} ms to the acknowledgement`;
+  return `latency p50 ${text(0.5)} ms, p99 ${text(0.99)} ms`;
 }

@@ -1,16 +1,16 @@
 /**
- * Controllers die. What is shown: a standby takes over and has lost nothing; without a majority the data
- * path goes on and metadata changes wait; and no byte of a record ever passes a controller.
+ * Kills controllers. Shows that a standby takes over without losing metadata, that `acks=all`
+ * writes continue without a quorum while metadata changes wait, and that records never reach a
+ * controller.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { until } from '../../testing/cluster-view.ts';
 import { SteadyWriter } from '../../testing/steady-writer.ts';
-import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { Probes } from '../probes.ts';
+import { Probes, verifyReplicas } from '../probes.ts';
 import type { Stage } from '../stage.ts';
 
 const controllers = [4, 5, 6];
@@ -20,37 +20,41 @@ const valueBytes = 8_000;
 
 export const controllerLesson: Lesson = {
   takeaway:
-    'The controllers decide who leads and never touch a record: without them reads and writes at acks=all go on, and only changes wait.',
+    'Controllers elect leaders but never handle records. Without them, reads and acks=all writes continue, while metadata changes and acks=leader writes have to wait.',
   async play(stage) {
     const { story, claims } = stage;
     const cluster = await stage.cluster({ controllers: 3, hasProxies: true });
-    const { client, place } = cluster;
+    const { client, target } = cluster;
     await cluster.createTopic();
     await cluster.leader();
-    const writer = new SteadyWriter(client, { topic: place.topic, everyMs: 10, valueBytes });
-    stage.keep(() => writer.stop());
+    const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 10, valueBytes });
+    stage.onClose(() => writer.stop());
     const probes = new Probes();
     story.chapter(
-      'Brokers 1 to 3, controllers 4 to 6, a producer that sends 0.8 MB/s at acks=all.',
+      'Nodes 1 to 3 are brokers and 4 to 6 are controllers. A producer sends 0.8 MB/s at acks=all.',
     );
     await writer.waitForAcks(100);
-    await probes.send(client, place, { acks: 'all' });
+    await probes.send(client, target, { acks: 'all' });
 
     const first = await killActive(stage, cluster, writer);
     await client.admin.createTopic({ name: 'second', replicationFactor: 3 });
     const topics = (await client.admin.listTopics()).map(({ name }) => name);
     const second = await loseMajority(stage, cluster, { writer, probes });
 
-    story.chapter('The two controllers start again.');
+    story.chapter('The two controllers are restarted.');
     for (const id of [first, second]) cluster.node(id).start();
-    // One change with one request id, asked again until it is answered: applied once.
+    // The client retries with the same request ID until a quorum is back, so this applies only
+    // once.
     await client.admin.createTopic({ name: 'third' }, { timeoutMs: 20_000 });
     await writer.waitForAcks(50);
     await writer.stop();
-    claims.equals('Topics after the standby took over', topics.toSorted(), [place.topic, 'second']);
+    claims.equals('Topics after the standby took over', topics.toSorted(), [
+      target.topic,
+      'second',
+    ]);
     claims.equals('Sends that failed', writer.failed, 0);
-    await judgeBytes(stage, cluster, writer.acknowledged * valueBytes);
-    await judgeReplicas(claims, cluster, { load: writer.history, probes });
+    await checkControllerTraffic(stage, cluster, writer.acknowledged * valueBytes);
+    await verifyReplicas(claims, cluster, { load: writer.history, probes });
   },
 };
 
@@ -60,7 +64,7 @@ async function killActive(
   writer: SteadyWriter,
 ): Promise<number> {
   const active = await cluster.activeController();
-  story.chapter(`Controller ${active} is active. It is killed.`);
+  story.chapter(`The active controller, node ${active}, is killed.`);
   writer.takeLongestGapMs();
   await cluster.node(active).kill('SIGKILL');
   const next = await until(
@@ -70,11 +74,11 @@ async function killActive(
   );
   await writer.waitForAcks(20);
   const gapMs = writer.takeLongestGapMs();
-  story.act(
-    `Controller ${next} has taken over. The producer waited ${gapMs.toFixed(0)} ms at most.`,
+  story.step(
+    `Controller ${next} has taken over. The longest gap between acknowledgements was ${gapMs.toFixed(0)} ms.`,
   );
-  story.why(
-    'The standbys have the same log, and apply it all the time: one of them only has to win a vote.',
+  story.explain(
+    'Standbys continuously replicate and apply the metadata log, so taking over only requires winning an election.',
   );
   claims.equals(
     'Another controller is active',
@@ -89,28 +93,28 @@ async function loseMajority(
   cluster: LessonCluster,
   { writer, probes }: { readonly writer: SteadyWriter; readonly probes: Probes },
 ): Promise<number> {
-  const { client, place } = cluster;
+  const { client, target } = cluster;
   const second = await cluster.activeController();
-  story.chapter(`Controller ${second} is killed as well: one of three is no majority.`);
+  story.chapter(`Controller ${second} is killed too, which leaves no majority.`);
   await cluster.node(second).kill('SIGKILL');
   await writer.waitForAcks(200);
   // A new idempotent producer would need an id from the controllers first.
-  const wish = { acks: 'leader', withinMs: 600, idempotent: false } as const;
-  const atOne = () => probes.send(client, place, wish);
-  await until(atOne, ({ text }) => text !== 'acknowledged', 'the lease ends');
-  // One that was under way while the lease ended may have been written; the next one is refused.
-  const atLeader = await atOne();
-  story.act(`acks=leader: ${atLeader.text}.`);
+  const options = { acks: 'leader', timeoutMs: 600, idempotent: false } as const;
+  const sendAtLeader = () => probes.send(client, target, options);
+  await until(sendAtLeader, ({ text }) => text !== 'acknowledged', 'the lease ends');
+  // A write in flight when the lease expired may have been written. The next one is rejected.
+  const atLeader = await sendAtLeader();
+  story.step(`acks=leader: ${atLeader.text}.`);
   const before = writer.acknowledged;
   await writer.waitForAcks(50);
-  story.act(`acks=all: ${writer.acknowledged - before} more records acknowledged meanwhile.`);
+  story.step(`acks=all: ${writer.acknowledged - before} more records acknowledged meanwhile.`);
   const created = await client.admin
     .createTopic({ name: 'never' }, { timeoutMs: 1_000 })
     .then(() => 'done')
     .catch((caught: unknown) => HighwaterError.from(caught).code);
-  story.act(`A new topic: ${created}.`);
-  story.why(
-    'At acks=all the in-sync set itself is asked, and no controller. The level that rests on one node needs a lease from a majority of the controllers, and so does every change of metadata: both wait.',
+  story.step(`Creating a topic: ${created}.`);
+  story.explain(
+    'acks=all depends only on the ISR. acks=leader relies on a single node, so it needs a lease from a majority of the controllers. Metadata changes need that majority too.',
   );
   claims.atLeast('Acknowledged at acks=all without controllers', writer.acknowledged - before, 50);
   claims.equals('acks=leader, without a lease', atLeader.text, 'LEASE_LOST, not-written');
@@ -118,32 +122,33 @@ async function loseMajority(
   return second;
 }
 
-/** What passed between brokers and controllers, and what lies on the controllers' disks. */
-async function judgeBytes(
+/** Checks that records appear neither in the traffic to the controllers nor on their disks. */
+async function checkControllerTraffic(
   { story, claims }: Stage,
   cluster: LessonCluster,
   payload: number,
 ): Promise<void> {
   const { network } = cluster.processes;
-  let passed = 0;
+  let controlBytes = 0;
   for (const id of controllers)
-    for (const { id: broker } of cluster.brokers) passed += network.bytesForwarded(broker, id);
-  const share = (100 * passed) / payload;
-  story.look(
-    `${(payload / 1e6).toFixed(1)} MB of records; ${(passed / 1e3).toFixed(0)} KB from brokers to controllers, heartbeats and all.`,
+    for (const { id: broker } of cluster.brokers)
+      controlBytes += network.bytesForwarded(broker, id);
+  const share = (100 * controlBytes) / payload;
+  story.observe(
+    `${(payload / 1e6).toFixed(1)} MB of records were written. Brokers sent ${(controlBytes / 1e3).toFixed(0)} KB to the controllers, including heartbeats.`,
   );
   const found = await Promise.all(
-    controllers.map((id) => holdsText(cluster.node(id).data, marker)),
+    controllers.map((id) => containsText(cluster.node(id).data, marker)),
   );
-  claims.atMost('Bytes from brokers to controllers, in % of the records', share, 10);
-  claims.equals('Controllers that have a record on their disk', found.filter(Boolean).length, 0);
-  const brokers = await Promise.all(cluster.brokers.map(({ data }) => holdsText(data, marker)));
-  claims.equals('Brokers that have it', brokers.filter(Boolean).length, 3);
+  claims.atMost('Traffic from brokers to controllers, as % of record bytes', share, 10);
+  claims.equals('Controllers with the marker record on disk', found.filter(Boolean).length, 0);
+  const brokers = await Promise.all(cluster.brokers.map(({ data }) => containsText(data, marker)));
+  claims.equals('Brokers with the marker record on disk', brokers.filter(Boolean).length, 3);
 }
 
-async function holdsText(directory: string, text: string): Promise<boolean> {
+async function containsText(directory: string, text: string): Promise<boolean> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true });
-  for (const entry of entries.filter((one) => one.isFile())) {
+  for (const entry of entries.filter((item) => item.isFile())) {
     const bytes = await readFile(join(entry.parentPath, entry.name));
     if (bytes.includes(text)) return true;
   }

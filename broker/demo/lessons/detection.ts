@@ -1,7 +1,6 @@
 /**
- * How long to wait before a silent leader is replaced. What is shown: the same two pauses of a leader
- * under sessions of 0.2, 2 and 10 s. A short session elects although the leader would have come back; a
- * long one lets everybody wait.
+ * Pauses a leader twice under session timeouts of 0.2, 2 and 10 s. A short timeout replaces a
+ * leader that would have come back; a long one stalls producers for the whole pause.
  */
 import { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
@@ -14,11 +13,11 @@ const sessions = [
   { sessionMs: 10_000, heartbeatMs: 250 },
 ] as const;
 const pauses = [700, 4_500] as const;
-/** Two replicas are enough to elect among. */
+/** The minimum that allows a failover. */
 const replicas = 2;
 const wholePauseMs = 4_400;
 
-/** What one session made of the pauses. */
+/** The results for one session timeout. */
 interface Outcome {
   readonly sessionMs: number;
   readonly elections: number;
@@ -29,17 +28,17 @@ interface Outcome {
 
 export const detectionLesson: Lesson = {
   takeaway:
-    'No time-out tells slow from dead. Short ones elect for nothing, long ones make everybody wait: choose the mistake that costs you less.',
+    'No timeout can distinguish a slow broker from a dead one. Short timeouts cause needless elections and long ones cause long stalls, so choose the error that costs you less.',
   async play(stage) {
     const { story, claims, recording } = stage;
-    story.act('Three clusters start side by side, with sessions of 0.2, 2 and 10 s.');
+    story.step('Three clusters start, with session timeouts of 0.2, 2 and 10 s.');
     const clusters: LessonCluster[] = [];
     for (const { sessionMs, heartbeatMs } of sessions) {
       clusters.push(
         await stage.cluster({
           nodes: replicas,
           controllers: 1,
-          called: `session ${sessionMs / 1_000} s`,
+          label: `${sessionMs / 1_000} s cluster`,
           settings: {
             'session-ms': String(sessionMs),
             'heartbeat-ms': String(heartbeatMs),
@@ -49,7 +48,7 @@ export const detectionLesson: Lesson = {
       );
     }
     story.chapter(
-      `In each, the leader’s process is stopped for ${pauses.map((ms) => `${ms / 1_000} s`).join(', then for ')}, as a long garbage collection would. It always comes back.`,
+      `Each leader is paused for ${pauses.map((ms) => `${ms / 1_000} s`).join(', then for ')}, as in a long garbage collection, and then resumes.`,
     );
     const outcomes = await Promise.all(
       clusters.map((cluster, index) =>
@@ -57,34 +56,42 @@ export const detectionLesson: Lesson = {
       ),
     );
     for (const { sessionMs, elections, gapsMs } of outcomes)
-      story.act(
+      story.step(
         `Session ${sessionMs / 1_000} s: ${elections} elections, nothing acknowledged for ${gapsMs.map((ms) => `${(ms / 1_000).toFixed(1)} s`).join(' and ')}.`,
       );
-    story.why(
-      'Nobody can tell a slow process from a dead one. A killed process is found by its closed connections; for a silent one the session is the bet, and 2 s the default.',
+    story.explain(
+      'A killed process is detected immediately, because its connections close. A process that only goes silent is detected by the session timeout, which is 2 s by default.',
     );
     const labelled = (value: (outcome: Outcome) => number) =>
-      outcomes.map((one) => ({ label: `session ${one.sessionMs / 1_000} s`, value: value(one) }));
+      outcomes.map((outcome) => ({
+        label: `session ${outcome.sessionMs / 1_000} s`,
+        value: value(outcome),
+      }));
     recording.bars(
-      'Elections that were not needed',
+      'Needless elections',
       'elections',
       labelled(({ elections }) => elections),
     );
     recording.bars(
-      'Without acknowledgements',
+      'Time without acknowledgements',
       's',
       labelled(({ gapsMs }) => sum(gapsMs) / 1_000),
     );
     const [short, middle, long] = outcomes;
     if (short === undefined || middle === undefined || long === undefined) return;
-    claims.atLeast('Elections with 0.2 s', short.elections, 2);
-    claims.atLeast('Elections with 2 s', middle.elections, 1);
-    claims.atMost('and not more than with 0.2 s', middle.elections, short.elections);
-    claims.equals('Elections with 10 s', long.elections, 0);
-    claims.atLeast('Longest wait with 10 s, in ms: the whole pause', longest(long), wholePauseMs);
-    claims.atMost('Longest wait with 2 s against 10 s, times', longest(middle) / longest(long), 1);
-    // Against 2 s nothing is claimed: on a busy machine needless elections can cost more than they save.
-    claims.atMost('Longest wait with 0.2 s against 10 s, times', longest(short) / longest(long), 1);
+    claims.atLeast('Elections with a 0.2 s timeout', short.elections, 2);
+    claims.atLeast('Elections with a 2 s timeout', middle.elections, 1);
+    claims.atMost(
+      'Elections with 2 s, which must not exceed those with 0.2 s',
+      middle.elections,
+      short.elections,
+    );
+    claims.equals('Elections with a 10 s timeout', long.elections, 0);
+    claims.atLeast('Longest stall with 10 s, in ms (the whole pause)', longest(long), wholePauseMs);
+    claims.atMost('Longest stall with 2 s, relative to 10 s', longest(middle) / longest(long), 1);
+    // 0.2 s is not compared with 2 s: on a busy machine, extra elections can cost more than they
+    // save.
+    claims.atMost('Longest stall with 0.2 s, relative to 10 s', longest(short) / longest(long), 1);
     claims.equals('Failed sends', sum(outcomes.map(({ failed }) => failed)), 0);
   },
 };
@@ -94,13 +101,13 @@ async function pauseLeader(
   cluster: LessonCluster,
   sessionMs: number,
 ): Promise<Outcome> {
-  const { client, place } = cluster;
+  const { client, target } = cluster;
   await cluster.createTopic({ 'min.insync.replicas': '1' }, { replicationFactor: replicas });
   await cluster.leader(replicas);
-  const writer = new SteadyWriter(client, { topic: place.topic, everyMs: 10 });
-  stage.keep(() => writer.stop());
+  const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 10 });
+  stage.onClose(() => writer.stop());
   await writer.waitForAcks(50);
-  const before = await electionsOf(cluster);
+  const before = await countElections(cluster);
   const gapsMs: number[] = [];
   for (const pauseMs of pauses) {
     const leader = await cluster.leader(replicas);
@@ -112,16 +119,15 @@ async function pauseLeader(
     gapsMs.push(writer.takeLongestGapMs());
   }
   await cluster.leader(replicas);
-  const elections = (await electionsOf(cluster)) - before;
+  const elections = (await countElections(cluster)) - before;
   const { failed } = writer;
   await writer.stop();
   return { sessionMs, elections, gapsMs, failed };
 }
 
-/** Leaders elected so far, by the journal. */
-async function electionsOf({ client, place }: LessonCluster): Promise<number> {
+async function countElections({ client, target }: LessonCluster): Promise<number> {
   let count = 0;
-  const subject = `${place.topic}/${place.partition}`;
+  const subject = `${target.topic}/${target.partition}`;
   for await (const { kind } of client.admin.events({ subject }))
     if (kind === 'leader-elected') count++;
   return count;

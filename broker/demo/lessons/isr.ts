@@ -1,18 +1,17 @@
 /**
- * Followers that cannot keep up. What is shown: a slow one leaves the in-sync set, and the watermark goes
- * on without it; with the second one gone the set is below the minimum, and writes at all are refused
- * before anything is appended; both catch up, and the set is whole again.
+ * Throttles the followers one after the other. The first leaves the ISR, and the high watermark
+ * advances without it. When the second leaves, the ISR is below its minimum and `acks=all` writes
+ * are rejected. Finally both catch up and rejoin.
  */
 import { partitionInfo, until, waitForLeader } from '../../testing/cluster-view.ts';
 import { SteadyWriter } from '../../testing/steady-writer.ts';
-import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { type ProbeAnswer, Probes } from '../probes.ts';
+import { type PartitionSample, PartitionSampler } from '../partition-sampler.ts';
+import { type ProbeResult, Probes, verifyReplicas } from '../probes.ts';
 import type { Stage } from '../stage.ts';
-import { type Sight, Watch } from '../watch.ts';
 
-const lagMsMax = 1_000;
+const maxLagMs = 1_000;
 const slowBytesPerSecond = 6_000;
 const load = { everyMs: 10, valueBytes: 500, acks: 'leader' } as const;
 
@@ -21,116 +20,125 @@ interface Scene {
   readonly cluster: LessonCluster;
   readonly leader: number;
   readonly writer: SteadyWriter;
-  readonly watch: Watch;
+  readonly sampler: PartitionSampler;
   /** One write at acks=all. */
-  readonly atAll: (limit?: { readonly withinMs: number }) => Promise<ProbeAnswer>;
+  readonly sendAtAll: (limit?: { readonly timeoutMs: number }) => Promise<ProbeResult>;
 }
 
 export const isrLesson: Lesson = {
   takeaway:
-    'The in-sync set trades patience for progress: a slow follower costs latency until it leaves, and safety once too few are left. min.insync.replicas says where to stop.',
+    'A slow follower costs latency while it is in the ISR, and redundancy once it has left. min.insync.replicas limits how much redundancy acks=all may give up.',
   async play(stage) {
     const { story, claims } = stage;
-    // A controller of its own, so that a slow network between brokers slows nothing else.
+    // A dedicated controller is unaffected by throttling the links between brokers.
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
-    const { client, place } = cluster;
-    await cluster.createTopic({ 'replica.lag.time.max.ms': String(lagMsMax) });
+    const { client, target } = cluster;
+    await cluster.createTopic({ 'replica.lag.time.max.ms': String(maxLagMs) });
     const leader = (await cluster.leader()).id;
     const [first = 0, second = 0] = cluster.othersThan(leader);
-    const watch = new Watch(cluster, stage.recording);
-    stage.keep(() => watch.stop());
-    const writer = new SteadyWriter(client, { topic: place.topic, ...load });
-    stage.keep(() => writer.stop());
+    const sampler = new PartitionSampler(cluster, stage.recording);
+    stage.onClose(() => sampler.stop());
+    const writer = new SteadyWriter(client, { topic: target.topic, ...load });
+    stage.onClose(() => writer.stop());
     const probes = new Probes();
-    const atAll: Scene['atAll'] = (limit) => probes.send(client, place, { acks: 'all', ...limit });
-    const scene = { stage, cluster, leader, writer, watch, atAll };
+    const sendAtAll: Scene['sendAtAll'] = (limit) =>
+      probes.send(client, target, { acks: 'all', ...limit });
+    const scene = { stage, cluster, leader, writer, sampler, sendAtAll };
 
     story.chapter(
-      `Node ${leader} leads, ${first} and ${second} follow: the three are the in-sync set (ISR). min.insync.replicas is 2. A producer sends 50 KB/s at acks=leader, so that it goes on whatever the set does.`,
+      `Node ${leader} leads, and nodes ${first} and ${second} follow. All three are in-sync replicas (the ISR), and min.insync.replicas is 2. A producer sends 50 KB/s at acks=leader, which does not depend on the ISR.`,
     );
     await writer.waitForAcks(60);
-    claims.equals('A write at acks=all with three in sync', (await atAll()).text, 'acknowledged');
+    claims.equals(
+      'A write at acks=all with three in sync',
+      (await sendAtAll()).text,
+      'acknowledged',
+    );
     await slowFirst(scene, first);
     await slowSecond(scene, second);
-    story.chapter('The network is whole again. Both catch up and are taken back into the set.');
+    story.chapter('The network is restored. Both followers catch up and rejoin the ISR.');
     cluster.processes.network.heal();
-    await waitForLeader(client, place, 3);
+    await waitForLeader(client, target, 3);
     claims.equals(
       'A write at acks=all once all have caught up',
-      (await atAll()).text,
+      (await sendAtAll()).text,
       'acknowledged',
     );
     await writer.stop();
-    await watch.stop();
-    await judgeReplicas(claims, cluster, { load: writer.history, probes });
+    await sampler.stop();
+    await verifyReplicas(claims, cluster, { load: writer.history, probes });
   },
 };
 
 async function slowFirst(scene: Scene, node: number): Promise<void> {
-  const { stage, cluster, leader, writer, watch, atAll } = scene;
+  const { stage, cluster, leader, writer, sampler, sendAtAll } = scene;
   const { story, claims, recording } = stage;
-  const { client, place, processes } = cluster;
-  story.chapter(`What node ${leader} sends to node ${node} passes at 6 KB/s from here on.`);
-  story.why(
-    `The watermark is the smallest stored end over the in-sync set, so the slow follower holds it back: the gap between log end and watermark grows. After ${lagMsMax} ms behind (replica.lag.time.max.ms) the leader has the controller take it out.`,
+  const { client, target, processes } = cluster;
+  story.chapter(`Replication from node ${leader} to node ${node} is throttled to 6 KB/s.`);
+  story.explain(
+    `The high watermark is the lowest stored offset in the ISR, so the slow follower holds it back while the log grows. After ${maxLagMs} ms of lag (replica.lag.time.max.ms), the leader asks the controller to remove that follower.`,
   );
   processes.network.slow(leader, node, slowBytesPerSecond);
-  await waitForLeader(client, place, 2);
+  await waitForLeader(client, target, 2);
   const shrunkMs = recording.elapsedMs;
-  story.look('The set has shrunk: the watermark jumps to the log end, the gap closes.');
+  story.observe('The ISR has shrunk, and the high watermark jumps to the log end offset.');
   await writer.waitForAcks(60);
-  const answer = await atAll();
-  const { isr } = await partitionInfo(client, place);
-  const gap = gapMax(watch.sights.filter(({ atMs }) => atMs < shrunkMs));
-  const rose = rise(watch.sights, shrunkMs, 'watermark');
-  claims.atLeast('The slow follower opened a gap, in records', gap, 20);
-  claims.equals('It is in sync no more', !isr.includes(node), true);
-  claims.atLeast('The watermark went on without it, in records', rose, 20);
-  claims.equals('A write at acks=all with two in sync', answer.text, 'acknowledged');
+  const result = await sendAtAll();
+  const { isr } = await partitionInfo(client, target);
+  const gap = maxGap(sampler.samples.filter(({ atMs }) => atMs < shrunkMs));
+  const advance = advanceSince(sampler.samples, shrunkMs, 'watermark');
+  claims.atLeast('Largest gap between log end offset and high watermark, in records', gap, 20);
+  claims.equals('The slow follower left the ISR', !isr.includes(node), true);
+  claims.atLeast('High watermark advance after the ISR shrank, in records', advance, 20);
+  claims.equals('A write at acks=all with two in sync', result.text, 'acknowledged');
 }
 
 async function slowSecond(scene: Scene, node: number): Promise<void> {
-  const { stage, cluster, leader, writer, watch, atAll } = scene;
+  const { stage, cluster, leader, writer, sampler, sendAtAll } = scene;
   const { story, claims, recording } = stage;
-  const { client, place, processes } = cluster;
-  story.chapter(`The same for node ${node}. The set falls below the minimum.`);
+  const { client, target, processes } = cluster;
+  story.chapter(`Node ${node} is throttled too. The ISR falls below its minimum.`);
   processes.network.slow(leader, node, slowBytesPerSecond);
-  await waitForLeader(client, place, 1);
-  // The change is committed; now the leader has to hear of it.
+  await waitForLeader(client, target, 1);
+  // The change is committed, but the leader may not have applied it yet.
   await until(
-    () => Promise.resolve(watch.sights.at(-1)),
-    (sight) => sight?.isr.length === 1,
-    'the leader knows that it is alone',
+    () => Promise.resolve(sampler.samples.at(-1)),
+    (sample) => sample?.isr.length === 1,
+    'the leader to apply the ISR change',
   );
   await writer.waitForAcks(20);
   const belowMs = recording.elapsedMs;
-  const { elr } = await partitionInfo(client, place);
-  const refused = await atAll({ withinMs: 1_000 });
-  story.act(`A write at acks=all is answered: ${refused.text}.`);
-  story.why(
-    'A record that fewer than min.insync.replicas have stored could be lost with them, so it is refused before it is appended, and nobody will ever read it. The watermark stands still, and the last follower to leave stays eligible to lead: it has everything below the watermark.',
+  const { elr } = await partitionInfo(client, target);
+  const rejected = await sendAtAll({ timeoutMs: 1_000 });
+  story.step(`A write at acks=all gets: ${rejected.text}.`);
+  story.explain(
+    'Too few replicas could store the record, so it is rejected before being appended and can never be read. The high watermark stops advancing. The last follower to leave has everything below it, and so remains an eligible leader replica (ELR).',
   );
   await writer.waitForAcks(60);
-  const watermarkRose = rise(watch.sights, belowMs, 'watermark');
-  const logRose = rise(watch.sights, belowMs, 'logEnd');
+  const watermarkAdvance = advanceSince(sampler.samples, belowMs, 'watermark');
+  const logAdvance = advanceSince(sampler.samples, belowMs, 'logEnd');
   claims.equals(
-    'A write at acks=all below the minimum',
-    refused.text,
+    'A write at acks=all below min ISR',
+    rejected.text,
     'NOT_ENOUGH_REPLICAS, not-written',
   );
-  claims.equals('Eligible to lead while below the minimum', elr, [node]);
-  claims.equals('The watermark stood still; it rose by', watermarkRose, 0);
-  claims.atLeast('while the log end went on by', logRose, 20);
+  claims.equals('Eligible leader replicas below min ISR', elr, [node]);
+  claims.equals('High watermark advance below min ISR, in records', watermarkAdvance, 0);
+  claims.atLeast('Log end offset advance below min ISR, in records', logAdvance, 20);
 }
 
-function gapMax(sights: readonly Sight[]): number {
-  return Math.max(0, ...sights.map(({ logEnd, watermark }) => logEnd - watermark));
+function maxGap(samples: readonly PartitionSample[]): number {
+  return Math.max(0, ...samples.map(({ logEnd, watermark }) => logEnd - watermark));
 }
 
-/** How far it has come since then. */
-function rise(sights: readonly Sight[], sinceMs: number, what: 'watermark' | 'logEnd'): number {
-  const since = sights.filter(({ atMs }) => atMs > sinceMs);
+/** How far an offset has advanced since `sinceMs`. */
+function advanceSince(
+  samples: readonly PartitionSample[],
+  sinceMs: number,
+  field: 'watermark' | 'logEnd',
+): number {
+  const since = samples.filter(({ atMs }) => atMs > sinceMs);
   const [first] = since;
   const last = since.at(-1);
-  return first === undefined || last === undefined ? 0 : last[what] - first[what];
+  return first === undefined || last === undefined ? 0 : last[field] - first[field];
 }

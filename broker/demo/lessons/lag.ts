@@ -1,15 +1,14 @@
 /**
- * What followers are worth to readers, and what it costs. What is shown: readers spread over three
- * replicas read more than from one, where each node gives out at a limited rate; and how much later a
- * record is readable at a follower than it is acknowledged, whole and with a slow follower.
+ * Shows the benefit and the cost of follower reads. With each node's bandwidth capped, three
+ * replicas serve more than one. It then measures how stale each replica is, with and without a slow
+ * follower.
  */
 import { type Client, Session } from '../../../client/index.ts';
 import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
-import { waitForLeader } from '../../testing/cluster-view.ts';
-import { AgeMeter } from '../age-meter.ts';
+import { type PartitionRef, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { quantile } from '../quantile.ts';
+import { quantile } from '../recording.ts';
 import type { Stage } from '../stage.ts';
 
 const bytesPerSecond = 500_000;
@@ -18,12 +17,12 @@ const bulkRecords = 600;
 const measureMs = 2_000;
 const settleMs = 500;
 const watchMs = 1_500;
-/** Younger than this is fresh, older is stale. */
+/** Records older than this when they are read count as stale. */
 const freshMs = 400;
 
 export const lagLesson: Lesson = {
   takeaway:
-    'More replicas serve more reads, each a little in the past. How much is a number to watch, and a level to ask for.',
+    'More replicas serve more reads, but followers can be stale. Monitor their lag, and choose a read level that matches the freshness you need.',
   async play(stage) {
     const cluster = await stage.cluster({
       controllers: 1,
@@ -32,12 +31,12 @@ export const lagLesson: Lesson = {
     });
     await cluster.createTopic({ 'replica.lag.time.max.ms': '1000' });
     const leader = (await cluster.leader()).id;
-    await shareReads(stage, cluster, leader);
-    await staleness(stage, cluster, leader);
+    await measureThroughput(stage, cluster, leader);
+    await measureStaleness(stage, cluster, leader);
   },
 };
 
-async function shareReads(
+async function measureThroughput(
   { story, claims, recording }: Stage,
   cluster: LessonCluster,
   leader: number,
@@ -54,39 +53,43 @@ async function shareReads(
   const value = Buffer.alloc(bulkValueBytes, 'x');
   await Promise.all(Array.from({ length: bulkRecords }, () => producer.send({ ...bulk, value })));
   story.chapter(
-    `${(bulkRecords * bulkValueBytes) / 1e6} MB are written. Each node gives out ${bytesPerSecond / 1e3} KB/s; three readers read.`,
+    `${(bulkRecords * bulkValueBytes) / 1e6} MB are written. Three readers read them, with each node limited to ${bytesPerSecond / 1e3} KB/s.`,
   );
   for (const { id } of cluster.brokers) processes.network.slow(id, clientNodeId, bytesPerSecond);
   const nodes = cluster.brokers.map(({ id }) => id);
-  const one = await readRate(
+  const leaderRate = await readRate(
     client,
     bulk,
     nodes.map(() => leader),
   );
-  story.act(`All three from the leader: ${(one / 1e3).toFixed(0)} KB/s.`);
-  const three = await readRate(client, bulk, nodes);
-  story.act(`One from each replica: ${(three / 1e3).toFixed(0)} KB/s.`);
+  story.step(`All three from the leader: ${(leaderRate / 1e3).toFixed(0)} KB/s.`);
+  const spreadRate = await readRate(client, bulk, nodes);
+  story.step(`One from each replica: ${(spreadRate / 1e3).toFixed(0)} KB/s.`);
   processes.network.heal();
-  recording.bars('Read by three readers', 'KB/s', [
-    { label: 'all from the leader', value: one / 1e3 },
-    { label: 'one from each replica', value: three / 1e3 },
+  recording.bars('Total throughput of three readers', 'KB/s', [
+    { label: 'all from the leader', value: leaderRate / 1e3 },
+    { label: 'one from each replica', value: spreadRate / 1e3 },
   ]);
-  claims.between('Three replicas give out, times one', three / Math.max(1, one), [1.8, 4.5]);
+  claims.between(
+    'Read throughput from three replicas, relative to one',
+    spreadRate / Math.max(1, leaderRate),
+    [1.8, 4.5],
+  );
 }
 
-/** Bytes a second over all readers, each from its node. */
+/** Runs one reader per entry of `nodes` and returns their total bytes per second. */
 async function readRate(
   client: Client,
-  place: { readonly topic: string; readonly partition: number },
+  target: { readonly topic: string; readonly partition: number },
   nodes: readonly number[],
 ): Promise<number> {
-  const beganMs = performance.now();
+  const startMs = performance.now();
   const stop = AbortSignal.timeout(measureMs);
   let bytes = 0;
   await Promise.all(
     nodes.map(async (node) => {
       const reader = client.reader({
-        ...place,
+        ...target,
         readFrom: node,
         level: 'any',
         session: new Session(),
@@ -96,59 +99,126 @@ async function readRate(
       for await (const { value } of reader) bytes += value?.length ?? 0;
     }),
   );
-  return (bytes * 1_000) / (performance.now() - beganMs);
+  return (bytes * 1_000) / (performance.now() - startMs);
 }
 
-async function staleness(stage: Stage, cluster: LessonCluster, leader: number): Promise<void> {
+async function measureStaleness(
+  stage: Stage,
+  cluster: LessonCluster,
+  leader: number,
+): Promise<void> {
   const { story, claims, recording } = stage;
-  const { client, place, processes } = cluster;
+  const { client, target, processes } = cluster;
   const [slow = 0, other = 0] = cluster.othersThan(leader);
   const plot = recording.lines('Age of a record when it is read', 'ms');
   const meter = new AgeMeter(
     client,
-    place,
+    target,
     cluster.brokers.map(({ id }) => id),
     (node, ms) => recording.point(plot, `node ${node}${node === leader ? ', leader' : ''}`, ms),
   );
-  stage.keep(() => meter.close());
+  stage.onClose(() => meter.close());
   const agesFor = async (ms: number): Promise<(node: number) => number> => {
     meter.take();
     await new Promise((resolve) => setTimeout(resolve, ms));
     const ages = meter.take();
     return (node) => quantile(ages.get(node) ?? [], 0.5);
   };
-  const tell = (age: (node: number) => number): void => {
+  const report = (age: (node: number) => number): void => {
     for (const node of [leader, other, slow])
-      story.look(
+      story.observe(
         `Node ${node}${node === leader ? ' (leads)' : ''}: ${age(node).toFixed(0)} ms old.`,
       );
   };
-  story.chapter('A record every 20 ms, and a reader at each replica: how old is what it gets?');
+  story.chapter(
+    'A record is written every 20 ms. A reader on each replica measures its age on arrival.',
+  );
   await agesFor(settleMs);
-  const whole = await agesFor(watchMs);
-  tell(whole);
-  story.why(
-    'Nobody reads above the watermark, so even the leader’s readers wait for the in-sync set. A follower learns of the watermark with the next bytes from its leader.',
+  const healthy = await agesFor(watchMs);
+  report(healthy);
+  story.explain(
+    'Reads stop at the high watermark, so even readers on the leader wait for the ISR. A follower learns the high watermark from the leader’s next message.',
   );
   story.chapter(
-    `What node ${leader} sends to node ${slow} passes at 10 KB/s; 25 KB/s are written.`,
+    `Replication from node ${leader} to node ${slow} is throttled to 10 KB/s, while 25 KB/s are written.`,
   );
   processes.network.slow(leader, slow, 10_000);
-  await waitForLeader(client, place, 2);
+  await waitForLeader(client, target, 2);
   await agesFor(settleMs);
   const slowed = await agesFor(watchMs);
-  tell(slowed);
-  story.why(
-    'Out of the in-sync set the slow follower holds nobody back any more. It still serves, whoever does not mind the past; a session that has seen more is sent on.',
+  report(slowed);
+  story.explain(
+    'Outside the ISR, the slow follower no longer delays the others. It still serves readers that accept stale data; a session that has seen newer records is sent to another replica.',
   );
-  story.chapter('The network is whole again.');
+  story.chapter('The network is restored.');
   processes.network.heal();
-  await waitForLeader(client, place, 3);
+  await waitForLeader(client, target, 3);
   await agesFor(settleMs);
   const healed = await agesFor(watchMs);
-  tell(healed);
-  claims.atMost('Age at a follower while all is well, in ms (median)', whole(slow), freshMs);
-  claims.atLeast('At the slow follower', slowed(slow), freshMs);
-  claims.atMost('Then at the other one', slowed(other), freshMs);
-  claims.atMost('At the slow one once it has caught up', healed(slow), freshMs);
+  report(healed);
+  claims.atMost('Median record age on a healthy follower, in ms', healthy(slow), freshMs);
+  claims.atLeast('Median age on the throttled follower', slowed(slow), freshMs);
+  claims.atMost('Median age on the other follower at the same time', slowed(other), freshMs);
+  claims.atMost('Median age on the throttled follower after it caught up', healed(slow), freshMs);
+}
+
+const sendIntervalMs = 20;
+const timestampValueBytes = 500;
+
+/** Measures end-to-end latency per replica, by writing timestamps and reading them from each. */
+class AgeMeter {
+  readonly #ages = new Map<number, number[]>();
+  readonly #stop = new AbortController();
+  readonly #ended: Promise<unknown>;
+
+  constructor(
+    client: Client,
+    target: PartitionRef,
+    nodes: readonly number[],
+    onAge: (node: number, ms: number) => void,
+  ) {
+    this.#ended = Promise.all([
+      this.#write(client, target),
+      ...nodes.map((node) => this.#read(client, target, { node, onAge })),
+    ]);
+  }
+
+  /** Returns the ages in ms observed at each node since the last call. */
+  take(): ReadonlyMap<number, readonly number[]> {
+    const taken = new Map(this.#ages);
+    this.#ages.clear();
+    return taken;
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    await this.#ended;
+  }
+
+  async #write(client: Client, target: PartitionRef): Promise<void> {
+    const producer = client.producer({ acks: 'leader', closeTimeoutMs: 500 });
+    while (!this.#stop.signal.aborted) {
+      const value = String(performance.now()).padEnd(timestampValueBytes, ' ');
+      producer.send({ ...target, value }).catch(() => undefined);
+      await new Promise((resolve) => setTimeout(resolve, sendIntervalMs));
+    }
+    await producer.close();
+  }
+
+  async #read(
+    client: Client,
+    target: PartitionRef,
+    { node, onAge }: { readonly node: number; readonly onAge: (node: number, ms: number) => void },
+  ): Promise<void> {
+    const session = new Session();
+    const reader = client.reader({ ...target, readFrom: node, level: 'any', session });
+    this.#stop.signal.addEventListener('abort', () => void reader.close(), { once: true });
+    for await (const { value } of reader) {
+      const ms = performance.now() - Number(Buffer.from(value ?? '').toString());
+      onAge(node, ms);
+      const ages = this.#ages.get(node) ?? [];
+      ages.push(ms);
+      this.#ages.set(node, ages);
+    }
+  }
 }

@@ -1,34 +1,31 @@
-/**
- * All nodes are restarted, one after the other, under load. What is shown: a node that is told to stop
- * hands its leaderships over first, so that no send fails.
- */
+/** Restarts every node in turn under load. Controlled shutdown ensures that no send fails. */
 import { SteadyWriter } from '../../testing/steady-writer.ts';
-import { judgeReplicas } from '../judge.ts';
 import type { Lesson } from '../lesson.ts';
-import { Watch } from '../watch.ts';
+import { PartitionSampler } from '../partition-sampler.ts';
+import { verifyReplicas } from '../probes.ts';
 
 export const rollingLesson: Lesson = {
   takeaway:
-    'A planned stop hands over instead of failing over: drain, wait until all are in sync, and only then the next node.',
+    'A controlled shutdown transfers leadership instead of failing over. Restart one node at a time, and wait for a full ISR before the next.',
   async play(stage) {
     const { story, claims, recording } = stage;
     const cluster = await stage.cluster();
-    const { client, place } = cluster;
+    const { client, target } = cluster;
     await cluster.createTopic();
     await cluster.leader();
-    const watch = new Watch(cluster, recording);
-    stage.keep(() => watch.stop());
-    const writer = new SteadyWriter(client, { topic: place.topic, everyMs: 5 });
-    stage.keep(() => writer.stop());
-    story.chapter('Three nodes, a producer that sends every 5 ms at acks=all.');
+    const sampler = new PartitionSampler(cluster, recording);
+    stage.onClose(() => sampler.stop());
+    const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 5 });
+    stage.onClose(() => writer.stop());
+    story.chapter('Three nodes are running. A producer sends every 5 ms at acks=all.');
     await writer.waitForAcks(100);
-    story.why(
-      'A node that gets SIGTERM asks the controller to move its leaderships. The old leader stops to append, the successor stores what it lacks, and only then the lead changes: nobody has to wait for a time-out.',
+    story.explain(
+      'On SIGTERM, a node asks the controller to transfer its partitions. The old leader stops appending, the successor catches up, and only then does leadership change, so no timeout is involved.',
     );
     const gaps: { label: string; value: number }[] = [];
     const pids = new Set<number>();
     for (const node of cluster.brokers) {
-      story.chapter(`Node ${node.id} is told to stop, and started again.`);
+      story.chapter(`Node ${node.id} is shut down and restarted.`);
       pids.add(node.pid);
       writer.takeLongestGapMs();
       await node.kill('SIGTERM');
@@ -38,16 +35,16 @@ export const rollingLesson: Lesson = {
       await writer.waitForAcks(20);
       const gapMs = writer.takeLongestGapMs();
       gaps.push({ label: `restart of node ${node.id}`, value: gapMs });
-      story.act(
+      story.step(
         `Back in sync. The longest time without an acknowledgement: ${gapMs.toFixed(0)} ms.`,
       );
       pids.add(node.pid);
     }
     await writer.stop();
-    await watch.stop();
+    await sampler.stop();
     recording.bars('Longest time without an acknowledgement', 'ms', gaps);
-    claims.equals('Processes that have served in the end', pids.size, 6);
+    claims.equals('Distinct processes (two per node)', pids.size, 6);
     claims.equals('Sends that failed', writer.failed, 0);
-    await judgeReplicas(claims, cluster, { load: writer.history });
+    await verifyReplicas(claims, cluster, { load: writer.history });
   },
 };

@@ -1,14 +1,13 @@
 /**
- * What raises the write rate. All nodes of a lesson share one machine, so each node gets a rate of its
- * own: what its clients may send to it, as its own network would allow. What is shown: more followers do
- * not help a leader, more leaders do.
+ * Shows that write throughput scales with leaders, not followers. The nodes share one machine, so
+ * each node's inbound client bandwidth is capped to simulate a network interface of its own.
  */
 import type { Client } from '../../../client/index.ts';
 import { clientNodeId } from '../../../proto/link/node/fault-proxy.ts';
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 
-/** Far below what any machine does, so that the rate and not the machine is the limit. */
+/** Low enough that this cap, not the machine, is the bottleneck. */
 const bytesPerSecond = 300_000;
 const valueBytes = 4_000;
 const measureMs = 2_000;
@@ -16,16 +15,16 @@ const settleMs = 600;
 
 interface Layout {
   readonly topic: string;
-  readonly what: string;
+  readonly description: string;
   readonly assignment: readonly (readonly number[])[];
 }
 
 const layouts = {
-  alone: { topic: 'alone', what: '1 partition, 1 replica', assignment: [[1]] },
-  followed: { topic: 'followed', what: '1 partition, 3 replicas', assignment: [[1, 2, 3]] },
+  alone: { topic: 'alone', description: '1 partition, 1 replica', assignment: [[1]] },
+  followed: { topic: 'followed', description: '1 partition, 3 replicas', assignment: [[1, 2, 3]] },
   spread: {
     topic: 'spread',
-    what: '3 partitions, 3 replicas, 3 leaders',
+    description: '3 partitions, 3 replicas, 3 leaders',
     assignment: [
       [1, 2, 3],
       [2, 3, 1],
@@ -34,7 +33,7 @@ const layouts = {
   },
   crowded: {
     topic: 'crowded',
-    what: '3 partitions, 3 replicas, 1 leader',
+    description: '3 partitions, 3 replicas, 1 leader',
     assignment: [
       [1, 2, 3],
       [1, 3, 2],
@@ -45,7 +44,7 @@ const layouts = {
 
 export const scaleLesson: Lesson = {
   takeaway:
-    'Replicas make records safe, partitions make writes fast. To write more, spread leaders, not followers.',
+    'Replicas add durability and partitions add throughput. To write more, spread the leaders across more brokers.',
   async play(stage) {
     const { story, claims, recording } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasClientProxies: true });
@@ -56,36 +55,44 @@ export const scaleLesson: Lesson = {
         await waitForLeader(client, { topic, partition }, replicas.length);
     }
     story.chapter(
-      `Each node takes ${bytesPerSecond / 1e3} KB/s from its clients. A producer sends all it can at acks=all.`,
+      `Each node accepts ${bytesPerSecond / 1e3} KB/s from clients. A producer sends as fast as it can at acks=all.`,
     );
     for (const { id } of cluster.brokers) processes.network.slow(clientNodeId, id, bytesPerSecond);
     const rate = new Map<string, number>();
     for (const layout of Object.values(layouts)) {
       const bytes = await writeRate(client, layout);
       rate.set(layout.topic, bytes);
-      story.act(`${layout.what}: ${(bytes / 1e3).toFixed(0)} KB/s acknowledged.`);
+      story.step(`${layout.description}: ${(bytes / 1e3).toFixed(0)} KB/s acknowledged.`);
     }
-    story.why(
-      'Every record of a partition goes through its leader, whoever follows it: followers make records safe and serve reads. Leaders of other partitions are other doors. Here only what clients send is limited; replication takes its share of a real network too, so that it scales with nodes, not with replicas.',
+    story.explain(
+      'Every record of a partition goes through its leader, so only leaders on other nodes add capacity. This lesson limits client traffic only. On a real network, replication consumes bandwidth too.',
     );
     recording.bars(
       'Acknowledged writes',
       'KB/s',
-      Object.values(layouts).map(({ topic, what }) => ({
-        label: what,
+      Object.values(layouts).map(({ topic, description }) => ({
+        label: description,
         value: (rate.get(topic) ?? 0) / 1e3,
       })),
     );
-    const times = (one: Layout, other: Layout): number =>
-      (rate.get(one.topic) ?? 0) / Math.max(1, rate.get(other.topic) ?? 0);
+    const ratio = (layout: Layout, baseline: Layout): number =>
+      (rate.get(layout.topic) ?? 0) / Math.max(1, rate.get(baseline.topic) ?? 0);
     const { alone, followed, spread, crowded } = layouts;
-    claims.atMost('Three replicas against one, times', times(followed, alone), 1.7);
-    claims.atMost('Three partitions on one leader, times', times(crowded, followed), 1.7);
-    claims.atLeast('Three partitions on three leaders, times', times(spread, followed), 1.8);
+    claims.atMost('Throughput with three replicas, relative to one', ratio(followed, alone), 1.7);
+    claims.atMost(
+      'Throughput of three partitions on one leader, relative to one partition',
+      ratio(crowded, followed),
+      1.7,
+    );
+    claims.atLeast(
+      'Throughput of three partitions on three leaders, relative to one partition',
+      ratio(spread, followed),
+      1.8,
+    );
   },
 };
 
-/** Bytes acknowledged in a second, once the buffers between here and there are full. */
+/** Measures acknowledged bytes per second, after a warm-up that fills the network buffers. */
 async function writeRate(client: Client, { topic, assignment }: Layout): Promise<number> {
   const producer = client.producer({
     acks: 'all',
@@ -95,23 +102,24 @@ async function writeRate(client: Client, { topic, assignment }: Layout): Promise
   });
   const value = Buffer.alloc(valueBytes, 'x');
   let acknowledged = 0;
-  const over = new AbortController();
+  const stop = new AbortController();
   const writers = assignment.flatMap((_, partition) =>
     Array.from({ length: 60 }, async () => {
-      while (!over.signal.aborted) {
-        // A closed producer refuses at once: who sent on would let no timer and no signal have its turn.
+      while (!stop.signal.aborted) {
+        // Stop on failure. A closed producer rejects immediately, so looping would starve the event
+        // loop.
         await producer.send({ topic, partition, value }).then(
           () => (acknowledged += valueBytes),
-          () => over.abort(),
+          () => stop.abort(),
         );
       }
     }),
   );
   await new Promise((resolve) => setTimeout(resolve, settleMs));
-  const [before, beganMs] = [acknowledged, performance.now()];
+  const [before, startMs] = [acknowledged, performance.now()];
   await new Promise((resolve) => setTimeout(resolve, measureMs));
-  const rate = ((acknowledged - before) * 1_000) / (performance.now() - beganMs);
-  over.abort();
+  const rate = ((acknowledged - before) * 1_000) / (performance.now() - startMs);
+  stop.abort();
   await Promise.all(writers);
   await producer.close();
   return rate;

@@ -6,7 +6,12 @@
  * To prevent cross-site request forgery, an action must be a same-origin POST with a custom header.
  * Another site would need a CORS preflight to send that header, and none is ever granted.
  */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  request as openRequest,
+  type ServerResponse,
+} from 'node:http';
 import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { requireLoopbackHost } from '../../listeners/http/access.ts';
@@ -14,7 +19,6 @@ import { serializePerConnection } from '../../listeners/http/http-server.ts';
 import { sendJson, sendJsonError } from '../../listeners/http/responses.ts';
 import { sendConsoleFile } from '../../listeners/http/static-files.ts';
 import type { ClusterControl } from './cluster-control.ts';
-import { NodeRelay } from './node-relay.ts';
 
 export interface ConsoleProxy {
   /** `http://127.0.0.1:port` */
@@ -75,7 +79,7 @@ async function handleRequest(
   if (method === 'POST') {
     checkOrigin(request);
     const { id, action } = parseAction(pathname);
-    if (action === 'kill' || action === 'pause') relay.leave(id);
+    if (action === 'kill' || action === 'pause') relay.failOverFrom(id);
     await control.act(id, action);
     return sendJson(response, 200, {});
   }
@@ -90,7 +94,7 @@ async function handleRequest(
       path: pathname + search,
       authorization: headers.authorization,
     } as const;
-    return relay.pass(via === null ? undefined : Number(via), upstream, response);
+    return relay.forward(via === null ? undefined : Number(via), upstream, response);
   }
   sendConsoleFile(pathname, request, response);
 }
@@ -112,4 +116,122 @@ function parseAction(path: string): { readonly id: number; readonly action: Node
   if (match === null || action === undefined)
     throw new HighwaterError('INVALID_REQUEST', `unknown node action: ${path}`);
   return { id: Number(match[1]), action };
+}
+
+interface ProxiedRequest {
+  /**
+   * HEAD must be forwarded as HEAD: its response is sent on end, and a GET of the feed never ends.
+   */
+  readonly method: 'GET' | 'HEAD';
+  /** Includes the query string. */
+  readonly path: string;
+  readonly authorization: string | undefined;
+}
+
+interface ProxiedStream {
+  readonly node: number;
+  /** The user selected this node, so the stream must not fail over to another. */
+  readonly isChosen: boolean;
+  end(): void;
+}
+
+/** Timeouts for the response headers: a healthy node starts its live feed immediately. */
+const feedTimeoutMs = 1_500;
+const apiTimeoutMs = 8_000;
+
+/** Forwards console API requests to a node and streams the responses back. */
+class NodeRelay {
+  readonly #control: ClusterControl;
+  readonly #streams = new Set<ProxiedStream>();
+
+  constructor(control: ClusterControl) {
+    this.#control = control;
+  }
+
+  /** Uses the chosen node, or else the first that responds, trying healthy nodes first. */
+  async forward(
+    chosen: number | undefined,
+    request: ProxiedRequest,
+    response: ServerResponse,
+  ): Promise<void> {
+    const nodes = this.#control.nodes();
+    const order = [
+      ...nodes.filter(({ condition }) => condition === 'running'),
+      ...nodes.filter(({ condition }) => condition === 'slowed' || condition === 'isolated'),
+    ].map(({ id }) => id);
+    const closed = new AbortController();
+    response.once('close', () => closed.abort());
+    for (const id of chosen === undefined ? order : [chosen]) {
+      const nodeResponse = await this.#send(id, request, closed.signal);
+      if (closed.signal.aborted) return;
+      if (nodeResponse === undefined) continue;
+      this.#pipe({ node: id, isChosen: chosen !== undefined }, nodeResponse, response);
+      return;
+    }
+    throw new HighwaterError(
+      'CONNECTION_LOST',
+      'no node responded; check that at least one is running',
+    );
+  }
+
+  /**
+   * Ends the streams from a node that the user did not select, so browsers reconnect to another.
+   */
+  failOverFrom(node: number): void {
+    for (const stream of this.#streams) if (stream.node === node && !stream.isChosen) stream.end();
+  }
+
+  #send(
+    id: number,
+    { method, path, authorization }: ProxiedRequest,
+    signal: AbortSignal,
+  ): Promise<IncomingMessage | undefined> {
+    const isLive = path.startsWith('/api/live');
+    return new Promise((resolve) => {
+      const upstream = openRequest(`http://${this.#control.http(id)}${path}`, {
+        method,
+        headers: authorization === undefined ? {} : { authorization },
+        signal,
+      });
+      const timer = setTimeout(() => upstream.destroy(), isLive ? feedTimeoutMs : apiTimeoutMs);
+      upstream.on('response', (nodeResponse) => {
+        clearTimeout(timer);
+        resolve(nodeResponse);
+      });
+      upstream.on('error', () => {
+        clearTimeout(timer);
+        resolve(undefined);
+      });
+      upstream.end();
+    });
+  }
+
+  #pipe(
+    from: { readonly node: number; readonly isChosen: boolean },
+    nodeResponse: IncomingMessage,
+    response: ServerResponse,
+  ): void {
+    const stream: ProxiedStream = {
+      ...from,
+      end: () => {
+        nodeResponse.destroy();
+        response.end();
+      },
+    };
+    this.#streams.add(stream);
+    const cleanUp = (): void => {
+      this.#streams.delete(stream);
+      nodeResponse.destroy();
+    };
+    nodeResponse.on('error', () => response.destroy());
+    nodeResponse.on('close', () => response.end());
+    response.on('close', cleanUp);
+    const { 'content-type': type = 'application/json' } = nodeResponse.headers;
+    response.writeHead(nodeResponse.statusCode ?? 502, {
+      'content-type': type,
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+    });
+    nodeResponse.pipe(response);
+  }
 }

@@ -1,4 +1,4 @@
-/** `highwater dev`: a whole cluster on this machine with its dashboard, ready to be tried. */
+/** `highwater dev`: runs a local cluster with a web console that can inject faults. */
 import { join, resolve } from 'node:path';
 import {
   type Command,
@@ -7,104 +7,111 @@ import {
   UsageError,
 } from '../../../client/cli/command.ts';
 import type { Output } from '../../../client/cli/output.ts';
+import { FaultProxy } from '../../../proto/link/node/fault-proxy.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { parseAddress } from '../../../proto/model/node-settings.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from '../cluster.ts';
-import type { ProcessNode } from '../process-node.ts';
+import { ProcessNode } from '../process-node.ts';
+import { InProcessControl, ProcessControl } from './cluster-control.ts';
 import { startConsoleProxy } from './console-proxy.ts';
-import { type DevProcesses, startProcesses } from './dev-processes.ts';
-import { InProcessControl } from './in-process-control.ts';
-import { type DevLayout, devLayout, usualPort } from './layout.ts';
-import { ProcessControl } from './process-control.ts';
+import {
+  type DevLayout,
+  type DevNode,
+  defaultClientPort,
+  devLayout,
+  devSettings,
+} from './layout.ts';
 
-const readyMsMax = 60_000;
+const readyTimeoutMs = 60_000;
 
-export const devVerb: Command = {
+export const devCommand: Command = {
   isService: true,
   options: [
     {
       name: 'nodes',
       value: 'COUNT',
-      description: 'How many nodes (default 3, or what --data holds).',
+      description: 'Number of nodes (default: 3, or the number already in --data).',
     },
-    { name: 'processes', description: 'One process for each node instead of all in one.' },
+    { name: 'processes', description: 'Run each node in its own process.' },
     {
       name: 'data',
       value: 'DIR',
       description:
-        'Keep data here (default: ./data with --processes, else a temporary directory that goes with the cluster).',
+        'Data directory (default: ./data with --processes, otherwise a temporary directory that is removed on exit).',
     },
   ],
   examples: ['highwater dev', 'highwater dev --processes --data ./data', 'highwater dev --nodes 1'],
-  run: (input) => (input.has('processes') ? runProcesses(input) : runInProcess(input)),
+  run: (context) => (context.has('processes') ? runProcesses(context) : runInProcess(context)),
 };
 
-async function runInProcess(input: CommandContext): Promise<number> {
-  const began = performance.now();
-  await using cluster = await startInProcess(input);
+async function runInProcess(context: CommandContext): Promise<number> {
+  const startMs = performance.now();
+  await using cluster = await startInProcess(context);
   if (cluster === undefined) return exitCodes.ok;
-  const front = await startConsoleProxy(new InProcessControl(cluster), cluster.frontPort).catch(
+  const proxy = await startConsoleProxy(new InProcessControl(cluster), cluster.frontPort).catch(
     (caught: unknown) => {
-      const data = input.option('data');
+      const data = context.option('data');
       throw (
-        portTaken(caught, data === undefined ? 'a temporary directory' : resolve(data)) ?? caught
+        portInUseError(caught, data === undefined ? 'a temporary directory' : resolve(data)) ??
+        caught
       );
     },
   );
-  tell(input.output, {
-    dashboard: front.address,
+  printBanner(context.output, {
+    dashboard: proxy.address,
     brokers: cluster.brokers,
-    ms: performance.now() - began,
+    ms: performance.now() - startMs,
   });
-  await aborted(input.signal);
-  tellStopping(input.output);
-  await front.close();
+  await whenAborted(context.signal);
+  printStopping(context.output);
+  await proxy.close();
   return exitCodes.ok;
 }
 
-/** Undefined if it was stopped before it was ready. */
-async function startInProcess(input: CommandContext): Promise<Cluster | undefined> {
-  const count = nodeCount(input);
-  const data = input.option('data');
+/** Returns undefined if interrupted before the cluster is ready. */
+async function startInProcess(context: CommandContext): Promise<Cluster | undefined> {
+  const count = nodeCount(context);
+  const data = context.option('data');
   const options = {
-    port: usualPort,
+    port: defaultClientPort,
     ...(count === undefined ? {} : { nodes: count }),
     ...(data === undefined ? {} : { data: resolve(data) }),
   };
-  const late = AbortSignal.timeout(readyMsMax);
+  const timeout = AbortSignal.timeout(readyTimeoutMs);
   try {
-    return await Cluster.start(options, AbortSignal.any([input.signal, late]), ({ message }) =>
-      input.output.note(message),
+    return await Cluster.start(options, AbortSignal.any([context.signal, timeout]), ({ message }) =>
+      context.output.note(message),
     );
   } catch (caught) {
     if (HighwaterError.from(caught).code !== 'CANCELLED') throw caught;
-    if (!late.aborted) return undefined;
+    if (!timeout.aborted) return undefined;
     throw new HighwaterError(
       'DEADLINE_EXCEEDED',
-      'the nodes are not ready after a minute: if some have lost their data, choose another --data',
+      'the nodes were not ready after 60 s; if some have lost their data, choose another --data',
     );
   }
 }
 
-async function runProcesses(input: CommandContext): Promise<number> {
-  const directory = resolve(input.option('data') ?? './data');
-  const count = nodeCount(input);
-  const layout = await devLayout(directory, { count, port: usualPort, hasProxies: true });
+async function runProcesses(context: CommandContext): Promise<number> {
+  const directory = resolve(context.option('data') ?? './data');
+  const count = nodeCount(context);
+  const layout = await devLayout(directory, { count, port: defaultClientPort, hasProxies: true });
   const lock = await nodeFileSystem({}).lock(join(directory, 'cluster.lock'));
   if (lock === undefined)
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `the cluster of ${directory} is running already: stop it first, or choose another --data`,
+      `the cluster in ${directory} is already running; stop it first, or choose another --data`,
     );
   try {
     const cluster = await startProcesses(layout, directory);
     try {
-      return await serveProcesses(input, layout, cluster);
+      return await serveProcesses(context, layout, cluster);
     } finally {
       await cluster.stop();
     }
   } catch (caught) {
-    throw portTaken(caught, directory) ?? caught;
+    throw portInUseError(caught, directory) ?? caught;
   } finally {
     await lock.release();
   }
@@ -115,98 +122,151 @@ async function serveProcesses(
   layout: DevLayout,
   { nodes, network }: DevProcesses,
 ): Promise<number> {
-  const began = performance.now();
-  const ready = Promise.all(nodes.map((node) => node.ready(readyMsMax))).then(
+  const startMs = performance.now();
+  const ready = Promise.all(nodes.map((node) => node.ready(readyTimeoutMs))).then(
     () => 'ready' as const,
-    () => 'late' as const,
+    () => 'timeout' as const,
   );
-  const first = await Promise.race([...nodes.map(endOf), aborted(signal), ready]);
-  if (first !== 'ready') return tellFailure(output, first);
-  const front = await startConsoleProxy(new ProcessControl(nodes, network), layout.front);
-  tell(output, {
-    dashboard: front.address,
+  const first = await Promise.race([...nodes.map(whenExited), whenAborted(signal), ready]);
+  if (first !== 'ready') return reportStartFailure(output, first);
+  const proxy = await startConsoleProxy(new ProcessControl(nodes, network), layout.consolePort);
+  printBanner(output, {
+    dashboard: proxy.address,
     brokers: layout.nodes.map((node) => node.grpc),
-    ms: performance.now() - began,
+    ms: performance.now() - startMs,
   });
-  await aborted(signal);
-  tellStopping(output);
-  await front.close();
+  await whenAborted(signal);
+  printStopping(output);
+  await proxy.close();
   return exitCodes.ok;
 }
 
-/** It was stopped before it was ready, or a node could not start: what it said last is why. */
-function tellFailure(
+/** Explains why start-up did not finish and returns the exit code. Undefined means Ctrl-C. */
+function reportStartFailure(
   output: Output,
-  why: { readonly node: ProcessNode; readonly code: number | null } | 'late' | undefined,
+  cause: { readonly node: ProcessNode; readonly code: number | null } | 'timeout' | undefined,
 ): number {
-  if (why === undefined) return exitCodes.ok;
-  if (why === 'late') output.note('the nodes are not ready after a minute; their logs say why');
+  if (cause === undefined) return exitCodes.ok;
+  if (cause === 'timeout')
+    output.note('the nodes were not ready after 60 s; see their logs in the data directory');
   else {
-    const { node, code } = why;
-    const said = node.log.join('').split('\n');
-    for (const line of said.filter((one) => one !== '' && !one.startsWith('{')).slice(-5))
+    const { node, code } = cause;
+    const lines = node.log.join('').split('\n');
+    for (const line of lines.filter((text) => text !== '' && !text.startsWith('{')).slice(-5))
       output.note(`node ${node.id}: ${line}`);
-    output.note(`node ${node.id} ended with code ${code ?? 'none'}; its log: ${node.logPath}`);
+    output.note(`node ${node.id} exited with code ${code ?? 'none'}; see ${node.logPath}`);
   }
   return exitCodes.failed;
 }
 
-/** A directory keeps its ports, because its nodes know each other by them. */
-function portTaken(caught: unknown, directory: string): HighwaterError | undefined {
+/** A cluster cannot move to other ports, because its nodes find each other by address. */
+function portInUseError(caught: unknown, directory: string): HighwaterError | undefined {
   const { code, port } = caught as { readonly code?: string; readonly port?: number };
   if (code !== 'EADDRINUSE') return undefined;
   return new HighwaterError(
     'INVALID_CONFIG',
-    `port ${port ?? ''}, which the cluster of ${directory} has, is taken by another program: end that, or choose another --data`,
+    `port ${port ?? ''} of the cluster in ${directory} is in use; stop the program that is using it, or choose another --data`,
     { cause: caught },
   );
 }
 
-function tellStopping(output: Output): void {
-  output.note('Stopping; another Ctrl-C ends at once.');
+function printStopping(output: Output): void {
+  output.note('Stopping. Press Ctrl-C again to exit immediately.');
 }
 
-async function endOf(
+async function whenExited(
   node: ProcessNode,
 ): Promise<{ readonly node: ProcessNode; readonly code: number | null }> {
   return { node, code: await node.ended };
 }
 
-interface Running {
+interface Banner {
   readonly dashboard: string;
   readonly brokers: readonly string[];
   readonly ms: number;
 }
 
-function tell(output: Output, { dashboard, brokers, ms }: Running): void {
+function printBanner(output: Output, { dashboard, brokers, ms }: Banner): void {
   const [first = ''] = brokers;
-  // The usual port is what the commands try by themselves.
-  const at = first === `127.0.0.1:${usualPort}` ? '' : ` --brokers ${first}`;
-  output.print(`Dashboard  ${dashboard}`);
+  // CLI commands need no --brokers for the default port.
+  const brokersFlag = first === `127.0.0.1:${defaultClientPort}` ? '' : ` --brokers ${first}`;
+  output.print(`Console    ${dashboard}`);
   output.print(`Brokers    ${brokers.join(' ')}`);
   output.print(
     `           ${brokers.length === 1 ? 'one node is' : `${brokers.length} nodes are`} ready after ${(ms / 1000).toFixed(1)} s`,
   );
   output.print('');
   output.print('Try, in another terminal:');
-  output.print(`  npx highwater topic create orders --partitions 3${at}`);
-  output.print(`  seq 1 1000 | npx highwater produce orders${at}`);
-  output.print(`  npx highwater consume orders --from earliest${at}`);
+  output.print(`  npx highwater topic create orders --partitions 3${brokersFlag}`);
+  output.print(`  seq 1 1000 | npx highwater produce orders${brokersFlag}`);
+  output.print(`  npx highwater consume orders --from earliest${brokersFlag}`);
   output.print('');
-  output.print('Then kill a node with its button in the dashboard. Ctrl-C stops everything.');
+  output.print('Then kill a node from the web console. Press Ctrl-C to stop the cluster.');
   if (output.isJson) output.value({ dashboard, brokers });
 }
 
-function nodeCount(input: CommandContext): number | undefined {
-  const text = input.option('nodes');
+function nodeCount(context: CommandContext): number | undefined {
+  const text = context.option('nodes');
   if (text === undefined) return undefined;
   if (!/^[1-9]$/.test(text)) throw new UsageError(`--nodes ${text}: expected 1 to 9`);
   return Number(text);
 }
 
-function aborted(signal: AbortSignal): Promise<undefined> {
+function whenAborted(signal: AbortSignal): Promise<undefined> {
   return new Promise((done) => {
     if (signal.aborted) done(undefined);
     else signal.addEventListener('abort', () => done(undefined), { once: true });
   });
+}
+
+/** The nodes of `dev --processes`. They exit when this process does. */
+interface DevProcesses {
+  readonly nodes: readonly ProcessNode[];
+  /** Undefined if the layout has no proxies. */
+  readonly network: FaultProxy | undefined;
+  /** Shuts the nodes down cleanly, killing any that take too long. */
+  stop(): Promise<void>;
+}
+
+const shutdownTimeoutMs = 20_000;
+
+async function startProcesses(layout: DevLayout, directory: string): Promise<DevProcesses> {
+  const network = layout.hasProxies ? new FaultProxy() : undefined;
+  try {
+    for (const node of layout.nodes)
+      await network?.proxyPeers(
+        node.id,
+        parseAddress(node.peerAdvertised).port,
+        parseAddress(node.peer).port,
+      );
+  } catch (caught) {
+    await network?.close();
+    throw caught;
+  }
+  const nodes = layout.nodes.map((node) => createNode(layout, node, directory));
+  for (const node of nodes) node.start();
+  return { nodes, network, stop: () => stopAll(nodes, network) };
+}
+
+function createNode(layout: DevLayout, node: DevNode, directory: string): ProcessNode {
+  return new ProcessNode({
+    id: node.id,
+    settings: devSettings(layout, node),
+    logPath: join(directory, `node-${node.id}.log`),
+  });
+}
+
+async function stopAll(
+  nodes: readonly ProcessNode[],
+  network: FaultProxy | undefined,
+): Promise<void> {
+  network?.heal();
+  // A stopped process does not handle SIGTERM.
+  for (const node of nodes) node.resume();
+  const killTimer = setTimeout(() => {
+    for (const node of nodes) void node.kill('SIGKILL');
+  }, shutdownTimeoutMs);
+  await Promise.all(nodes.map((node) => node.close('SIGTERM')));
+  clearTimeout(killTimer);
+  await network?.close();
 }

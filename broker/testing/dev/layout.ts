@@ -1,6 +1,6 @@
 /**
- * Where the nodes of a development cluster listen and keep their data. Chosen once for a directory and
- * kept in it, so that a second start finds the same cluster: voters know each other by address.
+ * The ports and data directories of a development cluster. They are chosen once and saved in
+ * `cluster.json`, because voters must keep their addresses across restarts.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,8 +15,8 @@ export interface DevNode {
   readonly grpc: string;
   readonly peer: string;
   readonly http: string;
-  /** Where the other nodes find it: a proxy that can be held and slowed, or `peer` itself. */
-  readonly peerFound: string;
+  /** The address that other nodes dial: that of a fault proxy, or else `peer`. */
+  readonly peerAdvertised: string;
 }
 
 export interface DevLayout {
@@ -24,84 +24,86 @@ export interface DevLayout {
   readonly quorum: string;
   /** Nodes reach each other through proxies. */
   readonly hasProxies: boolean;
-  /** Port of the dashboard with buttons. */
-  readonly front: number;
+  /** Port of the cluster-wide web console. */
+  readonly consolePort: number;
 }
 
-/** What is kept: for each node the ports of clients, peers and HTTP; then a proxy each, if any; the front. */
-interface Kept {
+/**
+ * `ports` lists each node's client, peer and HTTP ports, then any proxy ports, then the console's.
+ */
+interface SavedLayout {
   readonly nodes: number;
   readonly ports: readonly number[];
 }
 
 export interface DevLayoutOptions {
   readonly count: number | undefined;
-  /** The first of the ports, if they are free; any by default. */
+  /** First of a range of ports to use if it is free. By default, any free ports. */
   readonly port?: number;
   readonly hasProxies?: boolean;
 }
 
-const file = 'cluster.json';
+const layoutFile = 'cluster.json';
 
-/** Where the ports of a cluster begin that somebody types commands at, if they are free. */
-export const usualPort = 9092;
+/** The port that CLI commands connect to by default. */
+export const defaultClientPort = 9092;
 
-/** The layout that the directory has, or a new one. */
+/** Loads the directory's layout, or creates one. */
 export async function devLayout(directory: string, options: DevLayoutOptions): Promise<DevLayout> {
   const { count, port, hasProxies = false } = options;
-  const path = join(directory, file);
-  if (existsSync(path)) return keptLayout(path, directory, count);
+  const path = join(directory, layoutFile);
+  if (existsSync(path)) return readLayout(path, directory, count);
   const nodes = count ?? 3;
   const ports = await freePorts(nodes * (hasProxies ? 4 : 3) + 1, port);
   await makeDirectories(directory);
-  // Whole or not at all. Its name is flushed by the first start of a node below it.
-  const text = `${JSON.stringify({ nodes, ports } satisfies Kept)}\n`;
+  // Write atomically. The rename becomes durable when the first node starts in this directory.
+  const text = `${JSON.stringify({ nodes, ports } satisfies SavedLayout)}\n`;
   writeFileSync(`${path}.tmp`, text, { flush: true });
   renameSync(`${path}.tmp`, path);
-  return layoutOf(directory, { nodes, ports });
+  return expandLayout(directory, { nodes, ports });
 }
 
-function keptLayout(path: string, directory: string, count: number | undefined): DevLayout {
-  let kept: unknown;
+function readLayout(path: string, directory: string, count: number | undefined): DevLayout {
+  let saved: unknown;
   try {
-    kept = JSON.parse(readFileSync(path, 'utf8'));
+    saved = JSON.parse(readFileSync(path, 'utf8'));
   } catch (cause) {
     throw new HighwaterError('INVALID_CONFIG', `${path} cannot be read`, { cause });
   }
-  if (!isKept(kept))
+  if (!isSavedLayout(saved))
     throw new HighwaterError('INVALID_CONFIG', `${path} does not describe a development cluster`);
-  if (count !== undefined && count !== kept.nodes) {
+  if (count !== undefined && count !== saved.nodes) {
     throw new UsageError(
-      `${directory} holds a cluster of ${kept.nodes} nodes, not ${count}; choose another --data`,
+      `${directory} holds a cluster of ${saved.nodes} nodes, not ${count}; choose another --data`,
     );
   }
-  return layoutOf(directory, kept);
+  return expandLayout(directory, saved);
 }
 
-/** The name of the file is one that other programs use too. */
-function isKept(value: unknown): value is Kept {
-  const { nodes, ports } = (value ?? {}) as Partial<Kept>;
+/** Other programs also use the name `cluster.json`. */
+function isSavedLayout(value: unknown): value is SavedLayout {
+  const { nodes, ports } = (value ?? {}) as Partial<SavedLayout>;
   if (nodes === undefined || !Array.isArray(ports)) return false;
   return ports.length === nodes * 3 + 1 || ports.length === nodes * 4 + 1;
 }
 
-function layoutOf(directory: string, { nodes: count, ports }: Kept): DevLayout {
-  const at = (index: number): string => `127.0.0.1:${ports[index] ?? 0}`;
-  // Three ports a node, a fourth where there are proxies, and one for the front.
+function expandLayout(directory: string, { nodes: count, ports }: SavedLayout): DevLayout {
+  const address = (index: number): string => `127.0.0.1:${ports[index] ?? 0}`;
+  // Three ports per node, a fourth if there are proxies, and one for the console.
   const hasProxies = ports.length === count * 4 + 1;
   const nodes = Array.from({ length: count }, (_, index) => ({
     id: index + 1,
     data: join(directory, `node-${index + 1}`),
-    grpc: at(index * 3),
-    peer: at(index * 3 + 1),
-    http: at(index * 3 + 2),
-    peerFound: at(hasProxies ? count * 3 + index : index * 3 + 1),
+    grpc: address(index * 3),
+    peer: address(index * 3 + 1),
+    http: address(index * 3 + 2),
+    peerAdvertised: address(hasProxies ? count * 3 + index : index * 3 + 1),
   }));
-  const quorum = nodes.map((node) => `${node.id}@${node.peerFound}`).join(',');
-  return { nodes, quorum, hasProxies, front: ports[count * (hasProxies ? 4 : 3)] ?? 0 };
+  const quorum = nodes.map((node) => `${node.id}@${node.peerAdvertised}`).join(',');
+  return { nodes, quorum, hasProxies, consolePort: ports[count * (hasProxies ? 4 : 3)] ?? 0 };
 }
 
-/** The settings of one node, as flags of `highwater server` or as a map. */
+/** The `highwater server` settings of one node. */
 export function devSettings(layout: DevLayout, node: DevNode): ReadonlyMap<string, string> {
   return new Map([
     ['node-id', String(node.id)],
@@ -109,7 +111,7 @@ export function devSettings(layout: DevLayout, node: DevNode): ReadonlyMap<strin
     ['quorum', layout.quorum],
     ['listen', node.grpc],
     ['peer-listen', node.peer],
-    ['advertised-peer-listen', node.peerFound],
+    ['advertised-peer-listen', node.peerAdvertised],
     ['http-listen', node.http],
   ]);
 }

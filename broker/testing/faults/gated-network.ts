@@ -1,16 +1,13 @@
 /**
- * The links of a node that can be disturbed: what its peers send passes the node's gate, and an isolated
- * node has no links and gets none.
- *
- * Invariant: the rules of a wire hold here too: after `onClose`, and after the own `destroy` or `end`,
- * no handler is called.
+ * Wraps a node's peer network so that incoming data passes through its `InputGate` and the node can
+ * be isolated. It keeps the `Wire` contract: no handler is called after `onClose`, `destroy` or
+ * `end`.
  */
 import type { Wire, WireHandlers, WireNetwork } from '../../../proto/link/wire.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { InputGate } from './input-gate.ts';
 
-/** What an isolated node says of a dial or of a link that it had. */
-const isolated = 'this node is isolated';
+const isolatedDetail = 'this node is isolated';
 
 export class GatedNetwork implements WireNetwork {
   readonly #network: WireNetwork;
@@ -29,28 +26,28 @@ export class GatedNetwork implements WireNetwork {
     this.#network.listen(host, port, (wire) => {
       if (this.#isIsolated) {
         wire.destroy();
-        return deaf;
+        return noopHandlers;
       }
       const gated = this.#wrap();
-      gated.over(wire, accept(gated));
+      gated.attach(wire, accept(gated));
       return gated.handlers;
     });
 
   dial: WireNetwork['dial'] = (to, handlers) => {
     const gated = this.#wrap();
     if (!this.#isIsolated) {
-      gated.over(this.#network.dial(to, gated.handlers), handlers);
+      gated.attach(this.#network.dial(to, gated.handlers), handlers);
       return gated;
     }
-    gated.over(nowhere, handlers);
-    this.#clock.soon(() => gated.handlers.onClose('unreachable', isolated));
+    gated.attach(disconnectedWire, handlers);
+    this.#clock.soon(() => gated.handlers.onClose('unreachable', isolatedDetail));
     return gated;
   };
 
-  /** Destroys every link and refuses others, or lets them come again. */
+  /** While isolated, existing links are destroyed and new ones fail. */
   isolate(isIsolated: boolean): void {
     this.#isIsolated = isIsolated;
-    if (isIsolated) for (const wire of [...this.#open]) wire.cut();
+    if (isIsolated) for (const wire of [...this.#open]) wire.sever();
   }
 
   #wrap(): GatedWire {
@@ -60,20 +57,19 @@ export class GatedNetwork implements WireNetwork {
   }
 }
 
-/** One link of the node. */
 class GatedWire implements Wire {
   readonly #gate: InputGate;
-  readonly #onOver: () => void;
-  #wire: Wire = nowhere;
+  readonly #onClosed: () => void;
+  #wire: Wire = disconnectedWire;
   #inner: WireHandlers | undefined;
 
-  constructor(gate: InputGate, onOver: () => void) {
+  constructor(gate: InputGate, onClosed: () => void) {
     this.#gate = gate;
-    this.#onOver = onOver;
+    this.#onClosed = onClosed;
   }
 
-  /** The wire that this one stands for, and who listens to it. */
-  over(wire: Wire, inner: WireHandlers): void {
+  /** Sets the underlying wire and the node's handlers for it. */
+  attach(wire: Wire, inner: WireHandlers): void {
     this.#wire = wire;
     this.#inner = inner;
   }
@@ -86,14 +82,14 @@ class GatedWire implements Wire {
     onOpen: () => this.#gate.pass(() => this.#inner?.onOpen()),
     onBytes: (chunk) => {
       if (this.#gate.isOpen) this.#inner?.onBytes(chunk);
-      else this.#later(Buffer.from(chunk));
+      else this.#deliverLater(Buffer.from(chunk));
     },
     space: () => (this.#gate.isOpen ? this.#inner?.space() : undefined),
     onFilled: (count) => this.#inner?.onFilled(count),
     onClose: (reason, detail) =>
       this.#gate.pass(() => {
         const inner = this.#inner;
-        this.#forget();
+        this.#detach();
         inner?.onClose(reason, detail);
       }),
   };
@@ -103,40 +99,40 @@ class GatedWire implements Wire {
   }
 
   end(): void {
-    this.#forget();
+    this.#detach();
     this.#wire.end();
   }
 
   destroy(): void {
-    this.#forget();
+    this.#detach();
     this.#wire.destroy();
   }
 
-  /** Ends the link for both sides. */
-  cut(): void {
+  /** Closes the link and notifies both sides. */
+  sever(): void {
     this.#wire.destroy();
-    this.handlers.onClose('closed', isolated);
+    this.handlers.onClose('closed', isolatedDetail);
   }
 
-  #later(copy: Buffer): void {
+  #deliverLater(copy: Buffer): void {
     this.#gate.pass(() => this.#inner?.onBytes(copy));
   }
 
-  #forget(): void {
+  #detach(): void {
     this.#inner = undefined;
-    this.#onOver();
+    this.#onClosed();
   }
 }
 
-/** The wire of a dial that goes nowhere. */
-const nowhere: Wire = {
+/** Stands in for the underlying wire of a dial made while isolated. */
+const disconnectedWire: Wire = {
   remote: 'nowhere',
   write: () => undefined,
   end: () => undefined,
   destroy: () => undefined,
 };
 
-const deaf: WireHandlers = {
+const noopHandlers: WireHandlers = {
   onOpen: () => undefined,
   onBytes: () => undefined,
   space: () => undefined,

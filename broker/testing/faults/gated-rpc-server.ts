@@ -1,6 +1,6 @@
 /**
- * The calls of a node that can be disturbed: every request and every message passes the node's gate. What a handler
- * throws is the answer also where it runs late, and no longer under the eyes of the server.
+ * Wraps an RPC server so that every request and stream event passes through the node's `InputGate`.
+ * A delayed handler runs outside the server's error handling, so its exceptions are forwarded here.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type {
@@ -12,7 +12,6 @@ import type {
 } from '../../../proto/runtime/rpc.ts';
 import type { InputGate } from './input-gate.ts';
 
-/** The same server, behind the gate. */
 export function gatedRpcServer(server: RpcServer, gate: InputGate): RpcServer {
   return {
     unary: (method, handler) => server.unary(method, gatedCall(handler, gate)),
@@ -29,7 +28,7 @@ function gatedCall<Request, Response>(
   return (request, context) =>
     new Promise((resolve) => {
       gate.pass(() => {
-        resolve(new Promise<Response>((answer) => answer(handler(request, context))));
+        resolve(new Promise<Response>((settle) => settle(handler(request, context))));
       });
     });
 }
@@ -54,22 +53,22 @@ function gatedHandler<Request, Response>(
     });
     return {
       onMessage: (message) => pass(() => inner?.onMessage(message)),
-      // A handler that does not say what it does at the end ends its side too.
+      // As in the real server, a handler without `onEnd` ends its side too.
       onEnd: () => pass(() => (inner?.onEnd === undefined ? held.end() : inner.onEnd())),
       onStopping: () => pass(() => inner?.onStopping?.()),
       onDrain: () => pass(() => inner?.onDrain?.()),
       onClose: (error) => {
-        held.forget();
+        held.unwatch();
         pass(() => inner?.onClose(error));
       },
     };
   };
 }
 
-/** A stream that reads nothing while the node is paused, whatever the node itself wants. */
+/** A stream that stops reading while the gate is held, even if its handler has not paused it. */
 class HeldStream<Outgoing> implements RpcStream<Outgoing> {
   readonly #stream: RpcStream<Outgoing>;
-  readonly forget: () => void;
+  readonly unwatch: () => void;
   #isPaused = false;
   #isHeld: boolean;
 
@@ -77,7 +76,7 @@ class HeldStream<Outgoing> implements RpcStream<Outgoing> {
     this.#stream = stream;
     this.#isHeld = gate.isHeld;
     if (this.#isHeld) stream.pause();
-    this.forget = gate.watch((isHeld) => {
+    this.unwatch = gate.watch((isHeld) => {
       this.#isHeld = isHeld;
       this.#apply();
     });

@@ -1,26 +1,24 @@
 /**
- * Everything that reaches a node passes its gate, one thing after the other: at once, after a delay, or
- * not before the node goes on.
- *
- * Invariants: what passes keeps its order; after `end` nothing passes.
+ * Holds or delays a node's incoming events while preserving their order. After `end`, events are
+ * dropped.
  */
 import type { Clock } from '../../../proto/runtime/clock.ts';
 
-interface Waiting {
+interface QueuedEvent {
   readonly dueAt: number;
-  readonly arrive: () => void;
+  readonly deliver: () => void;
 }
 
 export class InputGate {
   readonly #clock: Clock;
-  readonly #waiting: Waiting[] = [];
+  readonly #queue: QueuedEvent[] = [];
   readonly #onHold = new Set<(isHeld: boolean) => void>();
   #delayMs = 0;
   #isHeld = false;
   #isEnded = false;
   #isDraining = false;
 
-  /** `clock` is one that is never held. */
+  /** `clock` must keep running while the node is paused. */
   constructor(clock: Clock) {
     this.#clock = clock;
   }
@@ -29,20 +27,22 @@ export class InputGate {
     return this.#isHeld;
   }
 
-  /** True while what arrives would pass at once. */
+  /** True if an event would be delivered immediately. */
   get isOpen(): boolean {
-    return !this.#isHeld && !this.#isEnded && this.#delayMs === 0 && this.#waiting.length === 0;
+    return !this.#isHeld && !this.#isEnded && this.#delayMs === 0 && this.#queue.length === 0;
   }
 
-  /** Lets `arrive` happen in its turn. */
-  pass(arrive: () => void): void {
-    if (this.isOpen && !this.#isDraining) return arrive();
+  /** Runs `deliver` now, or queues it. */
+  pass(deliver: () => void): void {
+    if (this.isOpen && !this.#isDraining) return deliver();
     if (this.#isEnded) return;
-    this.#waiting.push({ dueAt: this.#clock.now() + this.#delayMs, arrive });
+    this.#queue.push({ dueAt: this.#clock.now() + this.#delayMs, deliver });
     if (this.#delayMs > 0) this.#clock.after(this.#delayMs, () => this.#drain());
   }
 
-  /** Tells whoever can stop its source, so that little has to wait here; returns how to stop that. */
+  /**
+   * Lets a source pause while the gate is held, keeping the queue short. Returns an unsubscriber.
+   */
   watch(onHold: (isHeld: boolean) => void): () => void {
     this.#onHold.add(onHold);
     return () => this.#onHold.delete(onHold);
@@ -59,7 +59,7 @@ export class InputGate {
     for (const onHold of this.#onHold) onHold(false);
   }
 
-  /** From here on everything takes so much longer; 0 for no delay. */
+  /** Delays later events by `ms`. 0 removes the delay. */
   delay(ms: number): void {
     this.#delayMs = ms;
     this.#drain();
@@ -67,7 +67,7 @@ export class InputGate {
 
   end(): void {
     this.#isEnded = true;
-    this.#waiting.length = 0;
+    this.#queue.length = 0;
     this.#onHold.clear();
   }
 
@@ -76,12 +76,12 @@ export class InputGate {
     this.#isDraining = true;
     try {
       for (;;) {
-        const [first] = this.#waiting;
+        const [first] = this.#queue;
         if (first === undefined || this.#isHeld) return;
-        const leftMs = first.dueAt - this.#clock.now();
-        if (leftMs > 0 && this.#delayMs > 0) return;
-        this.#waiting.shift();
-        first.arrive();
+        const remainingMs = first.dueAt - this.#clock.now();
+        if (remainingMs > 0 && this.#delayMs > 0) return;
+        this.#queue.shift();
+        first.deliver();
       }
     } finally {
       this.#isDraining = false;

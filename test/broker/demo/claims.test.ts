@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { Claims, valueText } from '../../../broker/demo/claims.ts';
+import { Claims, formatValue } from '../../../broker/demo/claims.ts';
 
-describe('claims', () => {
-  it('hold only if there are any and all of them do', () => {
+describe('Claims', () => {
+  it('passes only if there is at least one claim and all hold', () => {
     const claims = new Claims();
     expect(claims.hold).toBe(false);
     claims.equals('nothing lost', 0, 0);
@@ -12,7 +12,7 @@ describe('claims', () => {
     expect(claims.all.map(({ holds }) => holds)).toEqual([true, false]);
   });
 
-  it('keep what was expected beside what was observed', () => {
+  it('records the expected and the observed value', () => {
     const claims = new Claims();
     claims.equals('held by', [2, 3], [2, 3]);
     claims.atMost('gap', 12.345, 10);
@@ -26,7 +26,7 @@ describe('claims', () => {
     ]);
   });
 
-  it.each([Number.NaN, undefined])('never hold for a figure that was not measured: %s', (value) => {
+  it.each([Number.NaN, undefined])('fails numeric claims for the unmeasured value %s', (value) => {
     const claims = new Claims();
     const figure = value ?? Number.NaN;
     claims.atMost('at most', figure, 10);
@@ -35,8 +35,8 @@ describe('claims', () => {
     expect(claims.all.some(({ holds }) => holds)).toBe(false);
   });
 
-  it('are exact about lists: none is not one empty text, and order counts', () => {
-    expect(valueText([])).not.toBe(valueText(['']));
+  it('compares lists in order and distinguishes an empty list from an empty string', () => {
+    expect(formatValue([])).not.toBe(formatValue(['']));
     const claims = new Claims();
     claims.equals('order', ['a', 'b'], ['b', 'a']);
     expect(claims.hold).toBe(false);

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { electionOf } from '../../../broker/demo/election-seen.ts';
-import { eventText } from '../../../broker/demo/journal.ts';
-import { quantile } from '../../../broker/demo/quantile.ts';
+import { formatEvent, parseElection } from '../../../broker/demo/journal.ts';
+import { quantile } from '../../../broker/demo/recording.ts';
 
 function event(evidence: Record<string, string>, kind = 'leader-elected') {
   return {
@@ -15,50 +14,50 @@ function event(evidence: Record<string, string>, kind = 'leader-elected') {
   };
 }
 
-describe('an election of the journal', () => {
-  it('is read with every promise', () => {
-    const seen = electionOf(
+describe('parseElection', () => {
+  it('parses the leader, the epoch and every election report', () => {
+    const seen = parseElection(
       event({ leader: '3', leaderEpoch: '5', answers: '1: epoch 4 end 90, 3: epoch 4 end 100' }),
     );
     expect(seen).toEqual({
       leader: 3,
       epoch: 5,
-      answers: [
+      reports: [
         { node: 1, epoch: 4, end: 90, isSuspect: false },
         { node: 3, epoch: 4, end: 100, isSuspect: false },
       ],
-      greatest: 3,
+      best: 3,
     });
   });
 
-  it('names who should have won: the epoch comes before the end, and suspects do not count', () => {
+  it('ranks reports by epoch, then end offset, and ignores suspect replicas', () => {
     const answers = '1: epoch 4 end 90, 2: epoch 9 end 900 suspect, 3: epoch 3 end 100';
-    expect(electionOf(event({ leader: '3', leaderEpoch: '5', answers }))?.greatest).toBe(1);
+    expect(parseElection(event({ leader: '3', leaderEpoch: '5', answers }))?.best).toBe(1);
   });
 
-  it('lets any of equal answers win', () => {
+  it('accepts any of the tied replicas as the winner', () => {
     const answers = '1: epoch 4 end 90, 3: epoch 4 end 90';
     for (const leader of ['1', '3'])
-      expect(electionOf(event({ leader, leaderEpoch: '5', answers }))?.greatest).toBe(
+      expect(parseElection(event({ leader, leaderEpoch: '5', answers }))?.best).toBe(
         Number(leader),
       );
   });
 
-  it('is no other event', () => {
-    expect(electionOf(event({}, 'isr-changed'))).toBeUndefined();
+  it('returns undefined for other kinds of event', () => {
+    expect(parseElection(event({}, 'isr-changed'))).toBeUndefined();
   });
 });
 
-describe('an event as it is told', () => {
-  it('has no noise behind the point and no empty facts', () => {
-    expect(eventText(event({ silentMs: '47.279', elr: '', isr: '1,2' }))).toBe(
+describe('formatEvent', () => {
+  it('drops decimal places and empty evidence', () => {
+    expect(formatEvent(event({ silentMs: '47.279', elr: '', isr: '1,2' }))).toBe(
       'leader-elected orders/0: leader-lost (silentMs 47; isr 1,2)',
     );
   });
 });
 
-describe('a quantile', () => {
-  it('is a value of the sample, and nothing of an empty one', () => {
+describe('quantile', () => {
+  it('returns the nearest-rank value, or NaN for an empty sample', () => {
     expect(quantile([5, 1, 3], 0.5)).toBe(3);
     expect(quantile([5, 1, 3], 0.99)).toBe(5);
     expect(quantile([5, 1, 3], 0)).toBe(1);

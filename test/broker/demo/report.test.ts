@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Claims } from '../../../broker/demo/claims.ts';
-import { niceAbove, plotSvg, shortNumber } from '../../../broker/demo/plot.ts';
+import { plotSvg, roundUpToNice, shortNumber } from '../../../broker/demo/plot.ts';
 import { Recording } from '../../../broker/demo/recording.ts';
 import { reportPage } from '../../../broker/demo/report.ts';
 
@@ -13,7 +13,7 @@ function page(): string {
     recording.point(plot, `node "${index % 2}"`, index * index);
   }
   recording.bars('Gaps', 'ms', [{ label: 'kill <b>', value: 120 }]);
-  recording.tell('event', 'leader-elected <script>alert(1)</script>');
+  recording.add('event', 'leader-elected <script>alert(1)</script>');
   const claims = new Claims();
   claims.equals('lost', 0, 0);
   const { elapsedMs } = recording;
@@ -21,13 +21,13 @@ function page(): string {
   return reportPage({ ...outcome, claims: claims.all, recording });
 }
 
-describe('a report', () => {
-  it('asks no other host for anything and runs no script', () => {
+describe('reportPage', () => {
+  it('contains no external references or scripts', () => {
     const html = page();
     expect(html).not.toMatch(/https?:\/\/|<link|<script|@import|url\(/);
   });
 
-  it('shows texts as they are, and never as markup', () => {
+  it('escapes HTML in all text', () => {
     const html = page();
     expect(html).toContain('leader-elected &#60;script&#62;');
     expect(html).toContain('a &#38; b');
@@ -43,8 +43,8 @@ describe('a report', () => {
   });
 });
 
-describe('a plot', () => {
-  it('has finite coordinates even of one point, and of nothing at all', () => {
+describe('plotSvg', () => {
+  it('has finite coordinates for empty and single-point plots', () => {
     const recording = new Recording(() => 5);
     const plot = recording.lines('one', 'ms');
     expect(plotSvg(plot)).not.toMatch(/NaN|Infinity/);
@@ -56,7 +56,7 @@ describe('a plot', () => {
   });
 
   it('rounds its scale up to 1, 2 or 5 times a power of ten', () => {
-    expect([0.3, 1, 3, 7, 70, 101].map(niceAbove)).toEqual([0.5, 1, 5, 10, 100, 200]);
+    expect([0.3, 1, 3, 7, 70, 101].map(roundUpToNice)).toEqual([0.5, 1, 5, 10, 100, 200]);
     expect([0.25, 12, 3_400.4, 1_234_567].map(shortNumber)).toEqual([
       '0.25',
       '12',

@@ -5,9 +5,9 @@ import { builtCommand } from '../../support/built-command.ts';
 
 const printLibrariesOnExit = `data:text/javascript,process.on('exit', () => console.error(process.report.getReport().sharedObjects.join()))`;
 
-async function loadedLibraries(...verb: string[]): Promise<string> {
-  const words = ['--import', printLibrariesOnExit, builtCommand, ...verb, '--help'];
-  return (await promisify(execFile)(process.execPath, words)).stderr;
+async function loadedLibraries(...command: string[]): Promise<string> {
+  const args = ['--import', printLibrariesOnExit, builtCommand, ...command, '--help'];
+  return (await promisify(execFile)(process.execPath, args)).stderr;
 }
 
 it('loads LMDB for the server command but not for client commands', async () => {

@@ -79,11 +79,11 @@ it.each([
   ['leaf root', 'root', /not signed by any CA in tls-ca/],
   ['leaf', 'middle', /holds an intermediate, add its root/],
   ['leaf middle root', 'middle other-root', /holds an intermediate, add its root/],
-])('rejects chain "%s" with CAs "%s" at start-up and on reload', async (chain, ca, why) => {
+])('rejects chain "%s" with CAs "%s" at start-up and on reload', async (chain, ca, reason) => {
   expect(await isAcceptedByTls(chain, ca)).toBe(false);
   const lines: LogLine[] = [];
   const running = open('leaf middle', 'root', lines);
-  expect(() => open(chain, ca)).toThrow(why);
+  expect(() => open(chain, ca)).toThrow(reason);
   running?.reload();
   expect(lines.map(({ event }) => event)).toEqual(['certificates-reload-failed']);
 });

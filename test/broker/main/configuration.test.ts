@@ -35,7 +35,7 @@ it('ignores the variables that Kubernetes injects for a service named highwater'
   expect(settings.nodeId).toBe(3);
 });
 
-it('requires advertised addresses for a broker that listens on a wildcard address', () => {
+it('requires advertised addresses for a broker that resolve on a wildcard address', () => {
   const wildcard = { HIGHWATER_LISTEN: '0.0.0.0:9092', HIGHWATER_PEER_LISTEN: '[::]:9093' };
   expect(() => load(wildcard)).toThrow(/advertised-listen: .*\n.*advertised-peer-listen: /);
   const advertised = {
@@ -71,9 +71,9 @@ it.each([
   ['{ "nodeId": 2, "session-ms": 0.5 }', /setting nodeId=.*\n.*setting session-ms=/],
   ['{ "listen": "a:70000" }', /invalid address "a:70000"/],
   ['{ "quorum": "1@a:1,1@b:1" }', /lists the same node ID twice/],
-])('rejects the file %s', async (text, why) => {
+])('rejects the file %s', async (text, reason) => {
   const config = await fileWith(text);
-  expect(() => load({}, { config })).toThrow(why);
+  expect(() => load({}, { config })).toThrow(reason);
 });
 
 it('rejects a --config file that does not exist', () => {

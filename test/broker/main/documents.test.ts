@@ -5,13 +5,13 @@ import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { textOf } from '../../house/sources.ts';
 
-it('documents made from tables say what the tables say', () => {
+it('match the definitions in the code', () => {
   for (const [path, text] of generatedDocuments(topicSettings)) {
     expect(textOf(path), `${path} is stale: run npm run docs`).toBe(text);
   }
 });
 
-it('the storage format tells of every table of the meta store', () => {
+it('list every table of the meta store in the storage format', () => {
   const text = textOf('docs/storage-format.md');
   for (const table of [...logTables, ...quorumTables]) expect(text).toContain(`\n| \`${table}\` |`);
 });

@@ -1,9 +1,8 @@
-/** A real failure of a node that runs in this process. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Client } from '../../../client/client.ts';
 
-/** Lets the only node of the cluster in `data` fail with ENOTDIR: its next segment cannot be made. */
+/** Makes a single-node cluster fail with ENOTDIR when it rolls its next segment. */
 export async function failDisk(client: Client, data: string): Promise<void> {
   await client.admin.createTopic({ name: 'orders', config: { 'segment.bytes': 4_096 } });
   const producer = client.producer({ closeTimeoutMs: 1 });

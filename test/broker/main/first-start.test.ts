@@ -1,4 +1,3 @@
-/** What a node takes of its machine when it starts for the first time. */
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +14,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true }));
 
-it('the directories that it makes are closed to other users', async () => {
+it('creates directories that other users cannot access', async () => {
   await (await startSingleNode(join(folder, 'data'))).kill();
   const open: string[] = [];
   for (const name of await readdir(folder, { recursive: true })) {
@@ -25,7 +24,7 @@ it('the directories that it makes are closed to other users', async () => {
   expect(open).toEqual([]);
 });
 
-it('told to take any port for peers, it does not need the one that it let go after the formation', async () => {
+it('with peer port 0, starts even if the port used for bootstrap has been taken', async () => {
   const settings = singleNodeConfig(join(folder, 'data'));
   const machine = createNodeMachine(settings);
   const neighbour = machine.createHttpServer();
@@ -33,7 +32,7 @@ it('told to take any port for peers, it does not need the one that it let go aft
   const network: WireNetwork = {
     dial: (to, handlers) => machine.network.dial(to, handlers),
     async listen(host, port, accept) {
-      // Where this fails a real neighbour was faster.
+      // If this fails, another process has already taken the port.
       if (former !== undefined) await neighbour.listen(host, former).catch(() => undefined);
       const listener = await machine.network.listen(host, port, accept);
       former = listener.port;

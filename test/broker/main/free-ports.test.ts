@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
 
 it.runIf(process.platform === 'linux')(
-  'the ports of a cluster are none that Linux gives to a program beside it',
+  'returns distinct ports below the Linux ephemeral range',
   async () => {
     const ports = await freePorts(10);
     expect(new Set(ports).size).toBe(10);

@@ -1,18 +1,18 @@
-/** What a node asks of V8 differs with the version of Node: `.ci/run` has this on newer ones too. */
+/** The V8 flags differ between Node versions, so `.ci/run` also runs this on newer ones. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { plainCode } from '../../support/plain-code.ts';
 
-it('a GB of batches dies young, in a young heap that stays small', async () => {
+it('collects 1 GB of batches in a small young generation with few full marks', async () => {
   const source = fileURLToPath(new URL('passing-batches-process.ts', import.meta.url));
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [await plainCode(source)]);
-  // There V8 tells of a flag that it does not know.
+  // V8 reports unknown flags on stderr.
   expect(stderr).toBe('');
   const { collections, marks, youngMiB } = JSON.parse(stdout) as Record<string, number>;
   expect(collections).toBeGreaterThan(25);
   expect(marks).toBeLessThan(5);
-  // Both halves.
+  // Both semi-spaces.
   expect(youngMiB).toBeLessThan(48);
 });

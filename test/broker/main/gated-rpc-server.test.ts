@@ -4,7 +4,7 @@ import { InputGate } from '../../../broker/testing/faults/input-gate.ts';
 import { chat } from '../../proto/rpc/raw-methods.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 
-it('a stream behind the gate hears that its message has left: readers of the disk wait for that', async () => {
+it('forwards the send callback of a stream, which disk reads wait for', async () => {
   const bed = new MemoryRpcFixture();
   let sentCount = 0;
   gatedRpcServer(bed.server, new InputGate(bed.serverClock)).stream(chat, (stream) => ({

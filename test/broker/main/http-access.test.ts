@@ -1,4 +1,3 @@
-/** Who is answered on the HTTP address of a node. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -8,7 +7,7 @@ import { createNodeMachine } from '../../../broker/main/machine.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
-it('where there are tokens the metrics, which name topics, ask for one; health does not', async () => {
+it('requires a token for /metrics but not for /healthz when tokens are configured', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
   await writeFile(join(folder, 'tokens'), 's3cret prometheus read\n');
   const node = await startSingleNode(join(folder, 'data'), {
@@ -16,7 +15,7 @@ it('where there are tokens the metrics, which name topics, ask for one; health d
   });
   const status = async (path: string, headers = {}) =>
     (await fetch(`http://${node.addresses.http}${path}`, { method: 'HEAD', headers })).status;
-  const told = [
+  const statuses = [
     await status('/metrics'),
     await status('/metrics', { authorization: 'Bearer guessed' }),
     await status('/metrics', { authorization: 'Bearer s3cret' }),
@@ -24,22 +23,22 @@ it('where there are tokens the metrics, which name topics, ask for one; health d
   ];
   await node.kill();
   await rm(folder, { recursive: true });
-  expect(told).toEqual([401, 401, 200, 200]);
+  expect(statuses).toEqual([401, 401, 200, 200]);
 });
 
-it('metrics on loopback without tokens are not told under the name of another site', async () => {
+it('rejects a foreign Host header for /metrics on loopback without tokens', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
   const node = await startSingleNode(data);
   const url = `http://${node.addresses.http}/metrics`;
-  const told = await Promise.all(
-    ['evil.test:9094', 'localhost'].map((host) => statusUnder(host, url)),
+  const statuses = await Promise.all(
+    ['evil.test:9094', 'localhost'].map((host) => statusForHost(host, url)),
   );
   await node.kill();
   await rm(data, { recursive: true });
-  expect(told).toEqual([403, 200]);
+  expect(statuses).toEqual([403, 200]);
 });
 
-it('a dashboard without tokens in a container does not answer under the name of another site', async () => {
+it('rejects a foreign Host header for a console without tokens in a container', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
   const settings = singleNodeConfig(data, {
     ...{ 'http-listen': '0.0.0.0:0', 'advertised-listen': 'node-1:9092' },
@@ -47,20 +46,20 @@ it('a dashboard without tokens in a container does not answer under the name of 
   });
   const machine = createNodeMachine(settings);
   const server = machine.createHttpServer();
-  // As the port of a container that is published on the loopback of its host.
+  // Simulates a container port that is published on the host's loopback interface.
   const published = { ...server, listen: () => server.listen('127.0.0.1', 0) };
   const contained = { ...machine, createHttpServer: () => published };
   const node = await startNode(settings, contained, new AbortController().signal);
   const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
   const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];
-  const told = await Promise.all(hosts.map((host) => statusUnder(host, url)));
+  const statuses = await Promise.all(hosts.map((host) => statusForHost(host, url)));
   await node.kill();
   await rm(data, { recursive: true });
-  expect(told).toEqual([403, 200, 200, 200, 200]);
+  expect(statuses).toEqual([403, 200, 200, 200, 200]);
 });
 
-function statusUnder(host: string, url: string): Promise<number | undefined> {
+function statusForHost(host: string, url: string): Promise<number | undefined> {
   return new Promise((resolve) => {
-    get(url, { headers: { host } }, (answer) => resolve(answer.resume().statusCode));
+    get(url, { headers: { host } }, (response) => resolve(response.resume().statusCode));
   });
 }

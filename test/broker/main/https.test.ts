@@ -1,4 +1,4 @@
-/** The HTTP address of a node that has TLS and listens beyond loopback. */
+/** A node with TLS whose HTTP listener is on a non-loopback address. */
 import { once } from 'node:events';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, get, type RequestOptions } from 'node:https';
@@ -13,7 +13,7 @@ import { singleNodeConfig } from './lone-node.ts';
 
 const pem = (name: string) =>
   new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url);
-const shown = (name: string) => ({
+const keyPair = (name: string) => ({
   cert: readFileSync(pem(name)),
   key: readFileSync(pem(`${name}.key`)),
 });
@@ -24,7 +24,7 @@ let node: RunningNode;
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'highwater-https-'));
-  place('server');
+  install('server');
   const lines = ['s3cret prometheus read', 'cert:O=example,CN=alice alice read'];
   writeFileSync(join(folder, 'tokens'), [...lines, 'cert:CN=both-uses other read'].join('\n'));
   copyFileSync(pem('authority'), join(folder, 'ca.pem'));
@@ -42,101 +42,111 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-function place(name: string): void {
+function install(name: string): void {
   copyFileSync(pem(name), join(folder, 'node.pem'));
   copyFileSync(pem(`${name}.key`), join(folder, 'node.key'));
 }
 
-const at = (address = node.addresses.http) => ({
+const endpoint = (address = node.addresses.http) => ({
   host: '127.0.0.1',
   port: Number(address.split(':')[1]),
 });
 
 function status(path: string, options: RequestOptions = {}): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
-    get({ ...at(), path, ca, agent: false, ...options }, (answer) =>
-      resolve(answer.resume().statusCode),
+    get({ ...endpoint(), path, ca, agent: false, ...options }, (response) =>
+      resolve(response.resume().statusCode),
     ).on('error', reject);
   });
 }
 
-it('speaks HTTPS alone; a probe needs neither token nor certificate', async () => {
-  await expect(fetch(`http://127.0.0.1:${at().port}/healthz`)).rejects.toThrow('fetch failed');
+it('serves only HTTPS, and /healthz needs no credentials', async () => {
+  await expect(fetch(`http://127.0.0.1:${endpoint().port}/healthz`)).rejects.toThrow(
+    'fetch failed',
+  );
   expect(await status('/healthz')).toBe(200);
   expect(await status('/metrics')).toBe(401);
   expect(await status('/metrics', { headers: { authorization: 'Bearer s3cret' } })).toBe(200);
 });
 
-it('a certificate of the authority opens the metrics, but not the dashboard', async () => {
-  expect(await status('/metrics', shown('alice'))).toBe(200);
+it('accepts a verified client certificate for /metrics but not for the console', async () => {
+  expect(await status('/metrics', keyPair('alice'))).toBe(200);
   // Its subject has a role, but another authority signed it.
-  expect(await status('/metrics', shown('both-uses'))).toBe(401);
-  expect(await status('/api/groups', shown('alice'))).toBe(401);
+  expect(await status('/metrics', keyPair('both-uses'))).toBe(401);
+  expect(await status('/api/groups', keyPair('alice'))).toBe(401);
 });
 
-it('a session that is resumed proves no more than its first handshake did', async () => {
-  const twice = async (own: RequestOptions) => {
-    const options = { ...own, agent: new Agent() };
+it('grants the same access on a second request from the same agent', async () => {
+  const twice = async (credentials: RequestOptions) => {
+    const options = { ...credentials, agent: new Agent() };
     return [await status('/metrics', options), await status('/metrics', options)];
   };
-  expect(await twice(shown('alice'))).toEqual([200, 200]);
-  expect(await twice(shown('both-uses'))).toEqual([401, 401]);
+  expect(await twice(keyPair('alice'))).toEqual([200, 200]);
+  expect(await twice(keyPair('both-uses'))).toEqual([401, 401]);
   expect(await twice({})).toEqual([401, 401]);
 });
 
-it('shows a renewed certificate', async () => {
-  place('renewed-server');
+it('serves a reloaded certificate', async () => {
+  install('renewed-server');
   machine.reload();
-  const socket = tls.connect({ ...at(), rejectUnauthorized: false });
+  const socket = tls.connect({ ...endpoint(), rejectUnauthorized: false });
   await once(socket, 'secureConnect');
   expect(socket.getPeerCertificate().subject.CN).toBe('renewed');
   socket.destroy();
 });
 
-it('a handshake that never begins does not hold up the end of the node', async () => {
-  const closed = once(net.connect(at()), 'close');
+it('does not delay shutdown for a connection that never starts its handshake', async () => {
+  const closed = once(net.connect(endpoint()), 'close');
   await status('/healthz');
   await node.kill();
   await closed;
 });
 
 it.for(['http', 'grpc', 'peer'] as const)(
-  'on the %s address TLS 1.2 is not negotiated again: nobody would verify the second certificate',
+  'rejects TLS 1.2 renegotiation on the %s listener, which would skip verification',
   async (name) => {
     const protocols = name === 'grpc' ? { ALPNProtocols: ['h2'] } : {};
-    const own = { ...shown('server'), ca, ...protocols };
+    const credentials = { ...keyPair('server'), ca, ...protocols };
     if (name === 'peer') {
-      // Only a certificate that names a server's use is let in here.
+      // The peer listener requires a certificate with the serverAuth key usage.
       writeFileSync(
         join(folder, 'ca.pem'),
         Buffer.concat([ca, readFileSync(pem('uses-authority'))]),
       );
       machine.reload();
-      Object.assign(own, shown('both-uses'));
+      Object.assign(credentials, keyPair('both-uses'));
     }
-    const socket = tls.connect({ ...at(node.addresses[name]), ...own, maxVersion: 'TLSv1.2' });
+    const socket = tls.connect({
+      ...endpoint(node.addresses[name]),
+      ...credentials,
+      maxVersion: 'TLSv1.2',
+    });
     await once(socket.resume(), 'secureConnect');
-    const fate = await new Promise((resolve) => {
+    const outcome = await new Promise((resolve) => {
       socket.on('error', () => resolve('refused')).on('close', () => resolve('refused'));
       socket.renegotiate({}, (error) => resolve(error === null ? 'negotiated' : 'refused'));
     });
     socket.destroy();
-    expect(fate).toBe('refused');
+    expect(outcome).toBe('refused');
   },
 );
 
 it.for(['http', 'grpc', 'peer'] as const)(
-  'on the %s address no session is resumed: nobody would see that its certificate has expired since',
+  'does not resume TLS sessions on the %s listener, which would skip the expiry check',
   async (name) => {
     const both = Buffer.concat([ca, readFileSync(pem('uses-authority'))]);
     writeFileSync(join(folder, 'ca.pem'), both);
     machine.reload();
     const protocols = name === 'grpc' ? { ALPNProtocols: ['h2'] } : {};
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
-      const own = { ...at(node.addresses[name]), ...shown('both-uses'), ...protocols };
-      const first = tls.connect({ ...own, ca, maxVersion }).resume();
+      const credentials = {
+        ...endpoint(node.addresses[name]),
+        ...keyPair('both-uses'),
+        ...protocols,
+      };
+      const first = tls.connect({ ...credentials, ca, maxVersion }).resume();
       const [session] = (await once(first, 'session')) as [Buffer];
-      const second = tls.connect({ ...own, ca, maxVersion, session });
+      const second = tls.connect({ ...credentials, ca, maxVersion, session });
       await once(second, 'secureConnect');
       const isResumed = second.isSessionReused();
       for (const socket of [first, second]) socket.destroy();

@@ -9,7 +9,7 @@ import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { connect } from '../../../client/connect.ts';
 import { startSingleNode } from './lone-node.ts';
 
-/** The directory of a stopped node that has a record and a mark of deletion, and the name of its log. */
+/** Creates a stopped node whose only log holds a record and a tombstone. */
 async function stoppedWithRecords() {
   const data = await mkdtemp(join(tmpdir(), 'highwater-dump-'));
   onTestFinished(() => rm(data, { recursive: true }));
@@ -25,82 +25,84 @@ async function stoppedWithRecords() {
   return { data, log: `${topicId}-0` };
 }
 
-async function run(verb: Command, ...words: readonly string[]) {
-  let said = '';
+async function run(command: Command, ...args: readonly string[]) {
+  let output = '';
   const sink = {
     write(text: Uint8Array | string) {
-      said += text.toString();
+      output += text.toString();
       return true;
     },
     once() {},
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment: {} };
-  const code = await runCommand({ name: 'log', summary: '', ...verb }, words, host);
-  return { code, said };
+  const code = await runCommand({ name: 'log', summary: '', ...command }, args, host);
+  return { code, output };
 }
 
-it('a dump for people has a line for each record, and nothing that a terminal would obey', async () => {
+it('dump prints one line per record, escapes control characters and validates arguments', async () => {
   const { data, log } = await stoppedWithRecords();
-  const { code, said } = await run(logDumpCommand, log, '--records', '--data', data);
-  expect(said).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1`);
-  expect(said).toMatch(/\noffset=1 timestamp=\d+ key=gone headers=\[\["by","me"\]\]\n$/);
+  const { code, output } = await run(logDumpCommand, log, '--records', '--data', data);
+  expect(output).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1`);
+  expect(output).toMatch(/\noffset=1 timestamp=\d+ key=gone headers=\[\["by","me"\]\]\n$/);
   expect(code).toBe(0);
-  expect(await run(logDumpCommand, '--data', data)).toEqual({ code: 0, said: `LOG\n${log}\n` });
-  for (const words of [
+  expect(await run(logDumpCommand, '--data', data)).toEqual({ code: 0, output: `LOG\n${log}\n` });
+  for (const args of [
     ['orders-0'],
     [`${log}1`],
     [log, '--from', 'x'],
     [log, '--from', '1', '--to', '0'],
   ])
-    expect((await run(logDumpCommand, ...words, '--data', data)).code).toBe(2);
+    expect((await run(logDumpCommand, ...args, '--data', data)).code).toBe(2);
 });
 
-it('a dump or a check that meets bad bytes does not end as one that is whole', async () => {
+it('dump and verify report corruption and exit with code 4', async () => {
   const { data, log } = await stoppedWithRecords();
   const verify = (...logs: string[]) => run(logVerifyCommand, ...logs, '--data', data, '--json');
-  const sound = await verify(log);
-  expect(JSON.parse(sound.said)).toMatchObject({ logs: 1, batches: 2, faults: 0 });
-  expect(sound.code).toBe(0);
+  const intact = await verify(log);
+  expect(JSON.parse(intact.output)).toMatchObject({ logs: 1, batches: 2, faults: 0 });
+  expect(intact.code).toBe(0);
   const folder = join(data, 'logs', log);
   const segment = join(folder, (await readdir(folder)).find((name) => name.endsWith('.log')) ?? '');
   const bytes = await readFile(segment);
   bytes.write('x', bytes.indexOf('offset=1'));
   await writeFile(segment, bytes);
-  const { code, said } = await run(logDumpCommand, log, '--data', data);
-  expect(said).toContain(' bad=');
+  const { code, output } = await run(logDumpCommand, log, '--data', data);
+  expect(output).toContain(' bad=');
   expect(code).toBe(4);
-  const spoiled = await verify();
-  expect(JSON.parse(spoiled.said.split('\n')[0] ?? '')).toMatchObject({
+  const corrupted = await verify();
+  expect(JSON.parse(corrupted.output.split('\n')[0] ?? '')).toMatchObject({
     log,
     file: segment,
     position: 0,
   });
-  expect(spoiled.code).toBe(4);
+  expect(corrupted.code).toBe(4);
 });
 
-it('a damaged index store keeps neither a check nor the node from its work', async () => {
+it('verify and node start-up both tolerate a corrupt index store', async () => {
   const { data } = await stoppedWithRecords();
-  const spoil = async () => {
+  const corrupt = async () => {
     await mkdir(join(data, 'index'), { recursive: true });
     await writeFile(join(data, 'index', 'data.mdb'), Buffer.alloc(9_000, 0xa5));
   };
-  await spoil();
+  await corrupt();
   expect((await run(logVerifyCommand, '--data', data)).code).toBe(0);
-  await spoil();
+  await corrupt();
   const node = await startSingleNode(data);
-  const words = ['orders', '--from', '0', '--max', '1', '--brokers', node.addresses.grpc];
-  const { said } = await run(consumeCommand, ...words);
+  const args = ['orders', '--from', '0', '--max', '1', '--brokers', node.addresses.grpc];
+  const { output } = await run(consumeCommand, ...args);
   await node.stop();
-  expect(said).toContain('offset=1');
+  expect(output).toContain('offset=1');
 });
 
-it('logs whose stores are lost can be looked at, and no store is made in their place', async () => {
+it('inspects logs whose stores are missing without creating new stores', async () => {
   const { data, log } = await stoppedWithRecords();
   for (const store of ['meta', 'index']) await rm(join(data, store), { recursive: true });
   const before = await readdir(data);
   const checked = await run(logVerifyCommand, '--data', data);
-  expect(checked.said).toContain('no record knows it');
+  expect(checked.output).toContain('no record knows it');
   expect(checked.code).toBe(4);
-  expect((await run(logDumpCommand, log, '--records', '--data', data)).said).toContain('key=gone');
+  expect((await run(logDumpCommand, log, '--records', '--data', data)).output).toContain(
+    'key=gone',
+  );
   expect(await readdir(data)).toEqual(before);
 });

@@ -1,4 +1,3 @@
-/** What a node finds of its last stop when it is started again, at once or after a start that failed. */
 import { mkdtemp, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -20,12 +19,12 @@ async function startAndStop(): Promise<void> {
   await node.stop();
 }
 
-it('a node whose ports are any free ones serves after a restart too', async () => {
+it('becomes ready again when its listeners use port 0', async () => {
   await startAndStop();
   await startAndStop();
 });
 
-it('a start that fails leaves a stop in order as it was: the next one lacks nothing', async () => {
+it('keeps the clean shutdown marker when a wrong node ID or a busy port fails the start', async () => {
   await startAndStop();
   const other = createServer();
   await new Promise<void>((done) => other.listen(0, '127.0.0.1', done));
@@ -45,36 +44,36 @@ it('a start that fails leaves a stop in order as it was: the next one lacks noth
   await new Promise((done) => other.close(done));
 });
 
-it('a start that cannot open its store leaves a stop in order as it was', async () => {
+it('keeps the clean shutdown marker when the meta store cannot be opened', async () => {
   await startAndStop();
-  const [store, aside] = [join(data, 'meta'), join(data, 'meta-aside')];
-  await rename(store, aside);
+  const [store, backup] = [join(data, 'meta'), join(data, 'meta-aside')];
+  await rename(store, backup);
   await writeFile(store, 'no store');
   await expect(startSingleNode(data)).rejects.toThrow();
   await rm(store);
-  await rename(aside, store);
+  await rename(backup, store);
   const directory = await DataDirectory.open(nodeFileSystem(), data);
   expect(directory.cleanShutdown).toBeDefined();
   await directory.release();
 });
 
-it('a start that cannot reach its logs leaves a stop in order as it was', async () => {
+it('keeps the clean shutdown marker when the logs directory is unreachable', async () => {
   await startAndStop();
-  const [logs, aside] = [join(data, 'logs'), join(data, 'logs-aside')];
-  await rename(logs, aside);
-  // As to a disk that is not mounted.
+  const [logs, backup] = [join(data, 'logs'), join(data, 'logs-aside')];
+  await rename(logs, backup);
+  // Simulates a link to a disk that is not mounted.
   await symlink(join(data, 'nowhere'), logs);
   await expect(startSingleNode(data)).rejects.toThrow();
   await rm(logs);
-  await rename(aside, logs);
+  await rename(backup, logs);
   const directory = await DataDirectory.open(nodeFileSystem(), data);
   expect(directory.cleanShutdown).toBeDefined();
   await directory.release();
 });
 
-it('a controller whose store was removed is refused, however often: it has forgotten its votes', async () => {
+it('fails every start of a controller whose meta store was deleted', async () => {
   await startAndStop();
   await rm(join(data, 'meta'), { recursive: true });
   for (const _ of ['first', 'again'])
-    await expect(startSingleNode(data)).rejects.toThrow(/has lost the votes of this controller/);
+    await expect(startSingleNode(data)).rejects.toThrow(/has lost this controller's Raft state/);
 });

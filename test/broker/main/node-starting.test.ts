@@ -16,7 +16,7 @@ it('is live but not ready while waiting for the other voters', async () => {
   });
   const get = (path: string): Promise<string> =>
     fetch(`http://127.0.0.1:${http}${path}`).then(
-      async (answer) => `${answer.status} ${await answer.text()}`,
+      async (response) => `${response.status} ${await response.text()}`,
       () => 'no response',
     );
   const stop = new AbortController();

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { startSingleNode } from './lone-node.ts';
 
-it('a node that stops is not ready from the beginning of its stop, and says why', async () => {
+it('reports not ready as soon as shutdown begins', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-stopping-'));
   const node = await startSingleNode(data);
   await expect.poll(() => node.broker?.readiness()).toEqual([]);

@@ -11,7 +11,7 @@ import { startSingleNode } from './lone-node.ts';
 const readyz = async (node: RunningNode): Promise<string> =>
   (await fetch(`http://${node.addresses.http}/readyz`)).text();
 
-/** Forms a cluster of one in a new directory; `again` starts the node anew with other settings. */
+/** Bootstraps a single-node cluster. `restart` starts its node again with other settings. */
 async function clusterOfOne(id: number) {
   const data = await mkdtemp(join(tmpdir(), 'highwater-other-'));
   const own = { 'node-id': `${id}`, quorum: `${id}@127.0.0.1:1` };
@@ -21,26 +21,26 @@ async function clusterOfOne(id: number) {
     await rm(data, { recursive: true });
   });
   await expect.poll(() => readyz(node), { timeout: 10_000 }).toBe('ready\n');
-  const again = async (settings: Record<string, string>): Promise<RunningNode> => {
+  const restart = async (settings: Record<string, string>): Promise<RunningNode> => {
     await node.stop();
     node = await startSingleNode(data, { ...own, ...settings });
     return node;
   };
-  return { node, named: `${id}@${node.addresses.peer}`, again };
+  return { node, voter: `${id}@${node.addresses.peer}`, restart };
 }
 
-it('a node whose quorum setting names nodes of another cluster is not ready, says why, and harms none of them', async () => {
+it('reports not ready, and leaves the configured voters unaffected', async () => {
   const [one, two, three] = await Promise.all([clusterOfOne(1), clusterOfOne(2), clusterOfOne(3)]);
-  const quorum = `1@127.0.0.1:1,${two.named},${three.named}`;
-  const why = /^the data directory is of another cluster.*node 2 is of .*node 3 is of /;
-  const both = await one.again({ quorum });
+  const quorum = `1@127.0.0.1:1,${two.voter},${three.voter}`;
+  const reason = /^the data directory belongs to a different cluster.*node 2 is in .*node 3 is in /;
+  const both = await one.restart({ quorum });
   await expect.poll(() => both.broker?.readiness(), { timeout: 10_000 }).toEqual([]);
-  await expect.poll(() => readyz(both)).toMatch(why);
+  await expect.poll(() => readyz(both)).toMatch(reason);
   const probe = new GrpcConnector({ clock: nodeClock }).connect(both.addresses.grpc, 'probe');
   const health = await probe.unary(healthCheck, { service: '' }, { deadlineMs: 10_000 });
   await probe.close();
   expect(health).toEqual({ status: 2 });
-  const controller = await one.again({ quorum, roles: 'controller' });
-  await expect.poll(() => readyz(controller)).toMatch(why);
+  const controller = await one.restart({ quorum, roles: 'controller' });
+  await expect.poll(() => readyz(controller)).toMatch(reason);
   expect([await readyz(two.node), await readyz(three.node)]).toEqual(['ready\n', 'ready\n']);
 });

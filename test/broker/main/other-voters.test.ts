@@ -7,8 +7,8 @@ import { startNode } from '../../../broker/main/node.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { singleNodeConfig } from './lone-node.ts';
 
-/** What a node warns of its voters until it is ready. */
-async function warningsOf(data: string, quorum: string): Promise<LogLine[]> {
+/** Starts and stops a node, and returns its warnings about the quorum setting. */
+async function quorumWarnings(data: string, quorum: string): Promise<LogLine[]> {
   const lines: LogLine[] = [];
   const settings = singleNodeConfig(data, { quorum });
   const logger = { ...recordingLogger(lines), info: () => undefined, debug: () => undefined };
@@ -19,11 +19,11 @@ async function warningsOf(data: string, quorum: string): Promise<LogLine[]> {
   return lines.filter(({ event }) => event === 'quorum-setting-differs');
 }
 
-it('a node on the directory of a cluster of one warns where its setting names three, and serves', async () => {
+it('warns but still serves when quorum lists nodes that are not voters', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-voters-'));
   onTestFinished(() => rm(data, { recursive: true }));
-  expect(await warningsOf(data, '1@127.0.0.1:1')).toEqual([]);
-  expect(await warningsOf(data, '1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3')).toMatchObject([
-    { fields: { voters: [1], named: [1, 2, 3] } },
+  expect(await quorumWarnings(data, '1@127.0.0.1:1')).toEqual([]);
+  expect(await quorumWarnings(data, '1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3')).toMatchObject([
+    { fields: { voters: [1], configured: [1, 2, 3] } },
   ]);
 });

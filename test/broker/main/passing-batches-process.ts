@@ -1,4 +1,4 @@
-/** Buffers pass as batches do through a node, while its heap grows; prints what V8 made of that. */
+/** Churns buffers like a busy node while its heap grows, and prints GC statistics. */
 import { setTimeout as nextTick } from 'node:timers/promises';
 import v8 from 'node:v8';
 import { tuneGarbageCollector } from '../../../broker/main/gc-tuning.ts';
@@ -8,8 +8,8 @@ const tail: Buffer[] = [];
 const heap: object[][] = [];
 let youngMiB = 0;
 
-/** By the timers that the node looks by: a slow machine lets no more pass between two looks. */
-async function pass(batches: number, objectsEach: number): Promise<void> {
+/** Paced by timers, like the GC tuner's polling, so a slow machine allocates no more per poll. */
+async function churn(batches: number, objectsEach: number): Promise<void> {
   for (let at = 0; at < batches; at++) {
     tail[at % 8] = Buffer.allocUnsafeSlow(MiB);
     heap.push(Array.from({ length: objectsEach }, () => ({ at })));
@@ -20,10 +20,10 @@ async function pass(batches: number, objectsEach: number): Promise<void> {
 }
 
 tuneGarbageCollector(64 * MiB);
-await pass(200, 5_000);
+await churn(200, 5_000);
 const profiler = new v8.GCProfiler();
 profiler.start();
-await pass(1_000, 0);
+await churn(1_000, 0);
 const { statistics } = profiler.stop();
 const marks = statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact').length;
 process.stdout.write(JSON.stringify({ collections: statistics.length, marks, youngMiB }));

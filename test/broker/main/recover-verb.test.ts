@@ -19,7 +19,7 @@ async function serveAndStop(): Promise<void> {
   await node.stop();
 }
 
-async function recover(...words: readonly string[]) {
+async function recover(...args: readonly string[]) {
   let err = '';
   const host = {
     out: { write: () => true, once: () => undefined },
@@ -27,26 +27,26 @@ async function recover(...words: readonly string[]) {
     signal: new AbortController().signal,
     environment: {},
   };
-  const verb = { name: 'cluster recover', summary: '', ...clusterRecoverCommand };
-  const code = await runCommand(verb, ['--data', data, ...words], host);
+  const command = { name: 'cluster recover', summary: '', ...clusterRecoverCommand };
+  const code = await runCommand(command, ['--data', data, ...args], host);
   return { code, err };
 }
 
-it('a survivor that is recovered twice serves', async () => {
+it('leaves a working node when run twice', async () => {
   expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
   expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
   await serveAndStop();
 });
 
-it('an address that is none is told before anything is decided', async () => {
+it('rejects a malformed --address even without --accept-loss', async () => {
   const { code, err } = await recover('--address', 'here');
   expect(code).toBe(1);
   expect(err).toContain('expected host:port');
 });
 
-it('a survivor whose store was removed is told what it lacks', async () => {
+it('reports that the meta store of the node has been lost', async () => {
   await rm(join(data, 'meta'), { recursive: true });
   expect((await recover()).err).toContain('is not the data directory');
   await expect(startSingleNode(data)).rejects.toMatchObject({ code: 'DAMAGED_LOG' });
-  expect((await recover('--accept-loss')).err).toContain('the votes of this controller');
+  expect((await recover('--accept-loss')).err).toContain("this controller's Raft state");
 });

@@ -5,7 +5,7 @@ import { createNodeView } from '../../../broker/observability/node-view.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 
-it('each scrape goes through the replicas once for all three lags, and once for the queues', async () => {
+it('iterates the replicas once per scrape for all lag gauges and once for the queues', async () => {
   let passes = 0;
   const registry = new MetricsRegistry();
   addReplicationMetrics(registry, {

@@ -1,4 +1,3 @@
-/** A tokens file that changes while its node runs. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +15,7 @@ import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { endOf, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { singleNodeConfig } from './lone-node.ts';
 
-const kept = 'kept anna admin\n';
+const adminEntry = 'kept anna admin\n';
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 let folder: string;
 let lines: LogLine[];
@@ -26,7 +25,7 @@ let node: RunningNode;
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'highwater-revoked-'));
   lines = [];
-  writeFileSync(join(folder, 'tokens'), `${kept}leaked bert admin\nlowered carl admin\n`);
+  writeFileSync(join(folder, 'tokens'), `${adminEntry}leaked bert admin\nlowered carl admin\n`);
   const settings = singleNodeConfig(join(folder, 'data'), {
     'tokens-file': join(folder, 'tokens'),
   });
@@ -39,22 +38,22 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-function renew(text: string): void {
+function reloadTokens(text: string): void {
   writeFileSync(join(folder, 'tokens'), text);
   machine.reload();
 }
 
-const ask = (path: string, token: string) =>
+const get = (path: string, token: string) =>
   fetch(`http://${node.addresses.http}${path}`, { headers: bearer(token) });
 const statuses = (...tokens: string[]) =>
-  Promise.all(tokens.map(async (token) => (await ask('/api/controls', token)).status));
+  Promise.all(tokens.map(async (token) => (await get('/api/controls', token)).status));
 const events = () => lines.map(({ event }) => event).filter((event) => event.startsWith('tokens'));
 
-it('a changed file holds from the next look on; a broken or missing one changes nothing', async () => {
-  renew(`${kept}fresh dora read\n`);
+it('applies a changed file and ignores an invalid or missing one', async () => {
+  reloadTokens(`${adminEntry}fresh dora read\n`);
   machine.reload();
   expect(await statuses('kept', 'leaked', 'fresh')).toEqual([200, 401, 200]);
-  renew('s3cret without-a-role\n');
+  reloadTokens('s3cret without-a-role\n');
   rmSync(join(folder, 'tokens'));
   machine.reload();
   expect(await statuses('kept', 'leaked', 'fresh')).toEqual([200, 401, 200]);
@@ -62,7 +61,7 @@ it('a changed file holds from the next look on; a broken or missing one changes 
   expect(JSON.stringify(lines)).not.toContain('s3cret');
 });
 
-it('open streams end with their token or their role, and those of others go on', async () => {
+it('closes only the streams whose token was revoked or whose roles changed', async () => {
   const client = new RawClient(Number(node.addresses.grpc.split(':')[1]));
   const streams = [produceService, fetchService, groupService, metadataService, adminService]
     .flatMap((service) => Object.values<{ kind: string; path: string }>(service))
@@ -72,15 +71,15 @@ it('open streams end with their token or their role, and those of others go on',
   const ending = [...open('leaked'), ...open('lowered')];
   const ends = Promise.all(ending.map(endOf));
   await Promise.all([...staying, ...ending].map((stream) => once(stream, 'response')));
-  renew(`${kept}lowered carl read\n`);
-  // UNAVAILABLE, which leaves open whether what was under way is written.
+  reloadTokens(`${adminEntry}lowered carl read\n`);
+  // UNAVAILABLE, which does not claim that in-flight writes were rejected.
   expect((await ends).map(({ grpcStatus }) => grpcStatus)).toEqual(ending.map(() => '14'));
-  const orderly = Promise.all(staying.slice(0, 1).map((stream) => endOf(stream.end())));
-  expect(await orderly).toMatchObject([{ grpcStatus: '0' }]);
+  const cleanEnd = Promise.all(staying.slice(0, 1).map((stream) => endOf(stream.end())));
+  expect(await cleanEnd).toMatchObject([{ grpcStatus: '0' }]);
   await client.close();
 });
 
-it('a producer and a member of a group that are at work are told that their token is not known', async () => {
+it('fails an active producer and group member with UNAUTHENTICATED after revocation', async () => {
   const hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   const producer = hw.producer();
@@ -91,47 +90,50 @@ it('a producer and a member of a group that are at work are told that their toke
     from: 'earliest',
     closeTimeoutMs: 100,
   });
-  await expect(consumer.run(() => renew(kept))).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+  await expect(consumer.run(() => reloadTokens(adminEntry))).rejects.toMatchObject({
+    code: 'UNAUTHENTICATED',
+  });
   await expect(producer.send({ topic: 'orders', value: 'after' })).rejects.toMatchObject({
     code: 'UNAUTHENTICATED',
   });
   await hw.close();
 });
 
-it('calls are told so too, while the watch of the metadata is refused again and again', async () => {
+it('fails admin calls with UNAUTHENTICATED while the metadata stream keeps being rejected', async () => {
   const hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
-  renew(kept);
-  // Most of them fall into a pause of the watch, in which it follows no broker.
+  reloadTokens(adminEntry);
+  // Most calls happen while the metadata stream is backing off and has no broker.
   for (let call = 0; call < 50; call++) {
-    const asked = hw.admin.describeCluster({ timeoutMs: 5_000 });
-    await expect(asked).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    const request = hw.admin.describeCluster({ timeoutMs: 5_000 });
+    await expect(request).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
   }
   await hw.close();
 });
 
-it('the live stream of a dashboard ends with its token', async () => {
-  const live = await ask('/api/live', 'leaked');
-  renew(kept);
+it('closes the console live feed when its token is revoked', async () => {
+  const live = await get('/api/live', 'leaked');
+  reloadTokens(adminEntry);
   await expect(live.text()).rejects.toThrow('terminated');
 });
 
-it('every producer of a client whose token is gone is told so, and writes again once it is back', async () => {
+it('fails all producers of a revoked client, which recover when the token is restored', async () => {
   await using hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
   const producers = [1, 2].map(() => hw.producer({ idempotent: false }));
-  const sendAll = () => Promise.allSettled(producers.map((one) => one.send({ topic: 'orders' })));
+  const sendAll = () =>
+    Promise.allSettled(producers.map((producer) => producer.send({ topic: 'orders' })));
   const written = { status: 'fulfilled' };
-  renew(kept);
-  const refused = { reason: { code: 'UNAUTHENTICATED', outcome: 'not-written' } };
-  expect(await sendAll()).toMatchObject([refused, refused]);
-  renew(`${kept}leaked bert admin\n`);
+  reloadTokens(adminEntry);
+  const rejected = { reason: { code: 'UNAUTHENTICATED', outcome: 'not-written' } };
+  expect(await sendAll()).toMatchObject([rejected, rejected]);
+  reloadTokens(`${adminEntry}leaked bert admin\n`);
   expect(await sendAll()).toMatchObject([written, written]);
 });
 
-it('a producer at none, which has no outcome to tell it, is warned that its token is gone', async () => {
+it('emits a warning for an acks=none producer whose token is revoked', async () => {
   await using hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
   await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
-  renew(kept);
+  reloadTokens(adminEntry);
   const warned = once(process, 'warning');
   await using producer = hw.producer({ acks: 'none', idempotent: false });
   await producer.send({ topic: 'orders' });

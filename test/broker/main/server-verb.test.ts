@@ -6,7 +6,7 @@ import { serverCommand } from '../../../broker/main/server-command.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { runCommand } from '../../../client/cli/command-line.ts';
 
-it('a node that is told to stop while it waits for the others has not failed', async () => {
+it('exits with 0 when stopped while waiting for the other voters', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-stop-'));
   const [http, absent] = await freePorts(2);
   const stop = new AbortController();
@@ -19,12 +19,12 @@ it('a node that is told to stop while it waits for the others has not failed', a
     'http-listen': `127.0.0.1:${http}`,
     'log-level': 'silent',
   };
-  const words = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
+  const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
   const host = { out: sink, err: sink, signal: stop.signal, environment: {} };
-  const code = runCommand({ name: 'server', summary: '', ...serverCommand }, words, host);
+  const code = runCommand({ name: 'server', summary: '', ...serverCommand }, args, host);
   const isAlive = () =>
     fetch(`http://127.0.0.1:${http}/healthz`).then(
-      (answer) => answer.ok,
+      (response) => response.ok,
       () => false,
     );
   await expect.poll(isAlive).toBe(true);
@@ -33,14 +33,14 @@ it('a node that is told to stop while it waits for the others has not failed', a
   await rm(data, { recursive: true });
 });
 
-it('a start that fails is told also where the node was told to stop meanwhile', async () => {
-  let said = '';
+it('reports a start-up failure even if a stop was requested', async () => {
+  let output = '';
   const sink = {
-    write: (text: Uint8Array | string) => (said += text.toString()) !== '',
+    write: (text: Uint8Array | string) => (output += text.toString()) !== '',
     once() {},
   };
   const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
-  const words = ['--data', '/dev/null/nowhere', '--log-level', 'silent'];
-  expect(await runCommand({ name: 'server', summary: '', ...serverCommand }, words, host)).toBe(1);
-  expect(said).toContain('ENOTDIR');
+  const args = ['--data', '/dev/null/nowhere', '--log-level', 'silent'];
+  expect(await runCommand({ name: 'server', summary: '', ...serverCommand }, args, host)).toBe(1);
+  expect(output).toContain('ENOTDIR');
 });

@@ -1,4 +1,3 @@
-/** A node of the cluster that says things in the name of another one. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/connect.ts';
@@ -15,7 +14,7 @@ import { startSingleNode } from './lone-node.ts';
 const { register, heartbeat, alterPartitions, promiseAnswers, allocateProducerIds } =
   controlMethods;
 
-it('a controller takes what a broker says of itself from that broker alone', async () => {
+it('rejects control requests that one node sends with the ID of another broker', async () => {
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
   const node = await startSingleNode(join(root, 'data'));

@@ -1,4 +1,3 @@
-/** How long a node waits for its disk is one setting, whether a flush hangs or a commit (rule B5.9). */
 import { expect, it } from 'vitest';
 import { createNodeMachine } from '../../../broker/main/machine.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -7,10 +6,10 @@ import { putOf } from '../../proto/runtime/key-value.conformance.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { singleNodeConfig } from './lone-node.ts';
 
-it('a commit is given up after twice disk-stall-ms', async ({ onTestFinished }) => {
+it('times out a meta store commit after twice disk-stall-ms (B5.9)', async ({ onTestFinished }) => {
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
-  // Any time has passed before the disk can be heard.
+  // Fire every timer before the disk can respond.
   const after: Clock['after'] = (_, callback) => {
     queueMicrotask(callback);
     return { cancel() {} };

@@ -1,4 +1,3 @@
-/** Something else has filled the disk of a node, and somebody stops the node to make room. */
 import { spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -13,7 +12,7 @@ import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
 const mountable = process.platform === 'linux' && process.getuid?.() === 0;
 
-/** Takes every byte that is free. */
+/** Fills the disk. */
 function fill(path: string): void {
   const file = openSync(path, 'w');
   const zeros = Buffer.alloc(4096);
@@ -26,7 +25,7 @@ function fill(path: string): void {
   }
 }
 
-it.skipIf(!mountable)('a node stops in order on a disk without a free byte', async (context) => {
+it.skipIf(!mountable)('shuts down cleanly on a completely full disk', async (context) => {
   const root = await mkdtemp(join(tmpdir(), 'highwater-full-'));
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', root]);
   if (mounted.status !== 0) context.skip('mounting a tmpfs is not allowed here');
@@ -42,7 +41,7 @@ it.skipIf(!mountable)('a node stops in order on a disk without a free byte', asy
   }
 });
 
-it('a node whose disk fails while it stops ends all the same', async () => {
+it('exits with 1 if the disk hangs during shutdown', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-failing-'));
   const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
     throw new Error(`ended with ${code}`);
@@ -61,7 +60,7 @@ it('a node whose disk fails while it stops ends all the same', async () => {
   await rm(data, { recursive: true });
 });
 
-it('a node whose stop cannot be marked ends, and not as if it had stopped in order', async () => {
+it('exits with 1 if the clean shutdown marker cannot be written', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-unmarked-'));
   const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
     throw new Error(`ended with ${code}`);
@@ -69,7 +68,7 @@ it('a node whose stop cannot be marked ends, and not as if it had stopped in ord
   const settings = singleNodeConfig(data);
   const stop = new AbortController();
   const value = (): void => {
-    // No file can take the place of a folder.
+    // A file cannot replace a directory.
     mkdirSync(join(data, 'clean-stop'));
     stop.abort();
   };

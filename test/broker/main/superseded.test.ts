@@ -1,16 +1,15 @@
-/** Two processes as one broker: a copy of a machine was started beside it, or in the place of one that hung. */
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
-import { disturbedMachine } from '../../../broker/testing/faults/disturbed-machine.ts';
+import { createFaultyMachine } from '../../../broker/testing/faults/faulty-machine.ts';
 import { singleNodeConfig, startSingleNode } from './lone-node.ts';
 
 const readinessOf = (node: RunningNode) =>
   expect.poll(() => node.broker?.readiness(), { timeout: 20_000 });
 
-/** Broker 2 serves, and an earlier copy of its directory is there to be started. */
+/** Starts broker 2 and keeps an older copy of its data directory, as from a cloned machine. */
 async function originalAndCopy(sessionMs: number) {
   const folder = await mkdtemp(join(tmpdir(), 'highwater-superseded-'));
   const timing = { 'session-ms': String(sessionMs), 'heartbeat-ms': '50' };
@@ -26,10 +25,10 @@ async function originalAndCopy(sessionMs: number) {
   const start = async (name: string) => {
     const own = { 'node-id': '2', roles: 'broker', quorum: `1@${controller.addresses.peer}` };
     const settings = singleNodeConfig(join(folder, name), { ...own, ...timing });
-    const { machine, disturbance } = disturbedMachine(settings);
+    const { machine, faults } = createFaultyMachine(settings);
     const node = await startNode(settings, machine, new AbortController().signal);
     running.add(node);
-    return { node, disturbance };
+    return { node, faults };
   };
   const first = await start('original');
   await readinessOf(first.node).toEqual([]);
@@ -40,19 +39,19 @@ async function originalAndCopy(sessionMs: number) {
   return { original, startCopy: async () => (await start('copy')).node };
 }
 
-it('beside one that lives the copy is refused and says why, and the original serves', async () => {
+it('rejects the copy while the original is alive', async () => {
   const { original, startCopy } = await originalAndCopy(60_000);
-  const why = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
-  await readinessOf(await startCopy()).toEqual([expect.stringContaining(why)]);
+  const reason = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
+  await readinessOf(await startCopy()).toEqual([expect.stringContaining(reason)]);
   expect(original.node.broker?.readiness()).toEqual([]);
 });
 
-it('in the place of one that hung the copy serves, and the earlier one fails and says why', async () => {
+it('lets the copy replace a hung original, which fails when it resumes', async () => {
   const { original, startCopy } = await originalAndCopy(500);
-  original.disturbance.pause();
+  original.faults.pause();
   const copy = await startCopy();
   await readinessOf(copy).toEqual([]);
-  original.disturbance.resume();
+  original.faults.resume();
   expect(await original.node.failed).toMatchObject({
     code: 'STALE_BROKER_EPOCH',
     message: expect.stringMatching(

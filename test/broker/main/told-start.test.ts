@@ -1,4 +1,3 @@
-/** What a node logs before it listens. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +8,7 @@ import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { runningCluster } from '../../sim/cluster/calm-cluster.ts';
 import { singleNodeConfig } from './lone-node.ts';
 
-it('a recovery is announced after a crash, not at the first start or after a stop in order', async () => {
+it('logs recovery after a crash, but not on first start or after a clean shutdown', async () => {
   const { world, cluster, client } = await runningCluster(['broker,controller'], 2_000);
   const { time } = world;
   await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]] }), 30_000);
@@ -23,8 +22,8 @@ it('a recovery is announced after a crash, not at the first start or after a sto
   expect(world.reached.get('logs-recovering')).toBe(1);
 });
 
-it('a node that is told to stop while it starts says that it has heard', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'highwater-told-'));
+it('logs a stop request that arrives during start-up', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'highwater-start-log-'));
   onTestFinished(() => rm(data, { recursive: true }));
   const settings = singleNodeConfig(data, { quorum: '1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3' });
   const lines: LogLine[] = [];

@@ -1,4 +1,3 @@
-/** Roles that hold for some topics or groups alone. */
 import { expect, test } from 'vitest';
 import {
   type Operation,
@@ -7,14 +6,14 @@ import {
 } from '../../../broker/security/authorizer.ts';
 import { tokenAuthorizer } from '../../../broker/security/token-authorizer.ts';
 
-const caller = { headers: { authorization: 'Bearer secret' }, certificateSubject: undefined };
+const credentials = { headers: { authorization: 'Bearer secret' }, certificateSubject: undefined };
 const cluster: Resource = { kind: 'cluster' };
 const topic = (name: string): Resource => ({ kind: 'topic', name });
 const group = (name: string): Resource => ({ kind: 'group', name });
 
-function ask(roles: string, operation: Operation, resource: Resource): void {
+function authorize(roles: string, operation: Operation, resource: Resource): void {
   const authorizer = tokenAuthorizer(`secret bert ${roles}`);
-  authorizer.authorize(authorizer.authenticate(caller), operation, resource);
+  authorizer.authorize(authorizer.authenticate(credentials), operation, resource);
 }
 
 test.each<[string, Operation, Resource]>([
@@ -29,7 +28,7 @@ test.each<[string, Operation, Resource]>([
   ['consume:group:team:billing', 'consume', group('team:billing')],
   ['consume:topic:orders,consume', 'consume', topic('wages')],
 ])('%s may %s on %o', (roles, operation, resource) => {
-  expect(() => ask(roles, operation, resource)).not.toThrow();
+  expect(() => authorize(roles, operation, resource)).not.toThrow();
 });
 
 test.each<[string, Operation, Resource]>([
@@ -44,14 +43,14 @@ test.each<[string, Operation, Resource]>([
   ['consume:group:*', 'consume', topic('orders')],
   ['produce:topic:orders,consume:topic:wages', 'produce', topic('wages')],
 ])('%s may not %s on %o', (roles, operation, resource) => {
-  expect(() => ask(roles, operation, resource)).toThrow(
+  expect(() => authorize(roles, operation, resource)).toThrow(
     expect.objectContaining({ code: 'PERMISSION_DENIED' }),
   );
 });
 
-test('a refusal tells which roles the caller has', () => {
-  expect(() => ask('read,consume:topic:orders', 'consume', group('billing'))).toThrow(
-    'bert may not consume on group billing, with the roles read, consume:topic:orders',
+test('lists the roles of the principal when it denies access', () => {
+  expect(() => authorize('read,consume:topic:orders', 'consume', group('billing'))).toThrow(
+    'principal "bert" is not authorized to consume as group "billing" (roles: read, consume:topic:orders)',
   );
 });
 
@@ -59,13 +58,13 @@ test.each([
   ...['admin:topic:orders', 'read:topic:orders', 'produce:group:billing', 'produce:orders'],
   ...['consume:group:', 'consume:topic:', 'consume:topic:*.orders', 'consume:group:a*b'],
   ...['consume:topic:shop/*', 'consume:topic:a:b', 'consume:cluster:x', 'read,', 'constructor'],
-])('a file is refused that says %s, which would not do what it seems to', (roles) => {
+])('rejects the malformed role %s', (roles) => {
   expect(() => tokenAuthorizer(`secret bert ${roles}`)).toThrow('tokens file, line 1: expected');
 });
 
-test('another scope is other rights, so that open streams are judged again', () => {
-  const rights = (roles: string) =>
-    permissionsKey(tokenAuthorizer(`secret bert ${roles}`).authenticate(caller));
-  expect(rights('consume:topic:shop*')).not.toBe(rights('consume:topic:shop'));
-  expect(rights('read,produce,read')).toBe(rights('produce,read'));
+test('treats a changed scope, but not role order, as a change of permissions', () => {
+  const key = (roles: string) =>
+    permissionsKey(tokenAuthorizer(`secret bert ${roles}`).authenticate(credentials));
+  expect(key('consume:topic:shop*')).not.toBe(key('consume:topic:shop'));
+  expect(key('read,produce,read')).toBe(key('produce,read'));
 });

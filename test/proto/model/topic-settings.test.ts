@@ -10,13 +10,13 @@ import {
 
 const defaults = readTopicSettings(new Map());
 
-describe('the settings of a topic', () => {
-  it('have defaults that their own rows accept', () => {
-    for (const row of topicSettings)
-      expect(validateSetting(row, row.default ?? '')).toBeUndefined();
+describe('topic settings', () => {
+  it('have valid defaults', () => {
+    for (const setting of topicSettings)
+      expect(validateSetting(setting, setting.default ?? '')).toBeUndefined();
   });
 
-  it('are by default what the documents promise', () => {
+  it('default to the documented values', () => {
     expect(defaults).toMatchObject({
       retentionMs: 604_800_000,
       retentionBytes: undefined,
@@ -25,7 +25,7 @@ describe('the settings of a topic', () => {
       flush: 'ack',
       semiSyncTimeoutMs: 10_000,
       semiSyncOnTimeout: 'fail',
-      lagTimeMaxMs: 5_000,
+      maxLagTimeMs: 5_000,
       uncleanRecovery: 'wait',
     });
   });
@@ -37,13 +37,13 @@ describe('the settings of a topic', () => {
     ['max.message.bytes', '1e6', '1024 to'],
     ['semi.sync.replicas', 'most', 'majority, or 0 to 32'],
     ['retention.m', '1', 'did you mean retention.ms'],
-  ])('refuse %s=%s with what is accepted', (name, value, accepted) => {
-    const refusal = validateTopicSetting(name, value);
-    expect(refusal).toBeDefined();
-    if (refusal !== undefined) expect(formatSettingError(refusal)).toContain(accepted);
+  ])('reject %s=%s and describe the valid values', (name, value, accepted) => {
+    const error = validateTopicSetting(name, value);
+    expect(error).toBeDefined();
+    if (error !== undefined) expect(formatSettingError(error)).toContain(accepted);
   });
 
-  it('fit the minimum and k to the number of replicas', () => {
+  it('adapt min ISR and semi-sync replicas to the replica count', () => {
     expect([1, 2, 3, 5].map((n) => effectiveMinIsr(defaults, n))).toEqual([1, 2, 2, 2]);
     expect([1, 2, 3, 4, 5].map((n) => effectiveSemiSyncReplicas(defaults, n))).toEqual([
       1, 2, 2, 3, 3,

@@ -1,4 +1,3 @@
-/** A scrape reads every partition: heartbeats have to get their turn between two of them. */
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
@@ -8,29 +7,29 @@ import { MetricsRegistry } from '../../../../broker/observability/metrics/regist
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 
-const asking = (connection: string): string =>
+const rawRequest = (connection: string): string =>
   `GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: ${connection}\r\n\r\n`;
 
-it('the figures are read once in a turn of the event loop, however many ask', async () => {
-  let inThisTurn = 0;
-  let most = 0;
+it('scrapes at most once per event-loop tick, however many requests arrive', async () => {
+  let scrapesThisTick = 0;
+  let maxPerTick = 0;
   const registry = new MetricsRegistry();
   registry.gauge('costly', 'Takes long.', () => {
-    most = Math.max(most, ++inThisTurn);
-    nodeClock.soon(() => (inThisTurn = 0));
+    maxPerTick = Math.max(maxPerTick, ++scrapesThisTick);
+    nodeClock.soon(() => (scrapesThisTick = 0));
     return 1;
   });
   const server = createHttpServer(silentLogger);
   serveMetrics(server, registry, nodeClock, () => undefined);
   const port = await server.listen('127.0.0.1', 0);
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     Array.from({ length: 10 }, () => {
       const socket = connect(port, '127.0.0.1');
-      socket.write(asking('keep-alive').repeat(19) + asking('close'));
+      socket.write(rawRequest('keep-alive').repeat(19) + rawRequest('close'));
       return text(socket);
     }),
   );
   await server.close();
-  expect(answers.join('').match(/^costly 1$/gm)).toHaveLength(200);
-  expect(most).toBe(1);
+  expect(responses.join('').match(/^costly 1$/gm)).toHaveLength(200);
+  expect(maxPerTick).toBe(1);
 });

@@ -7,7 +7,7 @@ import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 
-it('says how many groups there are, also where it shows fewer', async () => {
+it('reports the total number of groups when it returns only the first 50', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
@@ -17,7 +17,7 @@ it('says how many groups there are, also where it shows fewer', async () => {
   expect([count, groups.length]).toEqual([51, 50]);
 });
 
-it('a group that is deleted while it is asked about is no more, and the others are shown', async () => {
+it('omits a group that is deleted between list and describe', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
@@ -34,22 +34,22 @@ it('a group that is deleted while it is asked about is no more, and the others a
   expect(shown.groups.map(({ group }) => group)).toEqual(['stays']);
 });
 
-it('all who ask at once share one reading, which outlives the first of them', async () => {
+it('shares one read among concurrent requests, even if the first one aborts', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
   await client.groups.reset('first', { topic: 'orders', to: 'earliest' });
-  const groupsOf = createGroupsReader(nodeClock);
-  const askers = Array.from({ length: 20 }, () => new AbortController());
-  const answers = askers.map(({ signal }) => groupsOf(client, signal));
-  askers[0]?.abort();
-  expect(new Set(await Promise.all(answers)).size).toBe(1);
+  const readJson = createGroupsReader(nodeClock);
+  const requests = Array.from({ length: 20 }, () => new AbortController());
+  const responses = requests.map(({ signal }) => readJson(client, signal));
+  requests[0]?.abort();
+  expect(new Set(await Promise.all(responses)).size).toBe(1);
   await client.groups.reset('later', { topic: 'orders', to: 'earliest' });
-  const next = await groupsOf(client, new AbortController().signal);
+  const next = await readJson(client, new AbortController().signal);
   expect(JSON.parse(String(next))).toMatchObject({ count: 2 });
 });
 
-it('shows fewer groups where they have many partitions', async () => {
+it('returns fewer groups when they have many partitions', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 400 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { startSingleNode } from '../lone-node.ts';
 
-it('who asks for the head of the live feed gets it, and takes no place of a browser', async () => {
+it('responds to HEAD /api/live without using up a subscriber slot', async () => {
   const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
   const node = await startSingleNode(data);
   const signal = AbortSignal.timeout(3_000);

@@ -1,4 +1,3 @@
-/** An empty header takes two bytes of a record, next to nothing once compressed, and over a hundred as an object. */
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
 import {
@@ -13,9 +12,10 @@ import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 import { liveHeapBytes } from '../../../support/live-heap.ts';
 import { batch } from '../../storage/batches.ts';
 
+/** An empty header takes two bytes in a record, but over a hundred once decoded. */
 const count = 2_000_000;
 
-/** One record that is all zeros but for its length and the count of its headers. */
+/** A batch with one record that consists of `count` empty headers. */
 function mostlyHeaders(): Buffer {
   const fieldsBefore = 5;
   const length = fieldsBefore + sizeOfVarint(count) + 2 * count;
@@ -29,20 +29,22 @@ function mostlyHeaders(): Buffer {
   return bytes;
 }
 
-it('takes no memory for the headers that a page does not show', async () => {
+it('does not decode headers beyond those that it shows', async () => {
   const cluster = new FakeCluster();
   cluster.createTopic('orders').partitions[0]?.append(mostlyHeaders());
   const client = await cluster.connect();
-  const question = parseRecordsQuery(new URLSearchParams('topic=orders'));
+  const parsed = parseRecordsQuery(new URLSearchParams('topic=orders'));
   const before = liveHeapBytes();
-  const page = createRecordPageReader(cluster.clientClock)(
+  const pending = createRecordPageReader(cluster.clientClock)(
     client,
-    question,
+    parsed,
     new AbortController().signal,
   );
-  const { records } = await cluster.run(page);
-  // With the garbage: what matters is what was there at once.
+  const { records } = await cluster.run(pending);
+  // Include garbage, because peak usage is what matters.
   expect((process.memoryUsage().heapUsed - before) / count).toBeLessThan(30);
-  expect(records.map((one) => [one.headers.length, one.headerCount])).toEqual([[20, count]]);
+  expect(records.map((record) => [record.headers.length, record.headerCount])).toEqual([
+    [20, count],
+  ]);
   await cluster.close();
 });

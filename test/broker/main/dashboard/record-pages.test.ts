@@ -8,12 +8,12 @@ import { type Client, connect } from '../../../../client/index.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
-function page(client: Client, query: string, clock = nodeClock, left = new AbortController()) {
-  const question = parseRecordsQuery(new URLSearchParams(`topic=orders&${query}`));
-  return createRecordPageReader(clock)(client, question, left.signal);
+function page(client: Client, query: string, clock = nodeClock, request = new AbortController()) {
+  const parsed = parseRecordsQuery(new URLSearchParams(`topic=orders&${query}`));
+  return createRecordPageReader(clock)(client, parsed, request.signal);
 }
 
-it('says that there are more records only where there are', async () => {
+it('flags a page as truncated only if more records follow', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
@@ -25,7 +25,7 @@ it('says that there are more records only where there are', async () => {
   expect([oldest.records.map(({ offset }) => offset), oldest.isCut]).toEqual([['0', '1'], true]);
 });
 
-it('is bounded also where records are mostly headers', async () => {
+it('limits the response size when records consist mostly of headers', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
   await client.admin.createTopic({ name: 'orders', partitions: 1 });
@@ -35,12 +35,12 @@ it('is bounded also where records are mostly headers', async () => {
   const producer = client.producer();
   const record = { topic: 'orders', value: 'v', headers };
   await Promise.all(Array.from({ length: 40 }, () => producer.send(record)));
-  const answer = await page(client, 'from=earliest&count=40');
-  expect(answer.isCut).toBe(true);
-  expect(JSON.stringify(answer).length).toBeLessThan(600_000);
+  const response = await page(client, 'from=earliest&count=40');
+  expect(response.isCut).toBe(true);
+  expect(JSON.stringify(response).length).toBeLessThan(600_000);
 });
 
-it('says of a value that it is cut wherever less than all of it is shown', async () => {
+it('flags truncated values in both text and hex form', async () => {
   const cluster = new FakeCluster();
   cluster.createTopic('orders');
   const client = await cluster.connect();
@@ -56,51 +56,51 @@ it('says of a value that it is cut wherever less than all of it is shown', async
   await cluster.close();
 });
 
-it('says of a partition that nobody serves that it did not answer, not that somebody gave up', async () => {
+it('fails with DEADLINE_EXCEEDED for a partition without a leader', async () => {
   const cluster = new FakeCluster();
   cluster.elect(cluster.createTopic('orders'), 0, undefined);
   const client = await cluster.connect();
-  const answer = cluster.run(page(client, '', cluster.clientClock));
-  await expect(answer).rejects.toThrow('orders/0 was not read within 5 s');
-  await expect(answer).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+  const response = cluster.run(page(client, '', cluster.clientClock));
+  await expect(response).rejects.toThrow('reading orders/0 timed out after 5 s');
+  await expect(response).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
   await cluster.close();
 });
 
-it('reads no longer for somebody who has left', async () => {
+it('stops reading when the request is aborted', async () => {
   const cluster = new FakeCluster();
   cluster.elect(cluster.createTopic('orders'), 0, undefined);
   const client = await cluster.connect();
-  const left = new AbortController();
-  cluster.clientClock.after(100, () => left.abort());
-  const answer = cluster.run(page(client, '', cluster.clientClock, left));
-  await expect(answer).rejects.toMatchObject({ code: 'CANCELLED' });
+  const request = new AbortController();
+  cluster.clientClock.after(100, () => request.abort());
+  const response = cluster.run(page(client, '', cluster.clientClock, request));
+  await expect(response).rejects.toMatchObject({ code: 'CANCELLED' });
   await cluster.close();
 });
 
-it('says how many headers a record has, also where only the first are shown', async () => {
+it('reports the total header count when it shows only the first 20', async () => {
   const cluster = new FakeCluster();
   cluster.createTopic('orders');
   const client = await cluster.connect();
   const headers = Array.from({ length: 23 }, (_, at) => [`h${at}`, 'v'] as const);
   await cluster.run(client.producer().send({ topic: 'orders', value: 'v', headers }));
   const { records } = await cluster.run(page(client, 'from=earliest', cluster.clientClock));
-  expect(records.map((one) => [one.headers.length, one.headerCount])).toEqual([[20, 23]]);
+  expect(records.map((record) => [record.headers.length, record.headerCount])).toEqual([[20, 23]]);
   await cluster.close();
 });
 
-it('reads few pages of a partition at a time, and those of another meanwhile (F7)', async () => {
+it('limits concurrent reads per partition without blocking other partitions (F7)', async () => {
   const cluster = new FakeCluster();
   const orders = cluster.createTopic('orders', 2);
   cluster.elect(orders, 0, undefined);
   const client = await cluster.connect();
   const readers = vi.spyOn(client, 'reader');
   const read = createRecordPageReader(cluster.clientClock);
-  const ask = (partition: number) => {
-    const question = parseRecordsQuery(new URLSearchParams(`topic=orders&partition=${partition}`));
-    return read(client, question, new AbortController().signal);
+  const readPartition = (partition: number) => {
+    const parsed = parseRecordsQuery(new URLSearchParams(`topic=orders&partition=${partition}`));
+    return read(client, parsed, new AbortController().signal);
   };
-  const waiting = Promise.all(Array.from({ length: 20 }, () => ask(0)));
-  await cluster.run(ask(1));
+  const waiting = Promise.all(Array.from({ length: 20 }, () => readPartition(0)));
+  await cluster.run(readPartition(1));
   expect(readers.mock.calls.map(([{ partition }]) => partition)).toEqual([0, 0, 1]);
   cluster.elect(orders, 0, 1);
   expect(await cluster.run(waiting)).toHaveLength(20);

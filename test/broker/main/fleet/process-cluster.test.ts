@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { ProcessCluster } from '../../../../broker/testing/process-cluster.ts';
 
-it('a cluster that nobody waits for any more ends while it starts, and leaves nothing', async () => {
+it('stops and removes its directory when start-up is aborted', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   const stop = new AbortController();
-  const choice = { nodes: 2, directory, signal: stop.signal };
-  const starting = ProcessCluster.start(choice);
+  const options = { nodes: 2, directory, signal: stop.signal };
+  const starting = ProcessCluster.start(options);
   stop.abort();
   await expect(starting).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
   expect(existsSync(directory)).toBe(false);
 });
 
-it('a node that is being restarted while its cluster stops does not come back', async () => {
+it('does not restart a node after the cluster has been stopped', async () => {
   const cluster = await ProcessCluster.start({ nodes: 1 });
   const node = cluster.node(1);
   onTestFinished(async () => void (await node.kill('SIGKILL')));

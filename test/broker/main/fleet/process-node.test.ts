@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ProcessNode } from '../../../../broker/testing/process-node.ts';
 
-it('a node that cannot start says why to who waits for it', async () => {
+it('ready() rejects with the exit code and log of a node that cannot start', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   const settings = new Map([['session-ms', 'soon']]);
   const logPath = join(directory, 'node.log');
@@ -20,10 +20,10 @@ it('a node that cannot start says why to who waits for it', async () => {
   }
 });
 
-it('a node is not taken for ready because another one answers at its address', async () => {
+it('is not fooled by another server that responds on its HTTP port', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
   const other = createServer((_request, response) => response.end('ready'));
-  await new Promise<void>((listens) => other.listen(0, '127.0.0.1', listens));
+  await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
   const settings = new Map([
     ['data', join(directory, 'data')],
     ['http-listen', `127.0.0.1:${(other.address() as AddressInfo).port}`],

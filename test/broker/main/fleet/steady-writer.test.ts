@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { SteadyWriter } from '../../../../broker/testing/steady-writer.ts';
 import { FakeCluster } from '../../../client/support/fake-cluster.ts';
 
-it('a writer whose records nobody takes does not hold up the end of its client', async () => {
+it('does not delay closing its client while sends are pending', async () => {
   const cluster = new FakeCluster();
   cluster.elect(cluster.createTopic('orders'), 0, undefined);
   const client = await cluster.connect();

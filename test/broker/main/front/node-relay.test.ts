@@ -1,4 +1,3 @@
-/** The front passes questions of pages on to nodes, and keeps nothing open for a page that has gone. */
 import { once } from 'node:events';
 import { createServer, get, request, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
@@ -7,37 +6,37 @@ import { startConsoleProxy } from '../../../../broker/testing/dev/console-proxy.
 
 async function listening() {
   const server = createServer();
-  await new Promise<void>((listens) => server.listen(0, '127.0.0.1', listens));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void server.close());
   return { server, at: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-/** A front, and the one node behind it. */
-async function frontOfOne() {
+/** Starts a proxy in front of one stub node. */
+async function proxyWithStubNode() {
   const { server: node, at } = await listening();
   const control = {
     nodes: () => [{ id: 1, condition: 'running', offers: [] }] as const,
     http: () => at,
     act: () => Promise.resolve(),
   };
-  const front = await startConsoleProxy(control, 0);
-  onTestFinished(() => front.close());
-  return { node, address: front.address };
+  const proxy = await startConsoleProxy(control, 0);
+  onTestFinished(() => proxy.close());
+  return { node, address: proxy.address };
 }
 
-it('a page that has gone before the node answered leaves no question behind', async () => {
-  const { node, address } = await frontOfOne();
+it('aborts the upstream request when the browser disconnects', async () => {
+  const { node, address } = await proxyWithStubNode();
   const page = get(`${address}/api/records`);
   page.on('error', () => undefined);
-  const [, answer] = (await once(node, 'request')) as [unknown, ServerResponse];
+  const [, response] = (await once(node, 'request')) as [unknown, ServerResponse];
   page.destroy();
-  // Sooner than the front gives a node up.
-  await once(answer, 'close', { signal: AbortSignal.timeout(4_000) });
-  expect(answer.destroyed).toBe(true);
+  // This is shorter than the proxy's own timeout.
+  await once(response, 'close', { signal: AbortSignal.timeout(4_000) });
+  expect(response.destroyed).toBe(true);
 });
 
-it('streams that were asked for one behind the other all end with their connection', async () => {
-  const { node, address } = await frontOfOne();
+it('closes all pipelined streams when their connection closes', async () => {
+  const { node, address } = await proxyWithStubNode();
   const streams: ServerResponse[] = [];
   node.on('request', (_request, response) => {
     streams.push(response);
@@ -50,8 +49,8 @@ it('streams that were asked for one behind the other all end with their connecti
   await expect.poll(() => streams.every(({ destroyed }) => destroyed)).toBe(true);
 });
 
-it('a question goes to a node, whatever address is written into it', async () => {
-  const { node, address } = await frontOfOne();
+it('forwards to the node even if the request target names another host', async () => {
+  const { node, address } = await proxyWithStubNode();
   const other = await listening();
   node.on('request', ({ url }, response) => response.writeHead(200, { 'content-type': url }).end());
   other.server.on('request', (_request, response) => response.writeHead(418).end());
@@ -61,8 +60,8 @@ it('a question goes to a node, whatever address is written into it', async () =>
   ]);
 });
 
-it('who asks for the head of the live feed gets it', async () => {
-  const { node, address } = await frontOfOne();
+it('forwards HEAD /api/live as a HEAD request', async () => {
+  const { node, address } = await proxyWithStubNode();
   node.on('request', ({ method }, response) =>
     method === 'HEAD' ? response.end() : response.write('data: {}\n\n'),
   );

@@ -1,13 +1,12 @@
-/** The buttons of the dashboard, for nodes that are processes: what is done to one node stays with the others. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { ProcessControl } from '../../../../broker/testing/dev/process-control.ts';
+import { ProcessControl } from '../../../../broker/testing/dev/cluster-control.ts';
 import { ProcessNode } from '../../../../broker/testing/process-node.ts';
 import { FaultProxy } from '../../../../proto/link/node/fault-proxy.ts';
 
-/** A network that remembers which of its directions are slow. */
+/** Records which directions are throttled. */
 class WatchedNetwork extends FaultProxy {
   readonly slowed = new Set<string>();
 
@@ -39,7 +38,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-it('a node that is healed stays slow to reach for one that is still slowed', async () => {
+it('keeps the links to a slowed peer throttled when a node is healed', async () => {
   const network = new WatchedNetwork();
   const control = new ProcessControl(nodes, network);
   await control.act(1, 'slow');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { MetricsRegistry } from '../../../../broker/observability/metrics/registry.ts';
 
-it('prints totals, gauges with labels and cumulative classes as Prometheus reads them', async () => {
+it('renders counters, labelled gauges and histograms in the Prometheus text format', async () => {
   const registry = new MetricsRegistry();
   registry.counter('highwater_appends_total', 'Batches appended.', () => 3);
   registry.gauge('highwater_lag_bytes', 'Lag of a follower.', () => [
@@ -23,7 +23,7 @@ it('prints totals, gauges with labels and cumulative classes as Prometheus reads
   expect(lines).toContain('highwater_request_ms_count{method="Fetch"} 6');
 });
 
-it('refuses a second metric of the same name', () => {
+it('rejects a duplicate metric name', () => {
   const registry = new MetricsRegistry();
   registry.counter('a', 'First.', () => 0);
   expect(() => registry.gauge('a', 'Second.', () => 0)).toThrow('registered twice');

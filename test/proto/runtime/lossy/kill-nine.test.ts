@@ -5,15 +5,14 @@ import { nodeFileSystem } from '../../../../proto/runtime/node/node-file-system.
 import { contentOf } from '../file-system.conformance.ts';
 import { scratch } from '../node/scratch.ts';
 
-/** The text of a module that imports from `proto/runtime`. */
-const moduleOf = (path: string) =>
-  JSON.stringify(new URL(`../../../../proto/ports/${path}`, import.meta.url).href);
+/** The quoted URL of a module, for use in a script. */
+const moduleOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href);
 
-test('kill -9 of a real process loses exactly what it had not synced', async () => {
+test('loses exactly the unsynced bytes when a real process gets SIGKILL', async () => {
   const { root, dispose } = await scratch();
   const script = `
-    const { LossyFileSystem } = await import(${moduleOf('lossy/lossy-file-system.ts')});
-    const { nodeFileSystem } = await import(${moduleOf('node/node-file-system.ts')});
+    const { LossyFileSystem } = await import(${moduleOf('../../../support/lossy/lossy-file-system.ts')});
+    const { nodeFileSystem } = await import(${moduleOf('../../../../proto/runtime/node/node-file-system.ts')});
     const file = await new LossyFileSystem(nodeFileSystem()).open(process.argv[1], 'create');
     await file.write([Buffer.from('durable')], 0);
     await file.sync();
@@ -22,8 +21,8 @@ test('kill -9 of a real process loses exactly what it had not synced', async () 
     setInterval(() => {}, 1000);`;
   const args = ['--import', 'tsx', '--input-type=module', '-e', script, `${root}/a`];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  const [said] = (await once(child.stdout, 'data')) as [Buffer];
-  expect(String(said).trim()).toBe('15');
+  const [output] = (await once(child.stdout, 'data')) as [Buffer];
+  expect(String(output).trim()).toBe('15');
   child.kill('SIGKILL');
   await once(child, 'exit');
   expect(await contentOf(nodeFileSystem(), `${root}/a`)).toBe('durable');

@@ -10,14 +10,14 @@ import { contentOf, fileSystemConformance } from '../file-system.conformance.ts'
 import { keyValueConformance, putOf, textOf } from '../key-value.conformance.ts';
 import { scratch } from '../node/scratch.ts';
 
-describe('the lossy file system is a FileSystem', () => {
+describe('LossyFileSystem conformance', () => {
   fileSystemConformance(async () => ({
     fileSystem: new LossyFileSystem(nodeFileSystem()),
     ...(await scratch()),
   }));
 });
 
-describe('the lossy store over LMDB is a KeyValueStore', () => {
+describe('lossy key-value store conformance', () => {
   keyValueConformance(async () => {
     const { root, dispose } = await scratch();
     const opener = lossyKeyValueOpener(lmdbKeyValueOpener({ clock: nodeClock }));
@@ -25,8 +25,8 @@ describe('the lossy store over LMDB is a KeyValueStore', () => {
   });
 });
 
-describe('a killed process over the lossy wrappers', () => {
-  test('takes unsynced bytes with it and leaves those that were synced', async () => {
+describe('killing a process that uses the lossy disk', () => {
+  test('loses unsynced bytes and keeps synced ones', async () => {
     const disk = new MemoryDisk();
     const lossy = new LossyFileSystem(disk.mount());
     const file = await lossy.open('/a', 'create');
@@ -41,7 +41,7 @@ describe('a killed process over the lossy wrappers', () => {
     expect(await contentOf(disk.mount(), '/a')).toBe('durable');
   });
 
-  test('takes the commits of an unsynced store with it', async () => {
+  test('loses the commits of an unsynced store', async () => {
     const storage = new MemoryKeyValueStorage();
     const options = { durability: 'unsynced', tables: ['state'] } as const;
     const store = await lossyKeyValueOpener(storage.mount()).open('/index', options);
