@@ -142,7 +142,7 @@ const electOptionNames: Readonly<Record<keyof ElectOptions, true>> = {
 export interface LossPreviewInfo {
   /** Node ID of the candidate. */
   readonly node: number;
-  /** The latest leader epoch in which the replica's log was verified against the leader's. */
+  /** The highest leader epoch whose start the replica's stored log has reached. */
   readonly verifiedEpoch: number;
   /** The offset up to which the replica's log is durable under the topic's flush policy. */
   readonly storedEnd: bigint;

@@ -8,11 +8,12 @@ export interface CreateTopicRequest {
   readonly requestId: string;
   readonly name: string;
   readonly partitions: number;
+  /** 0 means 3, or the number of brokers if that is lower. */
   readonly replicationFactor: number;
   readonly config: ReadonlyMap<string, string>;
-  /** Explicit placement: one entry for each partition, instead of the counts. */
+  /** The replicas of each partition. Use instead of `partitions` and `replication_factor`. */
   readonly assignment: readonly ReplicaList[];
-  /** Check everything and change nothing. */
+  /** Validates the request without creating the topic. */
   readonly validateOnly: boolean;
 }
 
@@ -69,7 +70,7 @@ export const CreateTopicRequest = {
 };
 
 export interface ReplicaList {
-  /** In preference order. */
+  /** Node IDs, preferred leader first. */
   readonly replicas: readonly NodeId[];
 }
 
@@ -198,7 +199,7 @@ export interface AlterTopicRequest {
   readonly requestId: string;
   readonly name: string;
   readonly set: ReadonlyMap<string, string>;
-  /** Settings that go back to their default. */
+  /** Names of the settings to reset to their defaults. */
   readonly reset: readonly string[];
 }
 
@@ -277,7 +278,7 @@ export const AlterTopicResponse = {
 export interface AddPartitionsRequest {
   readonly requestId: string;
   readonly name: string;
-  /** The new total. */
+  /** The new total number of partitions. */
   readonly partitions: number;
 }
 
@@ -344,9 +345,10 @@ export const AddPartitionsResponse = {
 export interface DeleteRecordsRequest {
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** Everything below goes; must not be above the watermark. */
+  /** Deletes the records below this offset, which must not exceed the high watermark. */
   readonly beforeOffset: Offset;
-  /** Which topic of that name is meant, where the caller knows: of another nothing is deleted. */
+  /** If set, the topic must have this ID. This protects a topic recreated under the same
+   * name. */
   readonly topicId?: TopicId | undefined;
 }
 
@@ -385,7 +387,8 @@ export const DeleteRecordsRequest = {
 };
 
 export interface DeleteRecordsResponse {
-  /** Below it no replica that may lead next has a record; the leader's own log may begin later. */
+  /** No replica that could become leader has records below this. The leader's log may start
+   * later. */
   readonly logStartOffset: Offset;
 }
 
@@ -488,6 +491,7 @@ export interface Setting {
   readonly name: string;
   readonly value: string;
   readonly isDefault: boolean;
+  /** A human-readable description of the setting. */
   readonly meaning: string;
 }
 
@@ -535,7 +539,7 @@ export interface PartitionDescription {
   readonly elr: readonly NodeId[];
   readonly semiSyncMembers: readonly NodeId[];
   readonly progress: readonly ReplicaProgress[];
-  /** Why it waits, while it has no leader or a move needs a replica to catch up or to lead. */
+  /** Describes what an election or reassignment is waiting for. Empty otherwise. */
   readonly waitingFor: string;
 }
 
@@ -595,14 +599,16 @@ export const PartitionDescription = {
   },
 };
 
-/** What a leader knows of one replica. */
+/** The replication progress of one replica. */
 export interface ReplicaProgress {
   readonly nodeId: NodeId;
   readonly logEnd: Offset;
-  /** A follower tells it only from the start of the leader's epoch on: until then this is its log end. */
+  /** The end of the durable part of the log. Until a follower reaches the start of the leader's
+   * epoch it does not report this, and its log end offset is given instead. */
   readonly storedEnd: Offset;
   readonly highWatermark: Offset;
-  /** Absent where the log could not tell, or not in time: the greatest lags are measured first, for a second. */
+  /** Absent if it could not be measured. The broker measures for at most one second, starting with
+   * the largest lags. */
   readonly lagBytes?: number | undefined;
   readonly lagMs: number;
 }
@@ -684,7 +690,7 @@ export interface DescribeClusterResponse {
   readonly offlinePartitions: number;
   readonly underReplicatedPartitions: number;
   readonly underMinIsrPartitions: number;
-  /** The broker that answers refuses writes for want of room, those of replicas that move to it too. */
+  /** The responding broker is out of disk space and rejects writes, including reassigned replicas. */
   readonly isDiskFull: boolean;
 }
 
@@ -805,7 +811,7 @@ export interface VoterDescription {
   readonly storageId: string;
   readonly isActive: boolean;
   readonly isLearner: boolean;
-  /** Its node has another storage by now: it votes no more until it is removed here and added again. */
+  /** The node's data directory was replaced. It cannot vote until it is removed and re-added. */
   readonly hasLostStorage: boolean;
 }
 
@@ -852,7 +858,7 @@ export const VoterDescription = {
 export interface DrainBrokerRequest {
   readonly requestId: string;
   readonly nodeId: NodeId;
-  /** True: take leaderships again. */
+  /** Cancels the drain, so that the broker can lead again. */
   readonly undo: boolean;
 }
 
@@ -990,12 +996,14 @@ export interface ElectLeaderRequest {
   readonly requestId: string;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** The wanted leader; the preferred one if absent. */
+  /** The node to elect. Defaults to the preferred replica. */
   readonly leader?: NodeId | undefined;
-  /** Accept the loss that a dry run printed. */
+  /** Allows electing a replica that may lack acknowledged records. */
   readonly unclean: boolean;
+  /** Returns the candidates and their data loss without electing. */
   readonly dryRun: boolean;
-  /** An unclean election is refused with INVALID_REQUEST unless each of these is among its candidates. */
+  /** Rejects an unclean election with INVALID_REQUEST unless all of these nodes are
+   * candidates. */
   readonly expectedCandidates: readonly NodeId[];
 }
 
@@ -1046,7 +1054,8 @@ export const ElectLeaderRequest = {
 export interface ElectLeaderResponse {
   readonly candidates: readonly LossPreview[];
   readonly revision: Revision;
-  /** Of a dry run while there is a leader: why the wanted one would not get the lead, in sync or not ("is drained"). */
+  /** In a dry run for a partition that has a leader: why the requested node could not take over even
+   * if it were in sync, such as "is drained". */
   readonly hindrance?: string | undefined;
 }
 
@@ -1081,12 +1090,14 @@ export const ElectLeaderResponse = {
   },
 };
 
-/** What would be missing if this replica led. */
+/** The data loss that electing one replica would cause. */
 export interface LossPreview {
   readonly nodeId: NodeId;
+  /** The highest leader epoch whose start the replica's stored log has reached. */
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly recordsLostAtLeast: number;
+  /** The replica may have lost records that it had acknowledged. */
   readonly suspect: boolean;
   readonly why: string;
 }
@@ -1135,10 +1146,11 @@ export interface ReassignPartitionRequest {
   readonly requestId: string;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** The target in preference order; empty cancels a running reassignment. */
+  /** The target replicas, preferred leader first. Empty cancels the reassignment in
+   * progress. */
   readonly replicas: readonly NodeId[];
-  /** Refused with INVALID_REASSIGNMENT unless these are the replicas, in this order; while a reassignment runs, its
-   * target. Empty: whatever they are. */
+  /** Rejects the request with INVALID_REASSIGNMENT unless the partition has exactly these replicas
+   * in this order. During a reassignment, its target is compared. Empty skips the check. */
   readonly expectedReplicas: readonly NodeId[];
 }
 
@@ -1213,9 +1225,9 @@ export const ReassignPartitionResponse = {
 export interface ChangeVoterRequest {
   readonly requestId: string;
   readonly nodeId: NodeId;
-  /** True: remove it from the voters. */
+  /** Removes the voter instead of adding it. */
   readonly remove: boolean;
-  /** Where the added node listens for its peers, host:port; empty: where it is registered as a broker. */
+  /** The peer address (host:port) of the node to add. Defaults to that of its broker registration. */
   readonly address: string;
 }
 
@@ -1282,10 +1294,10 @@ export const ChangeVoterResponse = {
   },
 };
 
-/** The active controller hands its part to another voter. */
+/** Asks the active controller to transfer its role to another voter. */
 export interface TransferControllerRequest {
   readonly requestId: string;
-  /** Another voter. */
+  /** The target voter. */
   readonly nodeId: NodeId;
 }
 
@@ -1318,7 +1330,7 @@ export const TransferControllerRequest = {
 };
 
 export interface TransferControllerResponse {
-  /** Who is asked to take over. */
+  /** The voter that was asked to take over. The transfer may not have completed yet. */
   readonly nodeId: NodeId;
   readonly revision: Revision;
 }
@@ -1353,7 +1365,7 @@ export const TransferControllerResponse = {
 
 export interface FinaliseFeaturesRequest {
   readonly requestId: string;
-  /** 0: the highest level that every node speaks. */
+  /** 0 selects the highest level that all nodes support. */
   readonly level: number;
 }
 
@@ -1388,7 +1400,7 @@ export const FinaliseFeaturesRequest = {
 export interface FinaliseFeaturesResponse {
   readonly level: number;
   readonly revision: Revision;
-  /** Where the highest level was asked for, and some node speaks a higher one: who does not. */
+  /** If level 0 was requested and only some nodes support a higher level, describes which do not. */
   readonly hindrance?: string | undefined;
 }
 
@@ -1424,10 +1436,13 @@ export const FinaliseFeaturesResponse = {
 };
 
 export interface WatchEventsRequest {
-  /** First sequence number wanted; 0 for the oldest kept. */
+  /** The first sequence number to return, or 0 for the oldest retained event. */
   readonly fromSequence: number;
+  /** Keeps sending new events as they occur. */
   readonly follow: boolean;
+  /** If not empty, returns only events of this kind. */
   readonly kind: string;
+  /** If not empty, returns only events with this subject. */
   readonly subject: string;
 }
 
@@ -1467,7 +1482,7 @@ export const WatchEventsRequest = {
 
 export interface WatchEventsResponse {
   readonly events: readonly JournalEvent[];
-  /** True when everything kept at the time of this message was delivered. */
+  /** True if all events recorded so far have been delivered. */
   readonly caughtUp: boolean;
 }
 
@@ -1501,11 +1516,11 @@ export const WatchEventsResponse = {
 
 export interface JournalEvent {
   readonly sequence: number;
-  /** Milliseconds since 1970, of the node that wrote it. */
+  /** Epoch milliseconds, by the clock of the node that recorded the event. */
   readonly wallMs: number;
-  /** Such as leader-elected, isr-shrunk, broker-fenced. */
+  /** Such as "leader-elected", "isr-changed" or "broker-fenced". */
   readonly kind: string;
-  /** Such as topic/3 or broker 2. */
+  /** Such as "orders/3" or "broker 2". */
   readonly subject: string;
   readonly reason: string;
   readonly evidence: ReadonlyMap<string, string>;
@@ -1564,28 +1579,41 @@ export const JournalEvent = {
   },
 };
 
-/** Administration. Any broker takes these and forwards changes to the active controller; a change with
- * a request_id is applied once, and a retry is answered as the first time. The id alone tells a retry, over all
- * callers and methods and for the last 10,000 changes: another change under the same id is answered as done and
- * not applied. A refusal that is not retriable, a dry run and a change that found nothing to do may be answered as
- * the first time too, whatever has changed since. Take a UUID for each question, or leave it empty. */
+/** Topic and cluster administration. Call any broker; it forwards changes to the active controller.
+ * The `revision` in a response can be passed to GetMetadata as `min_revision` to see the change.
+ * 
+ * To make retries safe, set `request_id` to a new UUID for each operation and reuse it only for
+ * that operation's retries. A retry gets the original response. Leave it empty to disable this.
+ * 
+ * Duplicates are detected by ID alone, across all callers and methods, for the last 10,000 changes.
+ * A different change with a reused ID is reported as successful but not applied. Non-retriable
+ * errors, dry runs and no-ops may be replayed too, even if the cluster has changed since. */
 export const adminService = {
   createTopic: { kind: 'unary', path: '/highwater.v1.AdminService/CreateTopic', request: CreateTopicRequest, response: CreateTopicResponse } satisfies UnaryMethod<CreateTopicRequest, CreateTopicResponse>,
   deleteTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteTopic', request: DeleteTopicRequest, response: DeleteTopicResponse } satisfies UnaryMethod<DeleteTopicRequest, DeleteTopicResponse>,
+  /** Sets or resets topic settings. */
   alterTopic: { kind: 'unary', path: '/highwater.v1.AdminService/AlterTopic', request: AlterTopicRequest, response: AlterTopicResponse } satisfies UnaryMethod<AlterTopicRequest, AlterTopicResponse>,
   addPartitions: { kind: 'unary', path: '/highwater.v1.AdminService/AddPartitions', request: AddPartitionsRequest, response: AddPartitionsResponse } satisfies UnaryMethod<AddPartitionsRequest, AddPartitionsResponse>,
-  /** Answered once no replica that may lead next has the records. ACK_TIMEOUT: they are deleted at the leader, perhaps not elsewhere. */
+  /** Advances the log start offset. Send it to the partition's leader. Responds once the records are
+   * gone from every replica that could become leader. ACK_TIMEOUT means that the leader deleted
+   * them but other replicas may not have. */
   deleteRecords: { kind: 'unary', path: '/highwater.v1.AdminService/DeleteRecords', request: DeleteRecordsRequest, response: DeleteRecordsResponse } satisfies UnaryMethod<DeleteRecordsRequest, DeleteRecordsResponse>,
   describeTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopic', request: DescribeTopicRequest, response: DescribeTopicResponse } satisfies UnaryMethod<DescribeTopicRequest, DescribeTopicResponse>,
-  /** CONTROLLER_NOT_AVAILABLE: no controller has registered this broker since its start. */
+  /** Fails with CONTROLLER_NOT_AVAILABLE if the broker has not registered since it started. */
   describeCluster: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeCluster', request: DescribeClusterRequest, response: DescribeClusterResponse } satisfies UnaryMethod<DescribeClusterRequest, DescribeClusterResponse>,
+  /** Starts transferring all leaderships away from a broker. */
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
+  /** Starts reassigning all replicas of a broker, which is unregistered once it has none. */
   removeBroker: { kind: 'unary', path: '/highwater.v1.AdminService/RemoveBroker', request: RemoveBrokerRequest, response: RemoveBrokerResponse } satisfies UnaryMethod<RemoveBrokerRequest, RemoveBrokerResponse>,
+  /** Transfers leadership, or previews or runs an unclean election. */
   electLeader: { kind: 'unary', path: '/highwater.v1.AdminService/ElectLeader', request: ElectLeaderRequest, response: ElectLeaderResponse } satisfies UnaryMethod<ElectLeaderRequest, ElectLeaderResponse>,
+  /** Starts or cancels a reassignment. */
   reassignPartition: { kind: 'unary', path: '/highwater.v1.AdminService/ReassignPartition', request: ReassignPartitionRequest, response: ReassignPartitionResponse } satisfies UnaryMethod<ReassignPartitionRequest, ReassignPartitionResponse>,
+  /** Adds or removes one member of the controller quorum. */
   changeVoter: { kind: 'unary', path: '/highwater.v1.AdminService/ChangeVoter', request: ChangeVoterRequest, response: ChangeVoterResponse } satisfies UnaryMethod<ChangeVoterRequest, ChangeVoterResponse>,
   transferController: { kind: 'unary', path: '/highwater.v1.AdminService/TransferController', request: TransferControllerRequest, response: TransferControllerResponse } satisfies UnaryMethod<TransferControllerRequest, TransferControllerResponse>,
+  /** Raises the cluster's feature level after an upgrade. */
   finaliseFeatures: { kind: 'unary', path: '/highwater.v1.AdminService/FinaliseFeatures', request: FinaliseFeaturesRequest, response: FinaliseFeaturesResponse } satisfies UnaryMethod<FinaliseFeaturesRequest, FinaliseFeaturesResponse>,
-  /** The flight recorder from a sequence number on; follows if asked to. */
+  /** Streams the cluster's event journal. */
   watchEvents: { kind: 'stream', path: '/highwater.v1.AdminService/WatchEvents', request: WatchEventsRequest, response: WatchEventsResponse } satisfies StreamMethod<WatchEventsRequest, WatchEventsResponse>,
 };

@@ -2,7 +2,8 @@
 import { type Reader, Writer, arrived, bounded, branded, counted, guarded, hashable, nested, unknownValue, whole, writeWhole } from '../../../codegen/runtime.ts';
 import { type LeaderEpoch, type Offset, leaderEpoch as makeLeaderEpoch, offset as makeOffset } from '../../../model/offset.ts';
 
-/** How much must have happened before a write is acknowledged. A broker refuses a value that it does not know. */
+/** When a write is acknowledged. "Stored" means durable under the topic's flush policy. Brokers
+reject unknown values. */
 export type Acks = 'unspecified' | 'none' | 'leader' | 'semi-sync' | 'all';
 
 const acksTexts: readonly (Acks | undefined)[] = ['unspecified', 'none', 'leader', 'semi-sync', 'all'];
@@ -13,13 +14,16 @@ export const Acks = {
   fromWire: (id: number): Acks => acksTexts[id] ?? unknownValue('Acks', id),
 };
 
-/** Why one part of a request failed; the same facts that a failed call carries as ErrorInfo. */
+/** The failure of one part of a request, such as one partition. When a whole call fails, the same
+ * information is in the google.rpc.ErrorInfo of its status. */
 export interface Failure {
-  /** A code of docs/errors.md. */
+  /** A stable error code such as UNKNOWN_TOPIC. See docs/errors.md. */
   readonly code: string;
+  /** Human-readable text. Do not parse it. */
   readonly message: string;
-  /** False: it is certain that nothing was written. */
+  /** Whether the operation may have taken effect. If false, it definitely did not. */
   readonly maybeWritten: boolean;
+  /** Machine-readable details. The keys depend on the code. */
   readonly facts: ReadonlyMap<string, string>;
 }
 
@@ -66,10 +70,11 @@ export const Failure = {
   },
 };
 
-/** A place in a partition's history: an offset alone does not say which history it belongs to. */
+/** A position in a partition. The epoch lets the broker detect that the log was truncated and the
+ * offset now refers to different records. */
 export interface Position {
   readonly offset: Offset;
-  /** Leader epoch of the record before the offset; 0 where it is not known. */
+  /** Leader epoch of the record before `offset`, or 0 if unknown. */
   readonly leaderEpoch: LeaderEpoch;
 }
 

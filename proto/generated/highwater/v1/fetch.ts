@@ -5,7 +5,7 @@ import { type LeaderEpoch, type Offset, leaderEpoch as makeLeaderEpoch, offset a
 import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 import { Failure, Position } from '../../highwater/v1/common.ts';
 
-/** How fresh a read must be. A broker refuses a value that it does not know. */
+/** The consistency level of a read. Brokers reject unknown values. */
 export type ReadLevel = 'unspecified' | 'any' | 'session' | 'leader' | 'linearizable';
 
 const readLevelTexts: readonly (ReadLevel | undefined)[] = ['unspecified', 'any', 'session', 'leader', 'linearizable'];
@@ -18,12 +18,13 @@ export const ReadLevel = {
 
 export interface FetchRequest {
   readonly partitions: readonly PartitionRead[];
-  /** How long to wait while there is less than min_bytes; 60 seconds are the most. */
+  /** How long to wait for `min_bytes`. At most 60 seconds. */
   readonly maxWaitMs: number;
   readonly minBytes: number;
-  /** 0 means 1 MiB. One batch comes even if it is longer, and no answer is above 4 MiB unless a batch is. */
+  /** Response size limit; 0 means 1 MiB, and the cap is 4 MiB. The first batch is returned even if
+   * it is larger. */
   readonly maxBytes: number;
-  /** Unspecified means session. */
+  /** Defaults to READ_LEVEL_SESSION. */
   readonly level: ReadLevel;
 }
 
@@ -65,26 +66,30 @@ export const FetchRequest = {
 };
 
 export interface PartitionRead {
-  /** Identity of the topic; the name may be given instead. */
+  /** Set either `topic_id` or the name in `topic`. */
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** The next record wanted. */
+  /** The first offset to read. */
   readonly offset: Offset;
-  /** Leader epoch of the record before it, checked against the history unless it is 0. */
+  /** Leader epoch of the record before `offset`, used to detect truncation. 0 skips the
+   * check. */
   readonly offsetEpoch?: LeaderEpoch | undefined;
-  /** The session token for this partition: the replica must have reached it. */
+  /** Session token: a position that the replica must have reached. For read-your-writes, pass the
+   * end of your last write. */
   readonly token?: Position | undefined;
   /** Stop before this offset. */
   readonly endOffset?: Offset | undefined;
-  /** The most of this partition in the answer to a Fetch, or at each of its turns in a stream; the last batch may
-   * pass it. 0 means no bound: a Fetch is filled in the order of the request, so the first may take all of it. */
+  /** Byte limit for this partition, per Fetch response or per round-robin pass of a stream. The last
+   * batch may exceed it. 0 means no limit. A Fetch is filled in request order, so without a limit
+   * the first partition may use the whole response. */
   readonly maxBytes: number;
-  /** Comes back with every answer to this read, so that a reader which moves a partition to another
-   * offset knows what was sent before it did. */
+  /** Echoed in every response to this read. Change it when seeking, so that you can discard
+   * responses for the previous position. */
   readonly tag?: number | undefined;
-  /** A leader epoch that had begun when `end_offset` was told to be the end. Where that end was cut off
-   * since, the read fails with POSITION_LOST instead of waiting for it. 0: not known. */
+  /** A leader epoch that had already started when `end_offset` was obtained, or 0 if unknown. If the
+   * log has since been truncated below that offset, the read fails with POSITION_LOST instead of
+   * waiting. */
   readonly endEpoch?: LeaderEpoch | undefined;
 }
 
@@ -141,15 +146,18 @@ export const PartitionRead = {
 };
 
 export interface FetchStreamRequest {
-  /** Partitions to begin, or to move to another offset. */
+  /** Partitions to start reading. Naming an active partition seeks it to the new
+   * offset. */
   readonly start: readonly PartitionRead[];
+  /** Partitions to stop reading. */
   readonly stop: readonly PartitionStop[];
-  /** Bytes that the server may send beyond what it was granted before, at most 2^53 - 1. Without credit nothing
-   * is read; the last batch may pass it, which is taken from the next grant. */
+  /** Additional bytes that the server may send, at most 2^53 - 1. No records are sent without
+   * credit. The last batch may overdraw the credit, and the excess is deducted from the next grant. */
   readonly creditBytes: number;
-  /** Of the partitions that begin with this message or later; unspecified keeps it, and at first means session. */
+  /** Applies to partitions started by this or a later message. Unspecified keeps the previous level,
+   * which is initially READ_LEVEL_SESSION. */
   readonly level: ReadLevel;
-  /** Largest message the client takes; 0 means a little below 4 MiB. */
+  /** The largest message that the client accepts. 0 means slightly less than 4 MiB. */
   readonly maxMessageBytes: number;
 }
 
@@ -224,9 +232,10 @@ export const PartitionStop = {
 };
 
 export interface FetchResponse {
-  /** The answer to a Fetch has them in the order of the request. */
+  /** For Fetch, in request order. */
   readonly partitions: readonly PartitionBatches[];
-  /** Record batches of all partitions, one after the other in their order. */
+  /** Record batches in Kafka's v2 format, concatenated in the order of `partitions`. Split them by
+   * `batch_bytes`. */
   readonly batches: readonly Uint8Array[];
 }
 
@@ -264,22 +273,23 @@ export const FetchResponse = {
 export interface PartitionBatches {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
-  /** Length of this partition's share of `batches`. The first batch may begin below the asked offset. */
+  /** This partition's length in `batches`. The first batch may start before the requested offset, so
+   * skip the earlier records. */
   readonly batchBytes: number;
   readonly highWatermark: Offset;
   readonly logStartOffset: Offset;
-  /** The offset to go on from. */
+  /** Pass this as `offset` to continue reading. */
   readonly nextOffset: Offset;
-  /** Leader epoch of the record before it: the `offset_epoch` to go on with. Absent where neither the read nor
-   * this replica tells it; never with batches. */
+  /** Pass this as `offset_epoch` to continue reading. Always set if there are batches. Otherwise
+   * absent if neither the request nor this replica provides it. */
   readonly nextEpoch?: LeaderEpoch | undefined;
-  /** True when everything below the watermark at the time of this message was delivered, and with the last batch
-   * of a read that has an `end_offset`. A watermark counts only once it has reached the start of the leader's epoch. */
+  /** True if everything below the current high watermark, or below `end_offset`, has been delivered.
+   * After a failover, the high watermark counts only once it reaches the start of the new epoch. */
   readonly caughtUp: boolean;
-  /** Set if this partition failed; the stream goes on with the others. Where thousands fail in one Fetch, the
-   * later ones have only their code. */
+  /** Set if this partition failed. Other partitions are unaffected. If thousands fail in one Fetch,
+   * the later failures carry only their code. */
   readonly failure?: Failure | undefined;
-  /** Of the read that this answers. */
+  /** The `tag` of the corresponding PartitionRead. */
   readonly tag?: number | undefined;
 }
 
@@ -369,6 +379,7 @@ export const ListOffsetsRequest = {
 };
 
 export interface OffsetQuery {
+  /** Set either `topic_id` or the name in `topic`. */
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
@@ -414,7 +425,7 @@ export const OffsetQuery = {
 };
 
 export interface ListOffsetsResponse {
-  /** In the order of the request. */
+  /** In request order. */
   readonly partitions: readonly OffsetAnswer[];
 }
 
@@ -448,9 +459,9 @@ export interface OffsetAnswer {
   readonly partition: PartitionNumber;
   /** Absent if no record matches the timestamp. */
   readonly position?: Position | undefined;
-  /** The largest of the batch that was found, not that of the record at the position. */
+  /** The maximum timestamp of the matching batch, not that of the record at `position`. */
   readonly timestamp?: number | undefined;
-  /** Where thousands fail in one call, the later ones have only their code. */
+  /** If thousands of partitions fail in one call, the later failures carry only their code. */
   readonly failure?: Failure | undefined;
 }
 
@@ -491,12 +502,12 @@ export const OffsetAnswer = {
   },
 };
 
-/** Reads go to any replica and stay below its watermark. */
+/** Reads records. Any replica can serve reads, and returns only records below its high watermark. */
 export const fetchService = {
-  /** One answer, after at most max_wait_ms. */
+  /** Long poll: responds once `min_bytes` are available or `max_wait_ms` has passed. */
   fetch: { kind: 'unary', path: '/highwater.v1.FetchService/Fetch', request: FetchRequest, response: FetchResponse } satisfies UnaryMethod<FetchRequest, FetchResponse>,
-  /** Batches are pushed while the client's byte credit lasts. */
+  /** Pushes batches continuously, limited by the byte credit that the client grants. */
   fetchStream: { kind: 'stream', path: '/highwater.v1.FetchService/FetchStream', request: FetchStreamRequest, response: FetchResponse } satisfies StreamMethod<FetchStreamRequest, FetchResponse>,
-  /** Offsets by name or timestamp. */
+  /** Looks up the earliest offset, the latest offset or the offset for a timestamp. */
   listOffsets: { kind: 'unary', path: '/highwater.v1.FetchService/ListOffsets', request: ListOffsetsRequest, response: ListOffsetsResponse } satisfies UnaryMethod<ListOffsetsRequest, ListOffsetsResponse>,
 };

@@ -106,22 +106,25 @@ export const MemberMessage = {
   },
 };
 
-/** The first message of a stream. Said again, it changes the topics; another member or group needs its own stream. */
+/** The first message of a Join stream. Send it again to change the subscription. The group and
+ * member cannot change within a stream. */
 export interface MemberHello {
   readonly group: string;
-  /** Chosen by the client, unique; kept over reconnects. */
+  /** A unique member ID chosen by the client. Keep it when reconnecting. */
   readonly member: string;
-  /** Static membership: keeps its assignment over a restart. */
+  /** Instance ID for static membership, which preserves the assignment across a restart. */
   readonly instance: string;
   readonly topics: readonly string[];
-  /** Topics by regular expression, resolved by the coordinator. */
+  /** Subscribes to the topics that match this regular expression. The coordinator evaluates it. */
   readonly topicPattern: string;
-  /** uniform or range; the first member decides. Empty: what the group had, or uniform. */
+  /** "uniform" or "range", decided by the first member. Empty keeps the group's previous assignor,
+   * or selects "uniform". */
   readonly assignor: string;
   /** From 1 second to 10 minutes; 0 means 15 seconds. */
   readonly sessionTimeoutMs: number;
   readonly clientHost: string;
-  /** The latest that this member was told of the group. One that was deleted since goes on behind it. */
+  /** The latest generation that this member has seen. If the group was deleted since, it resumes
+   * with a higher one. */
   readonly generation: number;
 }
 
@@ -174,7 +177,8 @@ export const MemberHello = {
   },
 };
 
-/** What the member holds now: sent after each change, so that a partition moves only when released. */
+/** The partitions that the member now owns. Send it after every change: a partition is not
+ * reassigned until its owner has released it. */
 export interface MemberOwned {
   readonly generation: number;
   readonly partitions: readonly TopicPartitions[];
@@ -208,6 +212,7 @@ export const MemberOwned = {
   },
 };
 
+/** Leaves the group without waiting for the session to expire. */
 export interface MemberLeave {
 }
 
@@ -233,8 +238,9 @@ export const MemberLeave = {
   },
 };
 
-/** Answered by one of the coordinator, unless the member does not read. A member that gets no answers looks for
- * the coordinator again, and holds nothing once its session has passed without one. */
+/** The coordinator replies with CoordinatorHeartbeat, unless the member is not reading its stream.
+ * If replies stop, find the coordinator again. After a session timeout without a reply, treat all
+ * partitions as lost. */
 export interface MemberHeartbeat {
 }
 
@@ -261,12 +267,13 @@ export const MemberHeartbeat = {
 };
 
 export interface TopicPartitions {
-  /** Identity of the topic; the name may be given instead. */
+  /** Set either `topic_id` or the name in `topic`. */
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partitions: readonly PartitionNumber[];
-  /** In an assignment: for each partition the generation at which the member was given it. A member that
-   * has held it since an earlier one has lost it in between and begins at the committed offset. */
+  /** In an Assignment, the generation at which each entry of `partitions` was assigned. If you have
+   * owned a partition since an earlier generation, you lost it in between and must restart from the
+   * committed offset. */
   readonly given: readonly number[];
 }
 
@@ -339,7 +346,7 @@ export const CoordinatorMessage = {
   },
 };
 
-/** The target of this member; partitions not in it are to be released. */
+/** The complete set of partitions that the member may own. Release all others. */
 export interface Assignment {
   readonly generation: number;
   readonly partitions: readonly TopicPartitions[];
@@ -400,15 +407,17 @@ export const CoordinatorHeartbeat = {
 
 export interface CommitOffsetsRequest {
   readonly group: string;
-  /** Empty for a commit from outside the group, which takes an empty group. */
+  /** Empty for an administrative commit, which requires the group to have no members. */
   readonly member: string;
+  /** The member's generation, which fences commits from former owners. */
   readonly generation: number;
   readonly offsets: readonly OffsetCommit[];
-  /** For a commit from outside the group: a UUID that all its attempts share. Once one of them was taken whole, this
-   * broker answers the others as done and applies none, for its last 10,000 ids: a late one undoes nothing. */
+  /** For an administrative commit: a UUID shared by all retries. Once an attempt has fully
+   * succeeded, this broker acknowledges duplicates without applying them. It remembers the last
+   * 10,000 IDs. */
   readonly requestId?: string | undefined;
-  /** For a commit of a member: a number that all its attempts share, greater than that of the commit before. One that
-   * comes to a coordinator after a greater one is refused with STALE_GENERATION: a late one undoes nothing. */
+  /** For a member's commit: a number that increases with each commit and is shared by its retries. A
+   * delayed commit that arrives after a higher number is rejected with STALE_GENERATION. */
   readonly sequence?: number | undefined;
 }
 
@@ -456,8 +465,9 @@ export interface OffsetCommit {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** The next record to handle. */
+  /** The position of the next record to process. */
   readonly position?: Position | undefined;
+  /** Client-defined metadata stored with the offset. */
   readonly note: string;
 }
 
@@ -568,8 +578,8 @@ export interface FetchOffsetsRequest {
   readonly group: string;
   /** All partitions of the group if empty. */
   readonly partitions: readonly TopicPartitions[];
-  /** The answer comes from a coordinator that has reached this generation, so that one which has been
-   * replaced without knowing it gives no old offsets. */
+  /** The minimum generation that the coordinator must have reached. This keeps a deposed coordinator
+   * from returning stale offsets. */
   readonly generation: number;
 }
 
@@ -633,11 +643,11 @@ export const FetchOffsetsResponse = {
   },
 };
 
-/** The groups that this broker coordinates, by name. All at once may be more than a message holds. */
+/** Requests one page of groups in name order. The full list may not fit in one message. */
 export interface ListGroupsRequest {
-  /** Only those behind this name: the last one of the page before. */
+  /** Returns only names after this one. Pass the last name of the previous page. */
   readonly after: string;
-  /** 0: all. 10,000 of the longest names stay below 4 MiB. */
+  /** Page size, or 0 for no limit. A page of 10,000 always fits in 4 MiB. */
   readonly maxGroups: number;
 }
 
@@ -671,10 +681,10 @@ export const ListGroupsRequest = {
 
 export interface ListGroupsResponse {
   readonly groups: readonly GroupSummary[];
-  /** Others come behind the last one. */
+  /** Whether there is another page. */
   readonly hasMore: boolean;
-  /** The partitions of the group log whose groups this broker does not tell. Where all brokers name the same one, it was
-   * on its way between two of them: ask them all again. */
+  /** Partitions of the internal groups topic that this response does not cover. If every broker
+   * leaves out the same partition, its coordinator was moving: query them all again. */
   readonly leftOut: readonly number[];
 }
 
@@ -712,6 +722,7 @@ export const ListGroupsResponse = {
 
 export interface GroupSummary {
   readonly group: string;
+  /** "empty", "reconciling" or "stable". */
   readonly state: string;
   readonly members: number;
 }
@@ -782,7 +793,8 @@ export interface DescribeGroupResponse {
   readonly generation: number;
   readonly assignor: string;
   readonly members: readonly GroupMember[];
-  /** Also of partitions that the group has no room for: as many as a cluster takes. */
+  /** Includes partitions beyond the group's own size limit, up to the cluster's partition
+   * limit. */
   readonly lags: readonly GroupLag[];
 }
 
@@ -830,7 +842,9 @@ export interface GroupMember {
   readonly member: string;
   readonly instance: string;
   readonly clientHost: string;
+  /** The partitions that the member will own once the rebalance completes. */
   readonly assigned: readonly TopicPartitions[];
+  /** The partitions that the member owns now. */
   readonly owned: readonly TopicPartitions[];
 }
 
@@ -871,19 +885,21 @@ export const GroupMember = {
   },
 };
 
-/** Lag as a fact of the server. */
+/** A group's lag in one partition, computed by the coordinator. */
 export interface GroupLag {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** Absent: nothing was committed. */
+  /** Absent if no offset was committed. */
   readonly committedOffset?: Offset | undefined;
-  /** Absent where the coordinator holds no replica of the partition that is in sync and knows the watermark, and so are the lags. */
+  /** This and the lag fields are absent unless the coordinator has an in-sync replica that knows the
+   * high watermark. If absent, call ListOffsets on the leader. */
   readonly highWatermark?: Offset | undefined;
   readonly lagRecords?: number | undefined;
-  /** Absent too, like lag_ms, where the log could not tell, or not in time: the greatest lags are measured first, for a second. */
+  /** This and `lag_ms` are also absent if they could not be measured. The broker measures for at
+   * most one second, starting with the largest lags. */
   readonly lagBytes?: number | undefined;
-  /** How long the first record that is not handled has been waiting. */
+  /** Age of the oldest unprocessed record. */
   readonly lagMs?: number | undefined;
   readonly member: string;
 }
@@ -939,7 +955,8 @@ export const GroupLag = {
 
 export interface DeleteGroupRequest {
   readonly group: string;
-  /** As that of a commit. Once an attempt has deleted the group or found none, the others are answered as done. */
+  /** A UUID shared by all retries. Once an attempt has deleted the group or found none, duplicates
+   * succeed without effect. */
   readonly requestId?: string | undefined;
 }
 
@@ -996,16 +1013,23 @@ export const DeleteGroupResponse = {
   },
 };
 
-/** Consumer groups, answered by the broker that leads the group's partition of the internal topic. */
+/** Consumer groups. Call FindCoordinator on any broker, then send the group's requests to the broker
+ * that it returns. The coordinator computes the partition assignment. */
 export const groupService = {
-  /** Which broker coordinates a group. */
+  /** Returns the group's coordinator: the leader of its partition of the internal groups topic. */
   findCoordinator: { kind: 'unary', path: '/highwater.v1.GroupService/FindCoordinator', request: FindCoordinatorRequest, response: FindCoordinatorResponse } satisfies UnaryMethod<FindCoordinatorRequest, FindCoordinatorResponse>,
-  /** A member's life. It says hello, then a heartbeat every second or so: one that says nothing for its session
-   * is out of the group, though its stream is open. Assignments are pushed; each is answered by what is held then. */
+  /** Joins a group. Send MemberHello, then MemberHeartbeat about once per second. Reply to each
+   * Assignment with MemberOwned. A member that sends nothing for its session timeout is removed,
+   * even if its stream is still open. */
   join: { kind: 'stream', path: '/highwater.v1.GroupService/Join', request: MemberMessage, response: CoordinatorMessage } satisfies StreamMethod<MemberMessage, CoordinatorMessage>,
+  /** Commits offsets. Check the result of each partition. */
   commitOffsets: { kind: 'unary', path: '/highwater.v1.GroupService/CommitOffsets', request: CommitOffsetsRequest, response: CommitOffsetsResponse } satisfies UnaryMethod<CommitOffsetsRequest, CommitOffsetsResponse>,
+  /** Returns committed offsets. */
   fetchOffsets: { kind: 'unary', path: '/highwater.v1.GroupService/FetchOffsets', request: FetchOffsetsRequest, response: FetchOffsetsResponse } satisfies UnaryMethod<FetchOffsetsRequest, FetchOffsetsResponse>,
+  /** Lists the groups that this broker coordinates. Query every broker for a complete list. */
   listGroups: { kind: 'unary', path: '/highwater.v1.GroupService/ListGroups', request: ListGroupsRequest, response: ListGroupsResponse } satisfies UnaryMethod<ListGroupsRequest, ListGroupsResponse>,
+  /** Returns a group's members, assignments and lag. */
   describeGroup: { kind: 'unary', path: '/highwater.v1.GroupService/DescribeGroup', request: DescribeGroupRequest, response: DescribeGroupResponse } satisfies UnaryMethod<DescribeGroupRequest, DescribeGroupResponse>,
+  /** Deletes a group and its offsets. The group must have no members. */
   deleteGroup: { kind: 'unary', path: '/highwater.v1.GroupService/DeleteGroup', request: DeleteGroupRequest, response: DeleteGroupResponse } satisfies UnaryMethod<DeleteGroupRequest, DeleteGroupResponse>,
 };

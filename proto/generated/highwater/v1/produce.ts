@@ -6,15 +6,16 @@ import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 import { Acks, Failure } from '../../highwater/v1/common.ts';
 
 export interface ProduceRequest {
-  /** Chosen by the client; repeated in the response. */
+  /** Chosen by the client and echoed in the response. */
   readonly requestId: number;
-  /** Unspecified means all. */
+  /** Defaults to ACKS_ALL. */
   readonly acks: Acks;
-  /** How long to wait for the level, from arrival; 0 means 30 seconds, and 120 are the most. */
+  /** How long the broker waits for `acks`, counted from arrival. 0 means 30 seconds. At most 120
+   * seconds. */
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
-  /** The batches of all partitions, one after the other in their order. With more bytes than their `batch_bytes`
-   * add up to, none is written. */
+  /** The record batches, concatenated in the order of `partitions`. If this is longer than the sum
+   * of their `batch_bytes`, nothing is written. */
   readonly batches: readonly Uint8Array[];
 }
 
@@ -59,17 +60,17 @@ export const ProduceRequest = {
 };
 
 export interface PartitionWrite {
-  /** Identity of the topic; the name may be given instead. */
+  /** Set either `topic_id` or the name in `topic`. */
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** Length of this partition's share of `batches`: one record batch in Kafka's v2 layout. */
+  /** This partition's length in `batches`: exactly one record batch in Kafka's v2 format. */
   readonly batchBytes: number;
-  /** Instead of a batch: records for any language and tool; the broker encodes them. */
+  /** An alternative to `batch_bytes`. The broker encodes these records into a batch. */
   readonly records: readonly PlainRecord[];
-  /** Append only if the log ends here; otherwise OFFSET_MISMATCH. */
+  /** Appends only if this is the log end offset. Otherwise fails with OFFSET_MISMATCH. */
   readonly expectedOffset?: Offset | undefined;
-  /** The leader epoch that the client knows; a different one is refused. */
+  /** Rejects the write unless this is the current leader epoch. */
   readonly leaderEpoch?: LeaderEpoch | undefined;
 }
 
@@ -120,7 +121,7 @@ export interface PlainRecord {
   readonly key?: Buffer | undefined;
   readonly value?: Buffer | undefined;
   readonly headers: readonly RecordHeader[];
-  /** Milliseconds since 1970; the broker's clock if absent. */
+  /** Epoch milliseconds. Defaults to the broker's clock. */
   readonly timestamp?: number | undefined;
 }
 
@@ -193,7 +194,7 @@ export const RecordHeader = {
 
 export interface ProduceResponse {
   readonly requestId: number;
-  /** In the order of the request. */
+  /** In request order. */
   readonly partitions: readonly PartitionOutcome[];
 }
 
@@ -264,18 +265,20 @@ export const PartitionOutcome = {
   },
 };
 
-/** What an acknowledgement says. */
+/** The acknowledgement of a write. */
 export interface Receipt {
+  /** Offset of the first record. */
   readonly baseOffset: Offset;
+  /** Offset of the last record, inclusive. */
   readonly lastOffset: Offset;
   readonly leaderEpoch: LeaderEpoch;
-  /** Nodes that had stored it when it was acknowledged. */
+  /** The nodes that had stored the batch when it was acknowledged. */
   readonly storedBy: readonly NodeId[];
-  /** Size of the committed in-sync set at that moment. */
+  /** The size of the committed ISR at that time. */
   readonly isrSize: number;
-  /** True if semi-sync was asked for and the topic let it pass as leader. */
+  /** A semi-sync write was acknowledged by the leader alone, as the topic's settings allow. */
   readonly degraded: boolean;
-  /** True if this was a retry of a batch stored before. */
+  /** The batch was a retry and had already been written. The offsets are those of the original. */
   readonly duplicate: boolean;
 }
 
@@ -327,14 +330,15 @@ export interface AwaitStoredRequest {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
-  /** The receipt's epoch, which must be given: fails with LEADERSHIP_LOST if history went another way. */
+  /** Required: the receipt's `leader_epoch`. The call fails with LEADERSHIP_LOST if the log has
+   * diverged from that epoch. */
   readonly leaderEpoch: LeaderEpoch;
-  /** Exclusive end of what must have reached the level: the receipt's `last_offset` + 1. */
+  /** The exclusive end offset to wait for: the receipt's `last_offset` + 1. */
   readonly endOffset: Offset;
-  /** A level, or a count of replicas. */
+  /** Set either a level in `acks` or a replica count in `replicas`. */
   readonly acks: Acks;
   readonly replicas: number;
-  /** 0 does not wait, unlike that of a write; 120 seconds are the most. */
+  /** At most 120 seconds. Unlike in ProduceRequest, 0 means do not wait. */
   readonly timeoutMs: number;
 }
 
@@ -385,7 +389,7 @@ export const AwaitStoredRequest = {
 };
 
 export interface AwaitStoredResponse {
-  /** False: the time ended first; `stored_by` says how far it got. */
+  /** False if the wait timed out. `stored_by` then shows the progress so far. */
   readonly reached: boolean;
   readonly storedBy: readonly NodeId[];
   readonly isrSize: number;
@@ -424,7 +428,8 @@ export const AwaitStoredResponse = {
 };
 
 export interface InitProducerRequest {
-  /** Absent for a new producer. Without its epoch, or after epoch 32,767, the answer has a new id. */
+  /** Omit for a new producer. The response has a new ID if `producer_epoch` is omitted or has
+   * reached 32,767. */
   readonly producerId?: ProducerId | undefined;
   readonly producerEpoch?: ProducerEpoch | undefined;
 }
@@ -490,16 +495,19 @@ export const InitProducerResponse = {
   },
 };
 
-/** Writes go to the leader of each partition. */
+/** Writes records. Send each write to its partition's leader, as found through MetadataService. */
 export const produceService = {
-  /** One request, answered when every partition has reached the level or failed. Takes plain records. */
+  /** Responds once every partition has reached the `acks` level or failed. For a simple client, use
+   * this method with `PartitionWrite.records`. */
   produce: { kind: 'unary', path: '/highwater.v1.ProduceService/Produce', request: ProduceRequest, response: ProduceResponse } satisfies UnaryMethod<ProduceRequest, ProduceResponse>,
-  /** Many requests in flight; responses come as they complete, named by request_id. A request at level
-   * none is answered only if it fails. A broker that stops ends the stream with OK once it has decided all
-   * that it took: at the other levels, what has no answer then was not written. */
+  /** Pipelines requests. Responses arrive in completion order, so match them by `request_id`. With
+   * ACKS_NONE there is a response only on failure.
+   * 
+   * A broker that shuts down ends the stream with OK after settling all requests that it accepted.
+   * Except with ACKS_NONE, a request that has no response by then was not written. */
   produceStream: { kind: 'stream', path: '/highwater.v1.ProduceService/ProduceStream', request: ProduceRequest, response: ProduceResponse } satisfies StreamMethod<ProduceRequest, ProduceResponse>,
-  /** Waits until what was written before has reached a stronger level: certainty in stages. */
+  /** Waits for an earlier write to reach a stronger acknowledgement level. */
   awaitStored: { kind: 'unary', path: '/highwater.v1.ProduceService/AwaitStored', request: AwaitStoredRequest, response: AwaitStoredResponse } satisfies UnaryMethod<AwaitStoredRequest, AwaitStoredResponse>,
-  /** Gives out a producer id, or the next epoch of one, for idempotent writes. */
+  /** Allocates a producer ID for idempotent writes, or bumps the epoch of an existing one. */
   initProducer: { kind: 'unary', path: '/highwater.v1.ProduceService/InitProducer', request: InitProducerRequest, response: InitProducerResponse } satisfies UnaryMethod<InitProducerRequest, InitProducerResponse>,
 };

@@ -3,10 +3,10 @@ import { type Reader, Writer, arrived, bounded, branded, counted, guarded, hasha
 import { type PartitionNumber, type TopicId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { Position } from '../../../highwater/v1/common.ts';
 
-/** Values of the records of the internal topic of consumer groups; the key says what the value is about
- * and a null value removes it. Formats only grow. */
+/** A record value in the internal groups topic. The record key identifies the group, member or
+ * offset, and a tombstone deletes it. This is a disk format: fields may only be added. */
 export interface GroupRecord {
-  /** Format of the record; a reader passes over one that it does not know. */
+  /** Format version. Readers skip records with an unknown version. */
   readonly version: number;
   readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | undefined;
 }
@@ -82,9 +82,9 @@ export interface MemberState {
   readonly topics: readonly string[];
   readonly topicPattern: string;
   readonly sessionTimeoutMs: number;
-  /** Whatever fits a batch can be read again. */
+  /** The list limit is high enough to decode any record that fits in a batch. */
   readonly held: readonly HeldPartition[];
-  /** What the member is to hold in the end. */
+  /** The member's assignment once the rebalance completes. */
   readonly target: readonly PartitionKey[];
 }
 
@@ -164,11 +164,12 @@ export const PartitionKey = {
   },
 };
 
-/** A partition that the member was told it may hold, and has not released. */
+/** A partition that was assigned to the member and that it has not released. */
 export interface HeldPartition {
   readonly partition?: PartitionKey | undefined;
+  /** The generation at which it was assigned. */
   readonly given: number;
-  /** Set once the member is to release it: the generation that says so. */
+  /** The generation at which it was revoked, if it was. */
   readonly revoked?: number | undefined;
 }
 
@@ -206,7 +207,7 @@ export const HeldPartition = {
 export interface CommittedOffset {
   readonly position?: Position | undefined;
   readonly note: string;
-  /** Wall clock of the coordinator. */
+  /** Epoch milliseconds, by the coordinator's clock. */
   readonly committedAtMs: number;
 }
 

@@ -3,7 +3,7 @@ import { type Reader, Writer, arrived, asBuffer, bounded, branded, counted, guar
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type PartitionEpoch, type Revision, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, partitionEpoch as makePartitionEpoch, revision as makeRevision } from '../../../../model/offset.ts';
 
-/** What the operator wants of a node; outlives its incarnations. */
+/** The operator's intent for a broker. It persists across restarts. */
 export type BrokerIntent = 'unspecified' | 'serve' | 'drain' | 'remove';
 
 const brokerIntentTexts: readonly (BrokerIntent | undefined)[] = ['unspecified', 'serve', 'drain', 'remove'];
@@ -14,7 +14,7 @@ export const BrokerIntent = {
   fromWire: (id: number): BrokerIntent => brokerIntentTexts[id] ?? 'unspecified',
 };
 
-/** Why a round was opened. */
+/** Why an election was started. */
 export type RoundPurpose = 'unspecified' | 'leader-lost' | 'resigned' | 'planned' | 'operator';
 
 const roundPurposeTexts: readonly (RoundPurpose | undefined)[] = ['unspecified', 'leader-lost', 'resigned', 'planned', 'operator'];
@@ -26,7 +26,7 @@ export const RoundPurpose = {
 };
 
 export interface MetadataRecord {
-  /** Format of the record; a reader refuses one that it does not know. */
+  /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
   readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalised'; readonly value: FeatureLevelFinalised } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'roundOpened'; readonly value: RoundOpened } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | undefined;
 }
@@ -133,13 +133,13 @@ export const ClusterFormed = {
   },
 };
 
-/** A member of the quorum: a node id and its storage (rule B4.9). */
+/** A quorum member. The same node with a new storage ID is a different voter (rule B4.9). */
 export interface Voter {
   readonly nodeId: NodeId;
   readonly storageId: StorageId;
   readonly host: string;
   readonly port: number;
-  /** Follows and does not count. */
+  /** A learner replicates the log but does not vote. */
   readonly isLearner: boolean;
 }
 
@@ -209,7 +209,7 @@ export const FeatureLevelFinalised = {
   },
 };
 
-/** All members after the change. */
+/** The complete membership after the change. */
 export interface VotersChanged {
   readonly voters: readonly Voter[];
 }
@@ -239,16 +239,17 @@ export const VotersChanged = {
   },
 };
 
-/** An incarnation of a broker. It begins fenced. */
+/** Registers a new incarnation of a broker, which starts out fenced. */
 export interface BrokerRegistered {
   readonly nodeId: NodeId;
-  /** 0: the revision of this record (rule B3.9). */
+  /** 0 means the revision of this record, which makes epochs unique and increasing (rule
+   * B3.9). */
   readonly brokerEpoch: BrokerEpoch;
   readonly incarnationId: IncarnationId;
   readonly storageId: StorageId;
-  /** The last stamp that the directory is known to hold. */
+  /** The latest storage stamp known to be in the data directory. */
   readonly storageStamp: number;
-  /** The last epoch that the directory is known to hold. */
+  /** The latest broker epoch known to be in the data directory. */
   readonly storedEpoch?: BrokerEpoch | undefined;
   readonly rack: string;
   readonly host: string;
@@ -353,7 +354,7 @@ export const BrokerFenced = {
   },
 };
 
-/** The incarnation has applied its registration and holds its epoch on disk (rule B3.12). */
+/** The broker has applied its registration and persisted its epoch (rule B3.12). */
 export interface BrokerUnfenced {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
@@ -387,7 +388,7 @@ export const BrokerUnfenced = {
   },
 };
 
-/** An orderly stop of this incarnation has begun: it joins no in-sync set and leads nothing new. */
+/** A controlled shutdown has started. The broker joins no ISR and gets no new leaderships. */
 export interface BrokerStopping {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
@@ -454,7 +455,8 @@ export const BrokerIntentChanged = {
   },
 };
 
-/** The directory is known to hold this stamp: an image with an older one is suspect (rule B3.10). */
+/** The broker has persisted this storage stamp. If it later registers with an older one, its
+ * directory was rolled back and its replicas are suspect (rule B3.10). */
 export interface BrokerStamped {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
@@ -526,7 +528,7 @@ export interface TopicCreated {
   readonly name: string;
   readonly isInternal: boolean;
   readonly config: ReadonlyMap<string, string>;
-  /** The first partitions, numbered from 0. */
+  /** The initial partitions, numbered from 0. */
   readonly partitions: readonly PartitionState[];
 }
 
@@ -648,7 +650,7 @@ export const TopicConfigChanged = {
   },
 };
 
-/** The next partitions of a topic, numbered from its present count. */
+/** Appends partitions to a topic, numbered from its current count. */
 export interface PartitionsAdded {
   readonly topicId: TopicId;
   readonly partitions: readonly PartitionState[];
@@ -682,7 +684,7 @@ export const PartitionsAdded = {
   },
 };
 
-/** A change under the same leader and epoch. */
+/** A partition change that keeps the leader and leader epoch. */
 export interface PartitionChanged {
   readonly topicId: TopicId;
   readonly state?: PartitionState | undefined;
@@ -716,7 +718,8 @@ export const PartitionChanged = {
   },
 };
 
-/** Epoch + 1, no leader. Applying this is the promise (rule 6.5). */
+/** Starts an election: increments the leader epoch and clears the leader. A replica that applies
+ * this accepts nothing more from earlier epochs (rule 6.5). */
 export interface RoundOpened {
   readonly topicId: TopicId;
   readonly state?: PartitionState | undefined;
@@ -750,7 +753,7 @@ export const RoundOpened = {
   },
 };
 
-/** The open round is decided. */
+/** Completes an election. */
 export interface PartitionElected {
   readonly topicId: TopicId;
   readonly state?: PartitionState | undefined;
@@ -784,37 +787,39 @@ export const PartitionElected = {
   },
 };
 
-/** Everything that is committed about a partition, after the change. */
+/** The complete state of a partition after the change. */
 export interface PartitionState {
   readonly partition: PartitionNumber;
-  /** Absent while a round is open. */
+  /** Absent during an election. */
   readonly leader?: NodeId | undefined;
   readonly leaderEpoch: LeaderEpoch;
   readonly partitionEpoch: PartitionEpoch;
-  /** In preference order; while a reassignment runs, the old and the new ones. */
+  /** Preferred leader first. During a reassignment, includes both old and new replicas. */
   readonly replicas: readonly NodeId[];
   readonly isr: readonly NodeId[];
-  /** Outside the in-sync set, yet with everything below the watermark. */
+  /** Eligible leader replicas: outside the ISR, but with all records below the high
+   * watermark. */
   readonly elr: readonly NodeId[];
-  /** Were in the sets until their storage became suspect; waited for while both are empty. */
+  /** Former ISR or ELR members that became suspect. Elections wait for them if both sets are
+   * empty. */
   readonly lastKnownElr: readonly NodeId[];
-  /** Everybody who may hold a record acknowledged at semi-sync. */
+  /** All replicas that may hold a record acknowledged at semi-sync. */
   readonly semiSyncMembers: readonly NodeId[];
-  /** The k that election rounds count with; 0 while there are no members. */
+  /** The semi-sync replica count that elections must assume, or 0 if there are no members. */
   readonly semiSyncReplicas: number;
-  /** Not yet in sync since a reassignment began. */
+  /** Replicas that a reassignment is adding and that have not caught up yet. */
   readonly adding: readonly NodeId[];
-  /** To be dropped when the added ones are in sync. */
+  /** Replicas that a reassignment removes once the added ones are in sync. */
   readonly removing: readonly NodeId[];
-  /** Their storage may lack what it had; until they have caught up. */
+  /** Replicas that may have lost stored records and have not caught up since. */
   readonly suspects: readonly NodeId[];
   /** The latest epoch whose leader was elected uncleanly. */
   readonly uncleanEpoch?: LeaderEpoch | undefined;
-  /** With a leader: whom it is asked to hand over to. In a round: the preferred winner. */
+  /** The target of a leadership transfer, or the preferred winner during an election. */
   readonly successor?: NodeId | undefined;
   readonly roundPurpose: RoundPurpose;
-  /** While replicas move: those from before the move, or before the first of several that took each other's
-   * place. Only a cancel reads it, and can do without. */
+  /** The replicas before the reassignment, or before the first of several that superseded each
+   * other. Used only for cancellation, which also works without it. */
   readonly formerReplicas: readonly NodeId[];
   /** ELR and semi-sync members that restarted after an unclean shutdown and have not rejoined the
    * ISR since. They may have lost the end of their log without being able to detect it. */

@@ -3,7 +3,7 @@ import { type Reader, Writer, arrived, asBuffer, bounded, branded, counted, guar
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../../model/offset.ts';
 
-/** What becomes of the semi-sync members; unspecified keeps them, with new ISR members added. */
+/** The change to the semi-sync member set. UNSPECIFIED keeps the set and adds new ISR members. */
 export type SemiSyncChange = 'unspecified' | 'open' | 'settle' | 'close';
 
 const semiSyncChangeTexts: readonly (SemiSyncChange | undefined)[] = ['unspecified', 'open', 'settle', 'close'];
@@ -16,16 +16,17 @@ export const SemiSyncChange = {
 
 export interface RegisterBrokerRequest {
   readonly nodeId: NodeId;
-  /** This start of the process. */
+  /** Unique for each start of the process. */
   readonly incarnationId: IncarnationId;
   readonly storageId: StorageId;
-  /** The broker epoch that the directory last held; absent on an empty one. */
+  /** The broker epoch stored in the data directory. Absent for a new directory. */
   readonly lastBrokerEpoch?: BrokerEpoch | undefined;
-  /** The stamp that the directory last held; older than the last one given means an old image. */
+  /** The storage stamp in the data directory. A stamp older than the controller's reveals a
+   * directory restored from an old copy. */
   readonly storageStamp: number;
-  /** True if the directory carries a marker of an orderly stop. */
+  /** The data directory has a clean shutdown marker. */
   readonly cleanStop: boolean;
-  /** Kernel boot identity at the time of the last write and now, to tell a power loss from a crash. */
+  /** The kernel's boot ID changed since the last run, so the page cache may have been lost. */
   readonly kernelChanged: boolean;
   readonly rack: string;
   readonly host: string;
@@ -34,7 +35,7 @@ export interface RegisterBrokerRequest {
   readonly peerPort: number;
   readonly featureMin: number;
   readonly featureMax: number;
-  /** Replicas whose bytes are damaged below what was stored. With 20,000 the list is full, and stands for all. */
+  /** Replicas with corruption below their stored end. A full list (20,000) stands for all replicas. */
   readonly damaged: readonly DamagedReplica[];
 }
 
@@ -140,7 +141,7 @@ export const DamagedReplica = {
 
 export interface RegisterBrokerResponse {
   readonly brokerEpoch: BrokerEpoch;
-  /** Metadata up to here must be applied before anything is replicated. */
+  /** The broker must apply metadata up to this revision before it replicates. */
   readonly revision: Revision;
 }
 
@@ -175,14 +176,14 @@ export const RegisterBrokerResponse = {
 export interface HeartbeatRequest {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
-  /** How far the broker's image has come. */
+  /** The metadata revision that the broker has applied. */
   readonly revision: Revision;
-  /** The broker wants to stop: move its leaderships away first. */
+  /** Requests a controlled shutdown, which transfers the broker's leaderships first. */
   readonly wantsShutdown: boolean;
-  /** The stamp that the directory now holds. */
+  /** The storage stamp currently in the data directory. */
   readonly storageStamp: number;
   readonly diskFailing: boolean;
-  /** As a leader it would refuse writes. */
+  /** The broker is out of disk space and would reject writes as a leader. */
   readonly diskFull: boolean;
 }
 
@@ -230,22 +231,23 @@ export const HeartbeatRequest = {
 };
 
 export interface HeartbeatResponse {
-  /** False: this controller is not the active one, and the answer renews no lease. */
+  /** False from a standby controller, whose response does not renew the lease. */
   readonly isActive: boolean;
-  /** True: the controller had heard a majority when it answered, so the lease is renewed. */
+  /** The controller was in contact with a majority, so the broker's lease is renewed. */
   readonly renewsLease: boolean;
   readonly fenced: boolean;
-  /** True: all leaderships are gone, the broker may stop. */
+  /** All leaderships have been transferred, and the broker may exit. */
   readonly mayShutDown: boolean;
-  /** The stamp to store next. */
+  /** The storage stamp that the broker should write next. */
   readonly nextStorageStamp: number;
   readonly sessionMs: number;
   readonly revision: Revision;
-  /** The quorum's, as this controller knows it. */
+  /** The controller's current Raft term. */
   readonly term: Term;
-  /** This controller's clock, in milliseconds since 1970; absent from earlier versions. */
+  /** The controller's clock in epoch milliseconds. Older versions omit it. */
   readonly wallMs?: number | undefined;
-  /** True: this heartbeat has ended a fence, of which the broker may not have heard. Never from earlier versions. */
+  /** This heartbeat unfenced the broker, which may not know that it was fenced. Older versions never
+   * set it. */
   readonly wasFenced: boolean;
 }
 
@@ -338,7 +340,7 @@ export const AlterPartitionsRequest = {
   },
 };
 
-/** A leader's proposal, taken only if both epochs still hold. */
+/** A leader's proposed partition change. It is accepted only if both epochs are still current. */
 export interface PartitionProposal {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
@@ -346,17 +348,19 @@ export interface PartitionProposal {
   readonly partitionEpoch: PartitionEpoch;
   readonly isr: readonly IsrMember[];
   readonly semiSync: SemiSyncChange;
-  /** Lag and the like, for the journal. */
+  /** The cause, such as follower lag, for the event journal. */
   readonly reason: string;
   readonly evidence: ReadonlyMap<string, string>;
-  /** The planned successor has stored everything: the leader has stopped appending. */
+  /** Completes a leadership transfer: the leader has stopped appending, and this successor has
+   * stored its whole log. */
   readonly handedOverTo?: NodeId | undefined;
-  /** The k that election rounds count with once this is committed; with open and settle. */
+  /** The semi-sync replica count that later elections must assume. Set with OPEN and SETTLE. */
   readonly semiSyncReplicas: number;
-  /** The leader may not lead in this epoch and asks for a round. */
+  /** The leader cannot lead in this epoch and requests an election. */
   readonly resigns: boolean;
-  /** Those who leave do not reach the leader, and this one of them has all that was acknowledged: it may lead
-   * them. A controller that does not know the field commits the shrink alone. */
+  /** Offers to yield leadership, because the replicas leaving the ISR cannot reach the leader. This
+   * node is one of them and has all acknowledged records. Older controllers only shrink the
+   * ISR. */
   readonly offeredTo?: NodeId | undefined;
 }
 
@@ -429,7 +433,7 @@ export const PartitionProposal = {
 
 export interface IsrMember {
   readonly nodeId: NodeId;
-  /** The incarnation that the leader judged. */
+  /** The broker epoch under which the leader observed this replica. */
   readonly brokerEpoch: BrokerEpoch;
 }
 
@@ -493,11 +497,11 @@ export const AlterPartitionsResponse = {
 export interface ProposalAnswer {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
-  /** Empty if it was committed; otherwise a code of the error table. */
+  /** An error code, or empty if the proposal was committed. */
   readonly code: string;
-  /** The controller's own, after the decision. */
+  /** The controller's partition epoch after the decision. */
   readonly partitionEpoch: PartitionEpoch;
-  /** What was committed. */
+  /** The committed ISR. */
   readonly isr: readonly NodeId[];
   readonly semiSyncMembers: readonly NodeId[];
   readonly semiSyncReplicas: number;
@@ -548,7 +552,7 @@ export const ProposalAnswer = {
   },
 };
 
-/** Sent to every controller when a round opens, and again when asked. */
+/** Election reports. Sent to every controller when an election starts, and again on request. */
 export interface PromiseAnswersRequest {
   readonly nodeId: NodeId;
   readonly brokerEpoch: BrokerEpoch;
@@ -586,19 +590,20 @@ export const PromiseAnswersRequest = {
   },
 };
 
+/** A replica's election report. The replica accepts nothing more from earlier leader epochs. */
 export interface PromiseAnswer {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
-  /** The epoch of the round. */
+  /** The leader epoch of the election. */
   readonly leaderEpoch: LeaderEpoch;
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly suspect: boolean;
-  /** Epoch of the last record below the stored end; absent without one, and from earlier versions. */
+  /** Epoch of the last stored record. Absent for an empty log, and from older versions. */
   readonly lastEpoch?: LeaderEpoch | undefined;
-  /** Where the records of that epoch begin in this log. */
+  /** The first offset of `last_epoch` in this log. */
   readonly lastEpochStart?: Offset | undefined;
-  /** Everything below it is deleted here; absent from earlier versions. */
+  /** The log start offset. Older versions omit it. */
   readonly logStart?: Offset | undefined;
 }
 
@@ -676,10 +681,10 @@ export const PromiseAnswersResponse = {
   },
 };
 
-/** An administrative change that a broker passes on for a client, as it came. That broker has checked who asks:
- * controllers know no clients, and trust whoever speaks on a link. */
+/** A client's admin request, forwarded unchanged. The broker has already authorized it: controllers
+ * do not authenticate clients, and trust all peers. */
 export interface ForwardRequest {
-  /** Path of the RPC. */
+  /** The gRPC method path. */
   readonly path: string;
   readonly request: Buffer;
 }
@@ -807,12 +812,12 @@ export const AllocateProducerIdsResponse = {
   },
 };
 
-/** The first conversation of a node without a cluster: who is there, and to which cluster it belongs. */
+/** Sent by a node without a cluster to discover its peers' storage and cluster IDs. */
 export interface MeetRequest {
   readonly nodeId: NodeId;
-  /** The storage that the speaker has or is about to format. */
+  /** The ID of the sender's data directory, which may not be formatted yet. */
   readonly storageId: StorageId;
-  /** Only from the node that forms the cluster, once all voters have met empty. */
+  /** Set by the bootstrapping node once it has found all voters to be empty. */
   readonly formation?: Formation | undefined;
 }
 
@@ -849,7 +854,7 @@ export const MeetRequest = {
 
 export interface MeetResponse {
   readonly storageId: StorageId;
-  /** Set if the node belongs to a cluster: it was formatted, perhaps by this very request. */
+  /** Set if the node belongs to a cluster, possibly as a result of this request. */
   readonly clusterId?: string | undefined;
 }
 
@@ -881,7 +886,7 @@ export const MeetResponse = {
   },
 };
 
-/** A cluster that is about to begin. */
+/** The identity and initial voters of a cluster being bootstrapped. */
 export interface Formation {
   readonly clusterId: ClusterId;
   readonly voters: readonly FoundingVoter[];
@@ -948,14 +953,14 @@ export const FoundingVoter = {
   },
 };
 
-/** A page of the active controller's flight recorder. */
+/** Reads a page of the active controller's event journal. */
 export interface ReadEventsRequest {
-  /** First sequence number wanted; 0 for the oldest kept. */
+  /** The first sequence number to return, or 0 for the oldest retained event. */
   readonly fromSequence: number;
   readonly kind: string;
   readonly subject: string;
   readonly limit: number;
-  /** The last sequence number that the caller has: the answer waits a moment for a later one. 0: it does not wait. */
+  /** Long poll: waits briefly for an event after this sequence number. 0 responds immediately. */
   readonly knownSequence: number;
 }
 
@@ -999,9 +1004,10 @@ export const ReadEventsRequest = {
 export interface ReadEventsResponse {
   readonly events: readonly RecordedEvent[];
   readonly nextSequence: number;
-  /** Nothing that is kept was left out behind this page. */
+  /** No retained events follow this page. */
   readonly caughtUp: boolean;
-  /** Of the last event before next_sequence, wanted or not; 0 if there was none. */
+  /** The revision of the last event before `next_sequence`, even if it was filtered out, or
+   * 0. */
   readonly revision: Revision;
 }
 
@@ -1101,7 +1107,7 @@ export const RecordedEvent = {
   },
 };
 
-/** Asks the active controller how far the metadata was committed when it was asked, or later. */
+/** Asks the active controller for a revision that covers everything committed before this request. */
 export interface ReadCommittedRequest {
 }
 
@@ -1156,7 +1162,7 @@ export const ReadCommittedResponse = {
   },
 };
 
-/** The active controller asks a standby which nodes reach it. */
+/** Sent by the active controller to ask a standby which nodes can reach it. */
 export interface ReadCallersRequest {
 }
 
@@ -1212,7 +1218,7 @@ export const ReadCallersResponse = {
   },
 };
 
-/** A controller tells those who speak to it that it has become the active one. */
+/** Sent by a controller to its connected peers when it becomes active. */
 export interface ActiveNotice {
   readonly term: Term;
 }

@@ -3,7 +3,7 @@ import { type Reader, Writer, arrived, branded, guarded, whole, writeWhole } fro
 import { type Revision, revision as makeRevision } from '../../../../model/offset.ts';
 
 export interface MetadataSubscribe {
-  /** The last revision that the subscriber holds, 0 for none. */
+  /** The last revision that the subscriber applied, or 0 for none. */
   readonly revision: Revision;
 }
 
@@ -33,11 +33,11 @@ export const MetadataSubscribe = {
 };
 
 export interface MetadataFrame {
-  /** State after this frame's records. */
+  /** The revision after applying the records. */
   readonly revision: Revision;
-  /** True: the records rebuild the image from nothing. */
+  /** The records replace the whole metadata image. */
   readonly isSnapshot: boolean;
-  /** False: more frames of the same change or snapshot follow; apply nothing before the last. */
+  /** Marks the last frame of a change or snapshot. Apply nothing until it arrives. */
   readonly isLast: boolean;
   /** Number of records in the payload. */
   readonly records: number;

@@ -221,7 +221,7 @@ export const RaftVoteResponse = {
 export interface RaftAppendRequest {
   readonly previousIndex: LogIndex;
   readonly previousTerm: Term;
-  /** They follow the previous index without a gap. */
+  /** Consecutive entries starting at `previous_index` + 1. */
   readonly entries: readonly RaftEntry[];
   readonly commitIndex: LogIndex;
   readonly round: number;
@@ -267,9 +267,9 @@ export const RaftAppendRequest = {
 export interface RaftEntry {
   readonly term: Term;
   readonly kind: RaftEntryKind;
-  /** Of a configuration. */
+  /** For a CONFIG entry, the new voter set. */
   readonly voters: readonly RaftVoter[];
-  /** Of a command: so many bytes of the payload. */
+  /** For a COMMAND entry, its length in the frame's payload. */
   readonly dataBytes: number;
 }
 
@@ -464,7 +464,7 @@ export interface RaftSnapshotHead {
   readonly term: Term;
   readonly voters: readonly RaftVoter[];
   readonly bytes: number;
-  /** CRC-32C of all data. */
+  /** CRC-32C of the whole snapshot. */
   readonly checksum: number;
 }
 
@@ -607,7 +607,7 @@ export const QuorumVoteRow = {
 
 export interface QuorumDamage {
   readonly term: Term;
-  /** Nothing above was ever acknowledged; absent if that is not known. */
+  /** The highest index that may have been acknowledged. Absent if unknown. */
   readonly lostTo?: LogIndex | undefined;
 }
 
@@ -639,7 +639,7 @@ export const QuorumDamage = {
   },
 };
 
-/** Written with every change of the log: what must be there. */
+/** The expected range of the log. Written with every change, so that missing entries are detected. */
 export interface QuorumBoundsRow {
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
@@ -680,7 +680,8 @@ export const QuorumBoundsRow = {
 export interface QuorumEntryRow {
   readonly index: LogIndex;
   readonly entry?: RaftEntry | undefined;
-  /** The log was durable up to here before the write that brought this entry. */
+  /** The durable index before this entry was written. Distinguishes a torn write from
+   * corruption. */
   readonly durableBefore: LogIndex;
   readonly data: Buffer;
 }

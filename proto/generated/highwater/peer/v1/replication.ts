@@ -6,7 +6,7 @@ import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, b
 export interface FollowerFrame {
   readonly open: readonly OpenReplica[];
   readonly reports: readonly ReplicaReport[];
-  /** Slots that the follower no longer wants. */
+  /** Slots to stop replicating. */
   readonly close: readonly number[];
 }
 
@@ -47,14 +47,14 @@ export interface OpenReplica {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
   readonly leaderEpoch: LeaderEpoch;
-  /** The follower's incarnation. */
+  /** The follower's broker epoch. */
   readonly brokerEpoch: BrokerEpoch;
-  /** Epoch of its last record; absent for an empty log. */
+  /** Epoch of the follower's last record. Absent for an empty log. */
   readonly lastEpoch?: LeaderEpoch | undefined;
   readonly logEnd: Offset;
-  /** Counted by the follower; answers and reports of an earlier count are ignored. */
+  /** An attempt counter kept by the follower. Messages with an older value are ignored. */
   readonly stream: number;
-  /** What the follower has applied; absent from earlier versions. */
+  /** The partition epoch that the follower has applied. Older versions omit it. */
   readonly partitionEpoch?: PartitionEpoch | undefined;
 }
 
@@ -107,15 +107,17 @@ export const OpenReplica = {
   },
 };
 
-/** Sent after each append and each flush, and when records were deleted; only of verified openings. */
+/** A follower's progress, sent after each append, flush and record deletion. Sent only once the
+ * leader has confirmed that the logs match. */
 export interface ReplicaReport {
   readonly slot: number;
   readonly leaderEpoch: LeaderEpoch;
   readonly logEnd: Offset;
-  /** Absent while nothing may be counted: a promise was given, or the epoch's start is not reached. */
+  /** Absent while the follower must not count towards acknowledgements: after it sent an election
+   * report, or before it reaches the start of the leader's epoch. */
   readonly storedEnd?: Offset | undefined;
   readonly stream: number;
-  /** The first offset that it keeps, durably; absent from versions that do not tell it. */
+  /** The durable log start offset. Older versions omit it. */
   readonly logStart?: Offset | undefined;
 }
 
@@ -161,7 +163,7 @@ export const ReplicaReport = {
 
 export interface LeaderFrame {
   readonly opened: readonly OpenAnswer[];
-  /** Batches of these slots are in the payload, in order. */
+  /** Describes the batches in the frame's payload, in order. */
   readonly batches: readonly SlotBatches[];
   readonly watermarks: readonly SlotWatermark[];
 }
@@ -274,12 +276,12 @@ export const Reset = {
 };
 
 export interface StreamStart {
-  /** The leader's log end at its election. */
+  /** The leader's log end offset when it was elected. */
   readonly epochStart: Offset;
   readonly highWatermark: Offset;
-  /** Where the batches begin: the follower's end. */
+  /** The offset at which batches start: the follower's log end offset. */
   readonly from: Offset;
-  /** Where the leader's log begins; absent from earlier versions. */
+  /** The leader's log start offset. Older versions omit it. */
   readonly logStart?: Offset | undefined;
 }
 
@@ -318,7 +320,7 @@ export const StreamStart = {
 };
 
 export interface Divergence {
-  /** The leader's largest epoch not above the follower's last one; absent if it has none. */
+  /** The leader's highest epoch that does not exceed the follower's last epoch, if any. */
   readonly epoch?: LeaderEpoch | undefined;
   readonly endOffset: Offset;
 }

@@ -29,14 +29,14 @@ export const ReadTelemetryRequest = {
 };
 
 export interface ReadTelemetryResponse {
-  /** Where the node's own dashboard is found; empty if it serves none. */
+  /** The address of the node's web console, or empty. */
   readonly http: string;
   readonly ready: boolean;
   readonly residentBytes: number;
-  /** Delay of the event loop, 99th percentile. */
+  /** 99th percentile of the event loop delay. */
   readonly loopDelayUs: number;
   readonly traffic?: TrafficTotals | undefined;
-  /** Every replica here, by topic. */
+  /** All replicas on the node, by topic. */
   readonly topics: readonly TopicTelemetry[];
 }
 
@@ -80,12 +80,12 @@ export const ReadTelemetryResponse = {
   },
 };
 
-/** Since the process began. */
+/** Cumulative counters since the process started. */
 export interface TrafficTotals {
   readonly producedBytes: number;
   readonly producedRecords: number;
   readonly fetchedBytes: number;
-  /** Produce requests answered, by how long it took; the bounds are those of proto/console. */
+  /** Histogram of produce latencies. The buckets are in proto/console/latency-buckets.ts. */
   readonly produceMs: readonly number[];
 }
 
@@ -124,11 +124,11 @@ export const TrafficTotals = {
   },
 };
 
-/** Columns: each list has an element for each replica. */
+/** Parallel lists with one element per replica. */
 export interface TopicTelemetry {
   readonly topicId: TopicId;
   readonly partitions: readonly number[];
-  /** Epoch in which the replica leads, plus one; 0 for a replica that does not lead. */
+  /** The leader epoch plus one if the replica leads, otherwise 0. */
   readonly leading: readonly number[];
   readonly logStarts: readonly Offset[];
   readonly logEnds: readonly Offset[];
