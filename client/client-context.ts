@@ -1,7 +1,7 @@
 import type { AdminCalls } from './admin/admin-calls.ts';
 import type { ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
 import type { MetadataWatcher } from './metadata/metadata-watcher.ts';
-import type { ListOffsetsBatcher } from './reader/offset-questions.ts';
+import type { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
 import type { Session } from './session.ts';
 
 /** The components that the producers, consumers, readers and admin API of one client share. */

@@ -18,7 +18,7 @@ import type { ConsumerOptions } from './consumer/consumer-options.ts';
 import { MetadataWatcher } from './metadata/metadata-watcher.ts';
 import { Producer } from './producer/producer.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
-import { ListOffsetsBatcher } from './reader/offset-questions.ts';
+import { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
 import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
 import { Session } from './session.ts';

@@ -53,19 +53,20 @@ export type {
   ConsumerOptions,
   TopicPartition,
 } from './consumer/consumer-options.ts';
-export type { DeadLetterOptions } from './consumer/dead-letter.ts';
-export type { RecordHandler, RunOptions } from './consumer/run-handlers.ts';
-export type { BarrierResult } from './producer/barrier.ts';
+export type { DeadLetterOptions, RecordHandler, RunOptions } from './consumer/handler-runner.ts';
+export type { SentBatch, WrittenRange } from './producer/batch-waiters.ts';
 export type { BulkSummary, BulkWriter } from './producer/bulk-writer.ts';
+export type {
+  BarrierResult,
+  StoredLevel,
+  StoredLimits,
+  WantedLevel,
+} from './producer/durability.ts';
 export type { Producer } from './producer/producer.ts';
-export type { ProducerOptions, ProducerRetry } from './producer/producer-options.ts';
+export type { Partitioner, ProducerOptions, ProducerRetry } from './producer/producer-options.ts';
+export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/producer-record.ts';
 export type { Receipt } from './producer/receipt.ts';
-export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/record.ts';
-export type { SentBatch, WrittenRange } from './producer/send-group.ts';
-export type { StoredLevel, StoredLimits, WantedLevel } from './producer/stored-level.ts';
-export type { Partitioner } from './producer/written-topic.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
-export type { ReaderOptions } from './reader/reader-options.ts';
-export type { ReadEnd, ReadStart } from './reader/start-offsets.ts';
+export type { ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
 export { Session } from './session.ts';

@@ -15,13 +15,14 @@ import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
-import { commitNote, partitionsThen } from '../consumer/commit-note.ts';
-import { CoordinatorClient } from '../consumer/group-line.ts';
+import { CoordinatorClient } from '../consumer/coordinator-client.ts';
+import { formatCommitNote, parseInitialPartitionCounts } from '../consumer/offset-committer.ts';
 import { failureToError } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { addressOf, type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
-import { type ReadStart, resolveStartInRange, selectPartitions } from '../reader/start-offsets.ts';
+import { resolveStartInRange, selectPartitions } from '../reader/offset-resolver.ts';
+import type { ReadStart } from '../reader/reader-options.ts';
 import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
 import { sleep, type WaitOptions, waitForCallback } from '../waiting.ts';
 import type { CallLimits } from './admin-calls.ts';
@@ -431,14 +432,14 @@ async function resetGroup(
       .map((entry) => [entry.partition, entry.position?.offset]),
   );
   const initialPartitionCount =
-    partitionsThen(offsets).get(topic.topicId) ?? topic.partitions.length;
+    parseInitialPartitionCounts(offsets).get(topic.topicId) ?? topic.partitions.length;
   if (reset.dryRun !== true) {
     const commits = positions.map(({ partition, start }) => ({
       topicId: topic.topicId,
       topic: '',
       partition,
       position: { offset: start.offset, leaderEpoch: start.epoch ?? leaderEpoch(0) },
-      note: commitNote(initialPartitionCount),
+      note: formatCommitNote(initialPartitionCount),
     }));
     const errors = await coordinator.commit(
       { group, member: '', generation: 0, offsets: commits, requestId: context.calls.requestId() },

@@ -7,7 +7,7 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
-import { selectPartitions } from '../reader/start-offsets.ts';
+import { selectPartitions } from '../reader/offset-resolver.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,

@@ -4,7 +4,7 @@
  */
 import type { Client } from '../client.ts';
 import type { ProducerRetry } from '../producer/producer-options.ts';
-import { askedOf } from '../reader/partition-reads-options.ts';
+import { effectiveReadFrom } from '../reader/fetcher.ts';
 import type { Reader } from '../reader/reader.ts';
 import { type ReaderOptions, readerSettings } from '../reader/reader-options.ts';
 import { sleep } from '../waiting.ts';
@@ -54,7 +54,7 @@ export function reportFencedReplica(
   options: ReaderOptions,
   client: Client,
 ): Disposable {
-  const node = askedOf(readerSettings(options));
+  const node = effectiveReadFrom(readerSettings(options));
   let isReported = false;
   return checkPeriodically(context, () => {
     const isFenced = typeof node === 'number' && client.isFenced(node);

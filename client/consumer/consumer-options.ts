@@ -1,4 +1,4 @@
-/** What a user says about a consumer, and what a consumer tells of itself. */
+/** Consumer options and events, with the options' defaults and validation. */
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import {
@@ -10,84 +10,137 @@ import {
   validateStrings,
 } from '../validation.ts';
 
+/**
+ * Options for {@link Client.consumer}. Set `topics`, `topicPattern` or both. Durations are in
+ * milliseconds.
+ */
 export interface ConsumerOptions {
-  /** Members of one group share the partitions of its topics. */
+  /** The consumer group. Its members share the partitions of the subscribed topics. */
   readonly group: string;
-  /** Topics by name; those that do not exist yet are taken once they do. */
+  /**
+   * Topics to subscribe to. A topic that does not exist yet is picked up when it is created.
+   * @defaultValue []
+   */
   readonly topics?: readonly string[];
-  /** Topics by a regular expression over the whole name, resolved by the coordinator. */
+  /**
+   * Subscribes to every topic whose whole name matches this regular expression. The coordinator
+   * evaluates it.
+   * @defaultValue no pattern
+   */
   readonly topicPattern?: string;
-  /** Where a partition begins that the group has committed nothing of; `latest` by default. */
+  /**
+   * Where to start in a partition that has no committed offset. Partitions created after the group
+   * began reading always start at the beginning.
+   * @defaultValue 'latest'
+   */
   readonly from?: 'earliest' | 'latest';
   /**
-   * Commits by itself what the loop has finished: the records before the one being asked for. False by default:
-   * what is not committed is handled again by the next member. A `run` commits in any case. Not for a stream
-   * that is made of the consumer, which asks for records ahead of what is handled.
+   * Periodically commits the records that a `for await` loop has moved past. `run` always commits.
+   * Do not use it with a stream such as `Readable.from(consumer)`, which reads ahead of what has
+   * been handled.
+   * @defaultValue false
    */
   readonly autoCommit?: boolean;
+  /**
+   * The interval between automatic commits.
+   * @defaultValue 1000
+   */
   readonly autoCommitIntervalMs?: number;
-  /** What to do where the committed offset is no longer retained; `fail` by default. */
+  /**
+   * What to do if the next offset is not in the log: throw `OFFSET_OUT_OF_RANGE`, or continue from
+   * the earliest or latest offset.
+   * @defaultValue 'fail'
+   */
   readonly onOutOfRange?: 'fail' | 'earliest' | 'latest';
-  /** Static membership: a restart within the session keeps the assignment. */
+  /**
+   * An instance ID for static membership. A member that restarts within the session timeout keeps
+   * its assignment.
+   * @defaultValue dynamic membership
+   */
   readonly instance?: string;
-  /** Of the first member of the group; `uniform` by default. */
+  /**
+   * The partition assignment strategy. The group uses the choice of its first member.
+   * @defaultValue 'uniform'
+   */
   readonly assignor?: 'uniform' | 'range';
-  /** How long the coordinator waits for a silent member; 15 s by default. */
+  /**
+   * How long the coordinator keeps a member that sends no heartbeats.
+   * @defaultValue 15000
+   */
   readonly sessionTimeoutMs?: number;
-  /** `leader` by default; `nearest` prefers replicas in the own rack. */
+  /**
+   * The replica to fetch from: the leader, or an in-sync replica (preferably in {@link rack}).
+   * @defaultValue 'leader'
+   */
   readonly readFrom?: 'leader' | 'nearest';
+  /**
+   * This consumer's rack, for `readFrom: 'nearest'`.
+   * @defaultValue no rack
+   */
   readonly rack?: string;
   /**
-   * Bytes received ahead of the handler, all partitions together; 8 MiB by default. In a run as many again may
-   * wait for handlers that take long.
+   * How many bytes to fetch ahead, across all partitions. With `run`, the same amount again may be
+   * queued for busy handlers.
+   * @defaultValue 8 MiB
    */
   readonly prefetchBytesMax?: number;
-  /** A record that takes longer is reported, by `onEvent`; 30 s by default. */
+  /**
+   * A record that takes longer than this raises a `slow-handler` event.
+   * @defaultValue 30000
+   */
   readonly slowHandlerMs?: number;
   /**
-   * How long a partition that is to move waits for the record under way, and a run that has failed for its other
-   * handlers; 60 s by default.
+   * How long to wait for in-flight records before releasing a revoked partition, and how long a
+   * failed `run` waits for its other handlers.
+   * @defaultValue 60000
    */
   readonly releaseTimeoutMs?: number;
   /**
-   * How long `close` waits for handlers, for the last commits, and for the next coordinator where the last one
-   * has just gone; 5 s by default.
+   * How long `close` waits for handlers, final commits and, after a failover, the new coordinator.
+   * @defaultValue 5000
    */
   readonly closeTimeoutMs?: number;
-  /** What it throws, or rejects with, is thrown to the loop or the run. Nothing waits for its promise. */
+  /**
+   * Receives rebalance and error events. It is not awaited. If it throws or rejects, the loop or
+   * `run` throws that error.
+   */
   readonly onEvent?: (event: ConsumerEvent) => unknown;
+  /** Closes the consumer, and makes its loop or `run` throw `CANCELLED`. */
   readonly signal?: AbortSignal;
 }
 
 /** One partition of one topic. */
 export interface TopicPartition {
+  /** The topic name. */
   readonly topic: string;
+  /** The partition number. */
   readonly partition: number;
 }
 
-/** What happens to a consumer. */
+/** An event passed to {@link ConsumerOptions.onEvent}. */
 export type ConsumerEvent =
-  /** These partitions are read from now on. */
+  /** The consumer has started on these partitions. */
   | { readonly kind: 'assigned'; readonly partitions: readonly TopicPartition[] }
-  /** These were let go in order: what was handled of them is committed, unless `commit-failed` came before. */
+  /** These partitions were revoked. Final commits succeeded, unless `commit-failed` came first. */
   | { readonly kind: 'released'; readonly partitions: readonly TopicPartition[] }
-  /** The session ended: others may have them already. */
+  /** The session ended, so other members may already own these partitions. */
   | { readonly kind: 'lost'; readonly partitions: readonly TopicPartition[] }
-  /** The oldest record of a partition is not handled after so long; in a run that includes its wait behind others. */
+  /** A partition's oldest record exceeded `slowHandlerMs`, including time queued in `run`. */
   | ({ readonly kind: 'slow-handler'; readonly elapsedMs: number } & TopicPartition)
-  /** The coordinator is not reached, or moved; the consumer looks for it. Told again where the reason changes. */
+  /** The coordinator is unreachable or has moved. Repeated if the error code changes. */
   | { readonly kind: 'coordinator-lost'; readonly error: HighwaterError | undefined }
-  /** It was lost, and the member is in its group again. */
+  /** The member has rejoined after `coordinator-lost`. */
   | { readonly kind: 'coordinator-found' }
-  /** An automatic commit failed for good, or a record went to the dead-letter topic. */
+  /** An automatic commit failed after all its retries. */
   | { readonly kind: 'commit-failed'; readonly error: HighwaterError }
+  /** A record failed every attempt, and is in the dead-letter topic. */
   | ({
       readonly kind: 'dead-letter';
       readonly offset: bigint;
       readonly error: unknown;
     } & TopicPartition);
 
-/** All options with their defaults. */
+/** The options with defaults applied. */
 export interface ConsumerSettings
   extends Required<Omit<ConsumerOptions, 'signal' | 'rack' | 'onEvent'>> {
   readonly rack: string | undefined;
@@ -95,13 +148,13 @@ export interface ConsumerSettings
   readonly onEvent: (event: ConsumerEvent) => unknown;
 }
 
-/** Checks what the user gave. */
+/** Validates the options and applies the defaults. */
 export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   const { group, topicPattern = '' } = validateOptions(options, 'consumer');
   const topics = validateStrings(options.topics ?? [], 'topics');
   if (typeof topicPattern !== 'string')
     throw invalidRequest(
-      `topicPattern ${formatValue(topicPattern)}: expected the text of a regular expression`,
+      `topicPattern ${formatValue(topicPattern)}: expected a regular expression as a string`,
     );
   if (
     typeof group !== 'string' ||
@@ -110,7 +163,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   )
     throw invalidRequest(`group: expected 1 to ${limits.maxClientIdBytes} bytes`);
   if (topics.length === 0 && topicPattern === '')
-    throw invalidRequest('a consumer subscribes to topics or to a topicPattern');
+    throw invalidRequest('consumer: set topics or topicPattern to subscribe to something');
   const settings: ConsumerSettings = {
     group,
     topics,

@@ -1,10 +1,4 @@
-/**
- * A member of a group: records of the partitions that it is given, with commits that never run ahead of
- * what was handled. Its life does not depend on its handler: heartbeats go on however long that takes.
- *
- * Two forms. The loop: `for await (const record of consumer)`, with `commit(record)` or `autoCommit`. And
- * `run(handler, { concurrency: { byKey: n } })`, which handles keys side by side and commits by itself.
- */
+/** The consumer's public API. `ConsumerPipeline` holds the components behind it. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
@@ -13,228 +7,254 @@ import type { ClientContext } from '../client-context.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import { invalidRequest, validateOffset } from '../validation.ts';
 import { abortError, sleep } from '../waiting.ts';
+import { ConsumerIterators } from './consumer-iterators.ts';
 import { type ConsumerOptions, consumerSettings, type TopicPartition } from './consumer-options.ts';
-import { ConsumerParts } from './consumer-parts.ts';
+import { ConsumerPipeline } from './consumer-pipeline.ts';
+import { type RecordHandler, type Run, type RunOptions, runHandlers } from './handler-runner.ts';
 import type { OwnedPartition } from './owned-partition.ts';
-import { RecordLoops } from './record-loops.ts';
 import type { Delivery } from './record-source.ts';
-import { type RecordHandler, type Run, type RunOptions, runHandlers } from './run-handlers.ts';
 
+/**
+ * A member of a consumer group. Created by {@link Client.consumer}.
+ *
+ * Either iterate it with `for await` and use {@link commit} or `autoCommit`, or call {@link run},
+ * which can handle keys concurrently and commits automatically. Delivery is at least once.
+ * Heartbeats are independent of the handler, so a slow handler does not cause a rebalance.
+ */
 export class Consumer implements AsyncIterable<ReadRecord>, AsyncDisposable {
-  readonly #clientParts: ClientContext;
-  readonly #parts: ConsumerParts;
+  readonly #context: ClientContext;
+  readonly #pipeline: ConsumerPipeline;
   readonly #onClosed: () => void;
   readonly #signal: AbortSignal | undefined;
-  readonly #loops: RecordLoops;
-  /** The run that is under way. */
+  readonly #iterators: ConsumerIterators;
   #run: Run | undefined;
-  /** Records that handlers of a failed run still have: they are handed out anew, and so is what came before. */
-  readonly #leftBehind = new WeakSet<object>();
+  /**
+   * Records still in the handlers of a failed run. They are redelivered, so must not be committed.
+   */
+  readonly #orphanedRecords = new WeakSet<object>();
   #closing: Promise<void> | undefined;
 
-  constructor(parts: ClientContext, options: ConsumerOptions, onClosed: () => void) {
+  /** @internal */
+  constructor(context: ClientContext, options: ConsumerOptions, onClosed: () => void) {
     const settings = consumerSettings(options);
-    this.#clientParts = parts;
+    this.#context = context;
     this.#onClosed = onClosed;
     this.#signal = settings.signal;
-    this.#parts = new ConsumerParts(parts, settings);
-    this.#loops = new RecordLoops(this.#parts.source, (delivery) => this.#handBack(delivery));
+    this.#pipeline = new ConsumerPipeline(context, settings);
+    this.#iterators = new ConsumerIterators(this.#pipeline.source, (delivery) =>
+      this.#redeliver(delivery),
+    );
     if (this.#signal !== undefined) listenForAbort(this.#signal, this.#onAbort);
     if (this.#signal?.aborted === true) this.#onAbort();
-    else this.#parts.begin();
+    else this.#pipeline.start();
   }
 
-  /** This member's id, as `group describe` shows it. */
+  /** This member's ID, as shown by `highwater group describe`. */
   get member(): string {
-    return this.#parts.membership.member;
+    return this.#pipeline.membership.member;
   }
 
-  /** The partitions that this member holds at present, without those that are on their way to others. */
+  /** The partitions that this member owns, excluding those being revoked. */
   get assignment(): TopicPartition[] {
-    const held = [...this.#parts.holder.owned()];
-    return held.filter((owned) => !owned.isClosed).map((owned) => owned.place);
+    const held = [...this.#pipeline.assignments.owned()];
+    return held.filter((owned) => !owned.isClosed).map((owned) => owned.topicPartition);
   }
 
-  /** Bytes received and not yet handed out. */
+  /** Bytes fetched but not yet delivered. */
   get bufferedBytes(): number {
-    return this.#parts.reads.queue.bytes;
+    return this.#pipeline.fetcher.buffer.bytes;
   }
 
   /**
-   * Records one by one. Asking for the next one says that the one before is handled; leaving the loop
-   * does not, and the next loop begins with it again.
+   * Iterates the records. Requesting the next record marks the previous one as handled. Leaving the
+   * loop does not, so the next loop receives that record again. Only one loop or run can be active.
    */
   [Symbol.asyncIterator](): AsyncIterator<ReadRecord> {
-    return this.#loops.records();
+    return this.#iterators.records();
   }
 
-  /** Whole batches, for bulk. */
+  /** Iterates whole batches, under the same rules as iterating records. */
   batches(): AsyncIterable<ReadBatch> {
-    return { [Symbol.asyncIterator]: () => this.#loops.batches() };
+    return { [Symbol.asyncIterator]: () => this.#iterators.batches() };
   }
 
   /**
-   * Handles every record, keys side by side if asked for, and commits what is handled. Resolves when the
-   * consumer is closed; rejects with what a handler threw, unless it went to the dead-letter topic.
+   * Calls `handler` for every record, and commits handled records automatically. Resolves when the
+   * consumer is closed.
+   * @throws The handler's error, unless the record went to a dead-letter topic.
    */
   async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
-    const taker = {};
-    const refusal = this.#loops.claim(taker);
-    if (refusal !== undefined) throw refusal;
+    const owner = {};
+    const error = this.#iterators.claim(owner);
+    if (error !== undefined) throw error;
     try {
-      this.#run = runHandlers(this.#clientParts, this.#parts, handler, options);
+      this.#run = runHandlers(this.#context, this.#pipeline, handler, options);
       await this.#run.ended;
     } finally {
-      for (const record of this.#run?.atWork() ?? []) this.#leftBehind.add(record);
+      for (const record of this.#run?.inHandler() ?? []) this.#orphanedRecords.add(record);
       this.#run = undefined;
-      this.#loops.release(taker);
+      this.#iterators.release(owner);
     }
   }
 
   /**
-   * Commits that the record, and everything before it in its partition, is handled; without one, whatever
-   * the loop has finished. Resolves once every in-sync replica has it. Rejects with STALE_GENERATION where
-   * the partition has gone to another member: the record will be handled there again. What is committed is
-   * not handed out again here, also where the loop was left in the middle of it. One of several handlers
-   * side by side cannot say that everything before is handled: there it commits what all of them have
-   * finished of its partition. So it is with a handler that began before a seek; what a loop got before
-   * one is refused with STALE_GENERATION.
+   * Commits a record or batch and everything before it in its partition. Without an argument,
+   * commits everything handled so far. Resolves once every in-sync replica has the commit.
+   * Committed records are not redelivered, even if the loop exits while on them.
+   *
+   * In a concurrent `run`, or from a handler that started before a seek, earlier records may be
+   * unfinished. The call then commits only the handled prefix of the partition.
+   *
+   * @throws `STALE_GENERATION` if the partition now belongs to another member, which will receive
+   * the record again, or if a loop received the record before a seek.
    */
   async commit(handled?: ReadRecord | ReadBatch): Promise<void> {
-    const { holder, committer } = this.#parts;
-    if (handled === undefined) return this.#parts.commitAll();
+    const { assignments, committer } = this.#pipeline;
+    if (handled === undefined) return this.#pipeline.commitAll();
     if (!(handled instanceof ReadRecord || handled instanceof ReadBatch))
-      throw invalidRequest('commit: expected a record or a batch that this consumer handed out');
-    // Of a topic that was deleted and made again, only what was read of the same one.
-    const owned = holder.of(handled.topicId as TopicId, handled.partition);
-    if (this.#leftBehind.has(handled)) throw notHeld(handled);
+      throw invalidRequest('commit: expected a record or batch delivered by this consumer');
+    // Look up by ID, so that a record of a deleted topic is not committed to its replacement.
+    const owned = assignments.findById(handled.topicId as TopicId, handled.partition);
+    if (this.#orphanedRecords.has(handled)) throw notAssignedError(handled);
     const last = validateOffset(handled instanceof ReadBatch ? handled.lastOffset : handled.offset);
     const end = offsetAfter(last, 1);
-    if (owned === undefined) throw notHeld(handled, { offset: last });
-    const isBeforeSeek = owned.isBeforeSeek(ReadRecord.placeOf(handled).course, end);
-    if (this.#run !== undefined && (this.#run.isSideBySide || isBeforeSeek))
-      return this.#parts.commitFinished([owned]);
-    // What a loop has finished is only what it has asked past: it may read ahead.
-    if (isBeforeSeek) throw beforeSeek(handled, last);
-    if (!owned.hasReached(end)) throw notHeld(handled, { offset: last });
+    if (owned === undefined) throw notAssignedError(handled, { offset: last });
+    const isBeforeSeek = owned.isBeforeSeek(ReadRecord.rangeOf(handled).seekId, end);
+    if (this.#run !== undefined && (this.#run.isConcurrent || isBeforeSeek))
+      return this.#pipeline.commitHandled([owned]);
+    // A loop has no safe fallback: it may read ahead, so its tracker can include unhandled records.
+    if (isBeforeSeek) throw beforeSeekError(handled, last);
+    if (!owned.wasDelivered(end)) throw notAssignedError(handled, { offset: last });
     const epoch = leaderEpoch(Math.max(0, Number(handled.leaderEpoch)));
     const upTo = { offset: end, leaderEpoch: epoch };
-    const { underWay } = this.#loops;
-    if (underWay?.owned === owned && underWay.offset <= last) this.#loops.finishUnderWay();
+    const { current } = this.#iterators;
+    if (current?.owned === owned && current.offset <= last) this.#iterators.finishCurrent();
     if (end > owned.next.offset && !owned.isClosed)
-      holder.readAnew(owned, () => owned.goOnBehind(upTo));
+      assignments.reposition(owned, () => owned.continueAfter(upTo));
     await committer.commit(owned, upTo);
   }
 
   /**
-   * Stops reading these partitions, or everything, also what this member is given later; a run begins nothing
-   * more of them. What it holds stays with it.
+   * Stops fetching and delivering the given partitions, which stay assigned. Without an argument,
+   * pauses all partitions, including those assigned later.
+   * @throws `STALE_GENERATION` if this member does not own one of the partitions.
    */
   pause(partitions?: readonly TopicPartition[]): void {
-    if (partitions === undefined) this.#parts.holder.isPaused = true;
-    for (const owned of this.#chosen(partitions)) {
-      owned.isPaused = true;
-      this.#parts.holder.stopReading(owned);
+    if (partitions === undefined) this.#pipeline.assignments.pauseNewPartitions(true);
+    for (const owned of this.#select(partitions)) {
+      owned.pause();
+      this.#pipeline.assignments.stopFetching(owned);
     }
-    this.#parts.rearrange();
-  }
-
-  /** Goes on where `pause` stopped. Those that have gone to another member meanwhile are passed over. */
-  resume(partitions?: readonly TopicPartition[]): void {
-    const { holder } = this.#parts;
-    if (partitions === undefined) holder.isPaused = false;
-    const held = partitions?.filter((place) => holder.named(place) !== undefined);
-    for (const owned of this.#chosen(held)) {
-      if (!owned.isPaused || owned.isClosed) continue;
-      owned.isPaused = false;
-      owned.resumedMs = this.#clientParts.runtime.clock.now();
-      holder.read(owned);
-    }
-    this.#parts.rearrange();
+    this.#pipeline.requeue();
   }
 
   /**
-   * Goes on at another offset of a partition that this member holds. Commits follow from there. Throws
-   * STALE_GENERATION where it does not, or lets the partition go: the next member begins at what is committed.
+   * Resumes the given partitions, or all of them. Partitions that are no longer owned are ignored.
    */
-  seek(place: TopicPartition & { readonly offset: bigint }): void {
-    const offset = validateOffset(place.offset);
-    for (const owned of this.#chosen([place])) {
-      if (owned.isClosed) throw notHeld(place);
-      this.#parts.holder.readAnew(owned, () => owned.seek(offset));
+  resume(partitions?: readonly TopicPartition[]): void {
+    const { assignments } = this.#pipeline;
+    if (partitions === undefined) assignments.pauseNewPartitions(false);
+    const held = partitions?.filter((target) => assignments.findByName(target) !== undefined);
+    for (const owned of this.#select(held)) {
+      if (!owned.isPaused || owned.isClosed) continue;
+      owned.resume(this.#context.runtime.clock.now());
+      assignments.startFetching(owned);
+    }
+    this.#pipeline.requeue();
+  }
+
+  /**
+   * Continues a partition at another offset. Later commits follow from there, so they can move the
+   * group backwards.
+   * @throws `STALE_GENERATION` if this member does not own the partition, or it is being revoked.
+   */
+  seek(target: TopicPartition & { readonly offset: bigint }): void {
+    const offset = validateOffset(target.offset);
+    for (const owned of this.#select([target])) {
+      if (owned.isClosed) throw notAssignedError(target);
+      this.#pipeline.assignments.reposition(owned, () => owned.seek(offset));
     }
   }
 
   /**
-   * Commits what is handled, leaves the group and ends every loop. Always returns, in bounded time. It waits for
-   * the handlers of a run: one that awaits it would wait for itself. It does not wait for the body of a loop:
-   * whoever stops a loop from outside lets it end behind its record first.
+   * Finishes pending and automatic commits, leaves the group and ends any loop or run. The wait is
+   * limited by `closeTimeoutMs`.
+   *
+   * It waits for the handlers of a run, so do not await it inside one. It does not wait for the
+   * body of a `for await` loop, so let the loop finish its record first.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
+  /** Calls {@link close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
-  #handBack({ owned, tracker, offset, first }: Delivery<ReadRecord | ReadBatch>): void {
+  #redeliver({ owned, tracker, offset, first }: Delivery<ReadRecord | ReadBatch>): void {
     owned.abandon(tracker, offset);
     if (owned.isClosed || owned.tracker !== tracker || this.#closing !== undefined) return;
     const start = { offset: first, epoch: undefined };
-    this.#parts.holder.readAnew(owned, () => owned.goBackTo(start));
+    this.#pipeline.assignments.reposition(owned, () => owned.rewindTo(start));
   }
 
-  #chosen(partitions: readonly TopicPartition[] | undefined): OwnedPartition[] {
-    const { holder } = this.#parts;
-    if (partitions === undefined) return [...holder.owned()];
-    return partitions.map((place) => {
-      const owned = holder.named(place);
+  #select(partitions: readonly TopicPartition[] | undefined): OwnedPartition[] {
+    const { assignments } = this.#pipeline;
+    if (partitions === undefined) return [...assignments.owned()];
+    return partitions.map((target) => {
+      const owned = assignments.findByName(target);
       if (owned !== undefined) return owned;
-      throw notHeld(place);
+      throw notAssignedError(target);
     });
   }
 
   readonly #onAbort = (): void => {
     const signal = this.#signal;
-    if (signal !== undefined) this.#parts.source.finish(abortError(signal));
+    if (signal !== undefined) this.#pipeline.source.finish(abortError(signal));
     void this.close();
   };
 
   async #close(): Promise<void> {
-    const { settings, source, membership } = this.#parts;
-    const { clock } = this.#clientParts.runtime;
+    const { settings, source, membership } = this.#pipeline;
+    const { clock } = this.#context.runtime;
     const deadlineMs = clock.now() + settings.closeTimeoutMs;
     this.#signal?.removeEventListener('abort', this.#onAbort);
     source.finish();
-    this.#parts.beginClose();
-    const late = sleep(clock, settings.closeTimeoutMs, this.#parts.signal).catch(() => undefined);
-    await Promise.race([this.#settle(), late]);
+    this.#pipeline.beginClose();
+    const timeout = sleep(clock, settings.closeTimeoutMs, this.#pipeline.signal).catch(
+      () => undefined,
+    );
+    await Promise.race([this.#drain(), timeout]);
     await membership.leave(deadlineMs);
-    this.#parts.close();
+    this.#pipeline.close();
     await this.#run?.ended.catch(() => undefined);
     this.#onClosed();
   }
 
-  async #settle(): Promise<void> {
+  async #drain(): Promise<void> {
     await this.#run?.stop();
-    if (this.#parts.commitsFinished()) await this.#parts.commitUnasked();
-    const { holder, committer } = this.#parts;
-    await Promise.all(Array.from(holder.owned(), (owned) => committer.settled(owned.key)));
+    if (this.#pipeline.isAutoCommitting()) await this.#pipeline.commitInBackground();
+    const { assignments, committer } = this.#pipeline;
+    await Promise.all(Array.from(assignments.owned(), (owned) => committer.flush(owned.key)));
   }
 }
 
-function notHeld(
+function notAssignedError(
   { topic, partition }: TopicPartition,
   facts: { readonly offset?: number } = {},
 ): HighwaterError {
-  return new HighwaterError('STALE_GENERATION', `this member does not hold ${topic}/${partition}`, {
-    facts: { topic, partition, ...facts },
-  });
+  return new HighwaterError(
+    'STALE_GENERATION',
+    `partition ${topic}/${partition} is not assigned to this consumer`,
+    {
+      facts: { topic, partition, ...facts },
+    },
+  );
 }
 
-function beforeSeek({ topic, partition }: TopicPartition, offset: number): HighwaterError {
-  const text = `offset ${offset} of ${topic}/${partition} was handed out before a seek; commits follow from there`;
+function beforeSeekError({ topic, partition }: TopicPartition, offset: number): HighwaterError {
+  const text = `cannot commit offset ${offset} of ${topic}/${partition}: it was delivered before a seek`;
   return new HighwaterError('STALE_GENERATION', text, { facts: { topic, partition, offset } });
 }

@@ -1,12 +1,15 @@
 /**
- * One member of a group: its stream to the coordinator, heartbeats on it, and what it is told to hold.
- * The heartbeat has a timer of its own: how long a handler takes says nothing about the member's life.
+ * Keeps a member in its group: joins, sends heartbeats, receives assignments and leaves. Heartbeats
+ * run on their own timer, independently of record handling.
  *
- * Invariants: (1) the member id and what is held survive a change of the coordinator, so a failover moves
- * nothing; (2) once the coordinator may have given the member up, which is a session after the last
- * heartbeat that it is known to have heard, the member holds nothing any more and joins again. Such a
- * coordinator may have kept it all the same, if it stood still itself, and then would tell it nothing anew.
- * One that saw the stream close gives a member that is not static up sooner: only its commits are fenced then.
+ * Invariants:
+ * 1. The member ID and its partitions survive a coordinator failover, which causes no rebalance.
+ * 2. One session timeout after the last acknowledged heartbeat was sent, the member gives up its
+ *    partitions and rejoins. It must rejoin explicitly: a stalled coordinator may have kept the
+ *    member, and would not resend the assignment.
+ *
+ * A coordinator that sees the stream close removes a dynamic member sooner than that. In the
+ * meantime, only the member's commits are fenced.
  */
 import {
   type Assignment,
@@ -16,175 +19,229 @@ import {
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
+import { Backoff, backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
-import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
+import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ClientContext } from '../client-context.ts';
 import { sleep } from '../waiting.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
-import type { CoordinatorClient } from './group-line.ts';
-import { isPassing, leaveGroup, type MemberLine } from './leave-group.ts';
+import type { CoordinatorClient } from './coordinator-client.ts';
 
 export interface MembershipListener {
   onAssignment(assignment: Assignment): void;
-  /** The session is over: whatever was held may be somebody else's. */
+  /** The session ended, so other members may own this member's partitions. */
   onLost(): void;
   /** The stream broke; the member is looking for the coordinator. */
   onDisconnected(error: HighwaterError | undefined): void;
-  /** A coordinator has taken the member in again. */
+  /** The member has rejoined. */
   onReconnected(): void;
-  /** The group will not have this member: the consumer ends with this error. */
-  onRefused(error: HighwaterError): void;
-  /** What is held at present, as it is told after each change. */
-  held(): readonly TopicPartitions[];
+  /** The coordinator rejected the member for good, which ends the consumer. */
+  onFatalError(error: HighwaterError): void;
+  /** The partitions to report to the coordinator as owned. */
+  ownedPartitions(): readonly TopicPartitions[];
 }
 
 const backoff = { minMs: 20, maxMs: 500 };
-const heartbeatMsMax = 1_000;
-/** A coordinator that has not answered a heartbeat by then is left; on a slow link it is given longer. */
-const answerMs = { min: 2_500, max: 20_000 };
+const maxHeartbeatIntervalMs = 1_000;
+/** Limits of the adaptive heartbeat timeout, after which the coordinator is rediscovered. */
+const heartbeatTimeoutMs = { min: 2_500, max: 20_000 };
+const leaveMessage: MemberMessage = { message: { kind: 'leave', value: {} } };
+/** The minimum time allowed for each step of leaving, even past the close deadline. */
+const leaveTimeoutMs = 1_000;
+/** Errors that are not marked retriable, but after which the member can rejoin. */
+const transientCodes: ReadonlySet<string> = new Set([
+  'CLOSED',
+  'CANCELLED',
+  'INTERNAL',
+  'UNKNOWN_GROUP',
+]);
+
+interface MemberConnection {
+  readonly channel: RpcChannel;
+  stream: RpcStream<MemberMessage> | undefined;
+  /** Resolves when the stream ends, with its error if it failed. */
+  readonly closed: Promise<HighwaterError | undefined>;
+}
 
 export class GroupMembership {
   readonly member: string;
-  readonly #parts: ClientContext;
+  readonly #context: ClientContext;
   readonly #settings: ConsumerSettings;
-  readonly #line: CoordinatorClient;
+  readonly #coordinator: CoordinatorClient;
   readonly #listener: MembershipListener;
   readonly #signal: AbortSignal;
   #generation = 0;
-  #open: MemberLine | undefined;
-  #heartbeat: Timer | undefined;
-  /** When the heartbeats that are not answered were sent, oldest first. */
-  #unanswered: number[] = [];
-  #answerMs = answerMs.min;
-  /** When the last message was sent that the coordinator is known to have heard. */
-  #provenMs: number;
-  #isTelling = false;
-  #isAlive = false;
-  /** What the listener was told last, until it is told that this is over. */
+  #connection: MemberConnection | undefined;
+  #heartbeatTimer: Timer | undefined;
+  /** Send times of the unacknowledged heartbeats, oldest first. */
+  #pendingHeartbeats: number[] = [];
+  #heartbeatTimeoutMs = heartbeatTimeoutMs.min;
+  /** Send time of the last message that the coordinator is known to have received. */
+  #sessionRenewedMs: number;
+  /**
+   * Reports the owned partitions, which confirms any revocations. At most once per tick, because
+   * each report is complete and the coordinator persists it.
+   */
+  readonly reportOwned: () => void;
+  #hasSession = false;
+  /** The last disconnection reported to the listener, until the member rejoins. */
   #disconnected: { readonly error: HighwaterError | undefined } | undefined;
   #isLeaving = false;
 
   constructor(
-    parts: ClientContext,
+    context: ClientContext,
     settings: ConsumerSettings,
-    line: CoordinatorClient,
+    coordinator: CoordinatorClient,
     { listener, signal }: { listener: MembershipListener; signal: AbortSignal },
   ) {
-    this.#parts = parts;
+    this.#context = context;
     this.#settings = settings;
-    this.#line = line;
+    this.#coordinator = coordinator;
     this.#listener = listener;
     this.#signal = signal;
-    this.member = parts.runtime.random.uuid();
-    this.#provenMs = parts.runtime.clock.now();
+    this.member = context.runtime.random.uuid();
+    this.#sessionRenewedMs = context.runtime.clock.now();
+    this.reportOwned = oncePerTick(context.runtime.clock, () => {
+      const value = { generation: this.#generation, partitions: this.#listener.ownedPartitions() };
+      this.#connection?.stream?.send({ message: { kind: 'owned', value } });
+    });
   }
 
-  /** The latest that this member was told of. */
+  /** The latest group generation that this member has received. */
   get generation(): number {
     return this.#generation;
   }
 
-  /** Joins, and joins again whenever the stream breaks, until it is told to leave. */
+  /** Joins the group, and rejoins whenever the stream ends, until `leave` or a fatal error. */
   async run(): Promise<void> {
-    for (let failures = 0; !this.#isEnding; ) {
+    const { clock, random } = this.#context.runtime;
+    const rejoinBackoff = new Backoff(backoff, random);
+    while (!this.#isEnding) {
+      let isJoined = false;
       try {
-        const channel = await this.#line.coordinator();
+        const channel = await this.#coordinator.connect();
         if (this.#isEnding) return;
-        const isJoined = await this.#follow(channel);
-        failures = isJoined ? 0 : failures + 1;
+        isJoined = await this.#runStream(channel);
       } catch (caught) {
-        failures++;
         const error = HighwaterError.from(caught);
         if (this.#isEnding) return;
         if (!error.retriable && error.code !== 'CLOSED' && error.code !== 'OUTCOME_UNKNOWN') {
-          this.#refuse(error);
+          this.#failPermanently(error);
           return;
         }
       }
       this.checkSession();
-      const { clock, random } = this.#parts.runtime;
-      if (!this.#isEnding && failures > 0)
-        await sleep(clock, backoffDelayMs(random, failures, backoff), this.#signal).catch(
-          () => undefined,
-        );
+      if (isJoined) rejoinBackoff.reset();
+      else if (!this.#isEnding)
+        await sleep(clock, rejoinBackoff.nextDelayMs(), this.#signal).catch(() => undefined);
     }
   }
 
-  /**
-   * Tells the coordinator what is held: what it had asked for and is not among it is free. Once for all that
-   * changes in one turn, since it names everything, and each time the coordinator writes as much.
-   */
-  tellHeld(): void {
-    if (this.#isTelling) return;
-    this.#isTelling = true;
-    this.#parts.runtime.clock.soon(() => {
-      this.#isTelling = false;
-      const value = { generation: this.#generation, partitions: this.#listener.held() };
-      this.#open?.stream?.send({ message: { kind: 'owned', value } });
-    });
-  }
-
-  /** Leaves for good; a static member only falls silent, since it may come back. */
+  /** Leaves the group. A static member only disconnects, so that it can resume after a restart. */
   async leave(deadlineMs: number): Promise<void> {
     this.#isLeaving = true;
-    this.#heartbeat?.cancel();
-    const line = { open: this.#open, line: this.#line, signal: this.#signal };
+    this.#heartbeatTimer?.cancel();
+    if (this.#settings.instance === '') await this.#sendLeave(deadlineMs);
+    this.#connection?.stream?.cancel();
+  }
+
+  /**
+   * If the coordinator has just failed, leaves at its successor. That one would otherwise reserve
+   * the member's partitions until the session times out.
+   */
+  async #sendLeave(deadlineMs: number): Promise<void> {
+    const connection = this.#connection;
     const hello = this.#generation === 0 ? undefined : this.#hello();
-    if (this.#settings.instance === '')
-      await leaveGroup(this.#parts, { ...line, hello, deadlineMs });
-    this.#open?.stream?.cancel();
+    if (connection !== undefined) {
+      connection.stream?.send(leaveMessage);
+      const error = await Promise.race([connection.closed, this.#leaveTimeout(leaveTimeoutMs)]);
+      if (error === undefined || !isTransient(error)) return;
+      this.#coordinator.invalidate(connection.channel, error);
+    }
+    // A member that never joined is unknown to the successor.
+    if (hello === undefined) return;
+    const timeoutMs = Math.max(leaveTimeoutMs, deadlineMs - this.#context.runtime.clock.now());
+    await Promise.race([this.#leaveAtSuccessor(hello), this.#leaveTimeout(timeoutMs)]);
+  }
+
+  async #leaveAtSuccessor(hello: MemberMessage): Promise<void> {
+    const { channels, runtime } = this.#context;
+    for (let attempt = 1; !this.#signal.aborted; attempt++) {
+      try {
+        const channel = await this.#coordinator.connect();
+        const error = await Promise.race([
+          leaveOnNewStream(channel, hello, channels.headers),
+          this.#leaveTimeout(attempt * leaveTimeoutMs),
+        ]);
+        if (error === undefined || !isTransient(error)) return;
+        this.#coordinator.invalidate(channel, error);
+      } catch (caught) {
+        if (!isTransient(HighwaterError.from(caught))) return;
+      }
+      const delayMs = backoffDelayMs(runtime.random, attempt, backoff);
+      await sleep(runtime.clock, delayMs, this.#signal).catch(() => undefined);
+    }
+  }
+
+  /** Resolves to a retriable error after `ms`, or sooner if the consumer is closed. */
+  async #leaveTimeout(ms: number): Promise<HighwaterError> {
+    await sleep(this.#context.runtime.clock, ms, this.#signal).catch(() => undefined);
+    return new HighwaterError(
+      'DEADLINE_EXCEEDED',
+      `the coordinator did not confirm the leave request within ${ms} ms`,
+    );
   }
 
   get #isEnding(): boolean {
     return this.#isLeaving || this.#signal.aborted;
   }
 
-  /** One stream from its hello to its end; true if the coordinator took the member in. */
-  #follow(channel: RpcChannel): Promise<boolean> {
+  /** Runs one stream until it ends. Resolves to true if the coordinator accepted the member. */
+  #runStream(channel: RpcChannel): Promise<boolean> {
     return new Promise((resolve) => {
       let isJoined = false;
-      const helloMs = this.#parts.runtime.clock.now();
-      let hasClosed = (_error: HighwaterError | undefined): void => undefined;
-      const open: MemberLine = {
+      const helloMs = this.#context.runtime.clock.now();
+      let resolveClosed = (_error: HighwaterError | undefined): void => undefined;
+      const connection: MemberConnection = {
         channel,
         stream: undefined,
         closed: new Promise((closed) => {
-          hasClosed = closed;
+          resolveClosed = closed;
         }),
       };
-      this.#open = open;
-      this.#unanswered = [];
-      open.stream = channel.stream(
+      this.#connection = connection;
+      this.#pendingHeartbeats = [];
+      connection.stream = channel.stream(
         groupService.join,
         {
           onMessage: (message) => {
-            // Whatever comes back proves that the hello was heard.
-            if (!isJoined) this.#provenMs = Math.max(this.#provenMs, helloMs);
+            // Any response proves that the hello was received.
+            if (!isJoined) this.#sessionRenewedMs = Math.max(this.#sessionRenewedMs, helloMs);
             isJoined = true;
             this.#reconnected();
             this.#onMessage(message);
           },
           onClose: (error) => {
-            if (this.#open === open) this.#open = undefined;
-            this.#heartbeat?.cancel();
-            hasClosed(error);
+            if (this.#connection === connection) this.#connection = undefined;
+            this.#heartbeatTimer?.cancel();
+            resolveClosed(error);
             this.#onClose(channel, error);
             resolve(isJoined);
           },
         },
-        { headers: this.#parts.channels.headers },
+        { headers: this.#context.channels.headers },
       );
-      open.stream.send(this.#hello());
-      if (this.#generation > 0) this.tellHeld();
-      this.#beat(open, helloMs);
+      connection.stream.send(this.#hello());
+      if (this.#generation > 0) this.reportOwned();
+      this.#sendHeartbeat(connection, helloMs);
     });
   }
 
   #hello(): MemberMessage {
     const { group, topics, topicPattern, instance, assignor, sessionTimeoutMs } = this.#settings;
     const { member } = this;
-    const clientHost = this.#parts.channels.headers['highwater-client'] ?? '';
+    const clientHost = this.#context.channels.headers['highwater-client'] ?? '';
     const hello = { group, member, instance, topics, topicPattern, assignor, clientHost };
     return {
       message: {
@@ -198,36 +255,43 @@ export class GroupMembership {
     };
   }
 
-  /** Sends a heartbeat and arms the next; a coordinator that does not answer is left. */
-  #beat(open: MemberLine, dueMs: number): void {
-    if (this.#open !== open || this.#isEnding) return;
-    const { clock } = this.#parts.runtime;
+  /**
+   * Sends a heartbeat and schedules the next, or drops a coordinator that has stopped responding.
+   */
+  #sendHeartbeat(connection: MemberConnection, dueMs: number): void {
+    if (this.#connection !== connection || this.#isEnding) return;
+    const { clock } = this.#context.runtime;
     const nowMs = clock.now();
     if (this.checkSession(nowMs)) return;
-    const oldest = this.#unanswered[0];
-    // A beat that is late comes before what was received while this process stood still.
-    if (oldest !== undefined && dueMs - oldest > this.#answerMs) {
-      this.#answerMs = Math.min(2 * this.#answerMs, answerMs.max);
-      this.#line.lost(open.channel);
+    const oldest = this.#pendingHeartbeats[0];
+    // Use the scheduled time: after a stall, this timer fires before pending responses are read.
+    if (oldest !== undefined && dueMs - oldest > this.#heartbeatTimeoutMs) {
+      this.#heartbeatTimeoutMs = Math.min(2 * this.#heartbeatTimeoutMs, heartbeatTimeoutMs.max);
+      this.#coordinator.invalidate(connection.channel);
       return;
     }
-    this.#unanswered.push(nowMs);
-    open.stream?.send({ message: { kind: 'heartbeat', value: {} } });
-    const everyMs = Math.min(heartbeatMsMax, this.#settings.sessionTimeoutMs / 4);
-    this.#heartbeat = clock.after(everyMs, () => this.#beat(open, nowMs + everyMs));
+    this.#pendingHeartbeats.push(nowMs);
+    connection.stream?.send({ message: { kind: 'heartbeat', value: {} } });
+    const everyMs = Math.min(maxHeartbeatIntervalMs, this.#settings.sessionTimeoutMs / 4);
+    this.#heartbeatTimer = clock.after(everyMs, () =>
+      this.#sendHeartbeat(connection, nowMs + everyMs),
+    );
   }
 
   #onMessage({ message }: CoordinatorMessage): void {
     if (message?.kind === 'heartbeat') {
-      const sentMs = this.#unanswered.shift();
+      const sentMs = this.#pendingHeartbeats.shift();
       if (sentMs === undefined) return;
-      this.#provenMs = Math.max(this.#provenMs, sentMs);
-      const tookMs = this.#parts.runtime.clock.now() - sentMs;
-      this.#answerMs = Math.max(answerMs.min, Math.min(2 * tookMs, answerMs.max));
+      this.#sessionRenewedMs = Math.max(this.#sessionRenewedMs, sentMs);
+      const tookMs = this.#context.runtime.clock.now() - sentMs;
+      this.#heartbeatTimeoutMs = Math.max(
+        heartbeatTimeoutMs.min,
+        Math.min(2 * tookMs, heartbeatTimeoutMs.max),
+      );
       return;
     }
     if (message?.kind !== 'assignment') return;
-    this.#isAlive = true;
+    this.#hasSession = true;
     this.#generation = Math.max(this.#generation, message.value.generation);
     this.#listener.onAssignment(message.value);
   }
@@ -236,23 +300,24 @@ export class GroupMembership {
     if (this.#isEnding) return;
     this.checkSession();
     if (error?.code === 'UNKNOWN_MEMBER') {
-      this.#lose();
-      // Another process has the instance name: two would take it from each other for ever.
-      if (error.facts['replaced'] === 'true') this.#refuse(error);
+      this.#endSession();
+      // Another process took this instance ID. Rejoining would make the two evict each other
+      // forever.
+      if (error.facts['replaced'] === 'true') this.#failPermanently(error);
       return;
     }
-    if (error !== undefined && !isPassing(error)) {
-      this.#refuse(error);
+    if (error !== undefined && !isTransient(error)) {
+      this.#failPermanently(error);
       return;
     }
-    this.#line.lost(channel, error);
-    if (!this.#isAlive) return;
-    // A channel that was dropped here, as one that fell silent, says CLOSED.
-    const why = error && this.#parts.channels.toCallerError(channel.address, error);
-    // Each refused try to join again ends here, twice a second.
-    if (this.#disconnected !== undefined && this.#disconnected.error?.code === why?.code) return;
-    this.#disconnected = { error: why };
-    this.#listener.onDisconnected(why);
+    this.#coordinator.invalidate(channel, error);
+    if (!this.#hasSession) return;
+    // A channel that this client dropped reports CLOSED, which would mislead the user.
+    const reason = error && this.#context.channels.toCallerError(channel.address, error);
+    // Every failed rejoin ends here, so report only changes.
+    if (this.#disconnected !== undefined && this.#disconnected.error?.code === reason?.code) return;
+    this.#disconnected = { error: reason };
+    this.#listener.onDisconnected(reason);
   }
 
   #reconnected(): void {
@@ -261,26 +326,46 @@ export class GroupMembership {
     this.#listener.onReconnected();
   }
 
-  #refuse(error: HighwaterError): void {
-    this.#lose();
+  #failPermanently(error: HighwaterError): void {
+    this.#endSession();
     this.#isLeaving = true;
-    this.#listener.onRefused(error);
+    this.#listener.onFatalError(error);
   }
 
   /**
-   * Gives up what is held if the session may be over: before anything more is handed out. A stream that
-   * is open all the same is left, for only a member that joins is told what it is to hold. True if so.
+   * Gives up all partitions and returns true if the session may have expired. Call it before
+   * delivering records. An open stream is dropped, because only a join resends the assignment.
    */
-  checkSession(nowMs: number = this.#parts.runtime.clock.now()): boolean {
-    if (!this.#isAlive || nowMs - this.#provenMs < this.#settings.sessionTimeoutMs) return false;
-    this.#lose();
-    if (this.#open !== undefined) this.#line.lost(this.#open.channel);
+  checkSession(nowMs: number = this.#context.runtime.clock.now()): boolean {
+    if (!this.#hasSession || nowMs - this.#sessionRenewedMs < this.#settings.sessionTimeoutMs)
+      return false;
+    this.#endSession();
+    if (this.#connection !== undefined) this.#coordinator.invalidate(this.#connection.channel);
     return true;
   }
 
-  #lose(): void {
-    if (!this.#isAlive) return;
-    this.#isAlive = false;
+  #endSession(): void {
+    if (!this.#hasSession) return;
+    this.#hasSession = false;
     this.#listener.onLost();
   }
+}
+
+function isTransient(error: HighwaterError): boolean {
+  return error.retriable || transientCodes.has(error.code);
+}
+
+/** Resolves with the stream's error, or undefined if the member has left. */
+function leaveOnNewStream(
+  channel: RpcChannel,
+  hello: MemberMessage,
+  headers: RpcHeaders,
+): Promise<HighwaterError | undefined> {
+  return new Promise((resolve) => {
+    const handlers = { onMessage: () => undefined, onClose: resolve };
+    const stream = channel.stream(groupService.join, handlers, { headers });
+    // Every stream must begin with a hello.
+    stream.send(hello);
+    stream.send(leaveMessage);
+  });
 }

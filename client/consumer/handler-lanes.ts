@@ -1,150 +1,153 @@
 /**
- * Handlers side by side: records of one key go to one lane and are handled there one after the other;
- * records without a key go to the lane that has least to do. What may be committed is what every lane
- * together has left behind, which the offset tracker knows.
+ * Runs handlers concurrently in lanes. Records with the same key share a lane and are handled in
+ * order; records without a key go to the least loaded lane.
  *
- * Invariant: no lane stands idle for another one's handler. As long as one has nothing to do, records for the
- * busy ones are put aside there, within bounds of memory, and those behind them are looked at.
+ * Invariant: a slow handler does not leave other lanes idle. While any lane has an empty queue,
+ * busy lanes accept extra records (within memory limits) so that later ones can be dispatched.
  */
 import { AsyncResource } from 'node:async_hooks';
-import { RetentionMonitor } from '../../proto/model/buffer-retention.ts';
+import { copyTogether, RetentionMonitor } from '../../proto/model/buffer-retention.ts';
 import { Queue } from '../../proto/model/queue.ts';
+import type { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
-import type { Turns } from '../reader/turns.ts';
-import { laneOfKey } from './core/key-lane.ts';
 import type { Delivery } from './record-source.ts';
-import { bytesOf, keepOwnBytes, keepTogether, viewsOf } from './waiting-record.ts';
 
-type Waiting = Delivery<ReadRecord>;
+type RecordDelivery = Delivery<ReadRecord>;
 
 export interface HandlerLanesOptions {
   readonly lanes: number;
-  /** What may wait in front of lanes that are busy for long. */
-  readonly waitingBytesMax: number;
-  /** Those of the source: what waits here has had none since it was handed out. */
-  readonly turns: Turns;
-  /** Handles one record; what it throws ends the run. What is over is not to be tried again. */
-  readonly handle: (delivery: Waiting, isOver: () => boolean) => Promise<void>;
-  /** What is at work may be over. */
-  readonly onRearranged: () => void;
-  readonly onFailure: (error: unknown, delivery: Waiting) => void;
+  /** Limit on the queued records of all lanes together. */
+  readonly maxQueuedBytes: number;
+  /** Shared with the record source, because working through queued records must yield too. */
+  readonly guard: EventLoopGuard;
+  /** Handles one record. It must stop retrying once `isCancelled` returns true. */
+  readonly handle: (delivery: RecordDelivery, isCancelled: () => boolean) => Promise<void>;
+  /** Called when in-flight records may have been cancelled. */
+  readonly onRequeued: () => void;
+  readonly onFailure: (error: unknown, delivery: RecordDelivery) => void;
 }
 
-/** Records that wait in front of a lane: enough that a lane is not idle while the next are read. */
-const waitingMax = 16;
-/** Records that are kept of a partition behind one whose handler does not end: each takes memory. */
-const keptMax = 100_000;
+/** A lane's normal queue length: enough to keep it busy while more records are read. */
+const targetQueueLength = 16;
+/** Limits how many records a partition's offset tracker remembers behind a stuck handler. */
+const maxTrackedRecords = 100_000;
 
 interface Lane {
-  readonly waiting: Queue<Waiting>;
-  /** Of partitions that are paused, in their order. */
-  readonly paused: Waiting[];
+  readonly queue: Queue<RecordDelivery>;
+  /** Records of paused partitions, in order. */
+  readonly paused: RecordDelivery[];
   isRunning: boolean;
-  /** What its handler has in hand. */
-  atWork: ReadRecord | undefined;
+  /** The record in the handler. */
+  inHandler: ReadRecord | undefined;
 }
 
 export class HandlerLanes {
   readonly #options: HandlerLanesOptions;
   readonly #lanes: readonly Lane[];
-  /** Lanes in front of which nothing waits. */
-  #free: number;
-  #waitingBytes = 0;
-  readonly #watch: RetentionMonitor;
+  /** The number of lanes with an empty queue. */
+  #emptyLanes: number;
+  #queuedBytes = 0;
+  readonly #retention: RetentionMonitor;
   #isStopped = false;
   #running = 0;
-  readonly #onRoom: (() => void)[] = [];
-  readonly #onIdle: (() => void)[] = [];
-  /** Handlers belong to the run: not to the request that resumes a partition, whose trace they would go on with. */
-  readonly #beginAnew = AsyncResource.bind((lane: Lane) => this.#begin(lane));
+  readonly #capacityWaiters: (() => void)[] = [];
+  readonly #idleWaiters: (() => void)[] = [];
+  /**
+   * Bound to the run's async context, so handlers do not inherit the trace of a `resume` caller.
+   */
+  readonly #startInRunContext = AsyncResource.bind((lane: Lane) => this.#start(lane));
 
   constructor(options: HandlerLanesOptions) {
     this.#options = options;
-    this.#free = options.lanes;
-    this.#watch = new RetentionMonitor(options.waitingBytesMax);
+    this.#emptyLanes = options.lanes;
+    this.#retention = new RetentionMonitor(options.maxQueuedBytes);
     this.#lanes = Array.from({ length: options.lanes }, () => ({
-      waiting: new Queue<Waiting>(),
+      queue: new Queue<RecordDelivery>(),
       paused: [],
       isRunning: false,
-      atWork: undefined,
+      inHandler: undefined,
     }));
   }
 
-  /** Records that handlers have in hand. */
-  atWork(): ReadRecord[] {
-    return this.#lanes.flatMap(({ atWork }) => atWork ?? []);
+  /** The records currently in handlers. */
+  inHandler(): ReadRecord[] {
+    return this.#lanes.flatMap(({ inHandler }) => inHandler ?? []);
   }
 
-  /** Resolves once the record has found its place. */
-  async push(delivery: Waiting): Promise<void> {
-    const lane = this.#laneOf(delivery.item);
-    while (!this.#hasRoom(lane, delivery))
-      await new Promise<void>((resolve) => this.#onRoom.push(resolve));
-    this.#watchMemory(delivery.item);
-    if (lane.waiting.length >= waitingMax) keepOwnBytes(delivery.item);
-    this.#place(lane, delivery);
-    this.#begin(lane);
+  /** Queues a record, waiting for capacity if necessary. */
+  async push(delivery: RecordDelivery): Promise<void> {
+    const lane = this.#selectLane(delivery.item);
+    while (!this.#hasCapacity(lane, delivery))
+      await new Promise<void>((resolve) => this.#capacityWaiters.push(resolve));
+    this.#limitRetainedMemory(delivery.item);
+    if (lane.queue.length >= targetQueueLength) detachFromBatch(delivery.item);
+    this.#enqueue(lane, delivery);
+    this.#start(lane);
   }
 
-  /** Begins no more; resolves when the handlers under way have ended. */
+  /** Starts no more handlers, and resolves when the running ones have finished. */
   stop(): Promise<void> {
     this.#isStopped = true;
-    this.rearrange();
+    this.requeue();
     if (this.#running === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#onIdle.push(resolve));
+    return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
   /**
-   * Partitions are on their way to other members, or go on elsewhere: what waits of them is not begun. Or they
-   * are paused: it is held back, and makes room for others until they are resumed.
+   * Re-examines all queued records. Drops those whose partition was revoked or moved, and parks
+   * those of paused partitions so that they do not use up capacity.
    */
-  rearrange(): void {
+  requeue(): void {
     for (const lane of this.#lanes) {
-      // What was held back is older than what has come of its partition since.
+      // Parked records go first, because they are older than queued ones of the same partition.
       const all = lane.paused.splice(0);
-      for (let next = this.#take(lane); next !== undefined; next = this.#take(lane)) all.push(next);
-      for (const delivery of all) this.#place(lane, delivery);
-      // Not in this turn: whoever resumes a partition does not expect its handlers to run meanwhile.
-      if (lane.waiting.length > 0 && !lane.isRunning) queueMicrotask(() => this.#beginAnew(lane));
+      for (let next = this.#dequeue(lane); next !== undefined; next = this.#dequeue(lane))
+        all.push(next);
+      for (const delivery of all) this.#enqueue(lane, delivery);
+      // Defer, so that `resume` does not run handlers synchronously.
+      if (lane.queue.length > 0 && !lane.isRunning)
+        queueMicrotask(() => this.#startInRunContext(lane));
     }
-    wake(this.#onRoom);
-    this.#options.onRearranged();
+    wake(this.#capacityWaiters);
+    this.#options.onRequeued();
   }
 
-  /** The first records in front of a lane are not copied when they come: mostly they are soon handled. */
-  #watchMemory({ key, value, headers }: ReadRecord): void {
+  /**
+   * Records in a short queue are not copied on arrival. Copy them if they retain too much memory.
+   */
+  #limitRetainedMemory({ key, value, headers }: ReadRecord): void {
     const view = value ?? key ?? headers[0]?.value;
-    if (!view || !this.#watch.track(view)) return;
-    const byLane = this.#lanes.map(({ waiting, paused }) =>
-      [...waiting, ...paused].map(({ item }) => item),
+    if (!view || !this.#retention.track(view)) return;
+    const byLane = this.#lanes.map(({ queue, paused }) =>
+      [...queue, ...paused].map(({ item }) => item),
     );
-    if (!this.#watch.shouldCopy(byLane.flat().flatMap(viewsOf))) return;
-    for (const records of byLane) keepTogether(records);
+    if (!this.#retention.shouldCopy(byLane.flat().flatMap(recordBuffers))) return;
+    for (const records of byLane) copyRecordsTogether(records);
   }
 
-  /** What does not go to a lane now needs no room: it does not wait for a handler of another partition. */
-  #hasRoom(lane: Lane, delivery: Waiting): boolean {
-    if (this.#isOver(delivery) || delivery.owned.isPaused) return true;
-    if (delivery.tracker.kept > keptMax) return false;
+  /** A record that will be dropped or parked needs no capacity. */
+  #hasCapacity(lane: Lane, delivery: RecordDelivery): boolean {
+    if (this.#isCancelled(delivery) || delivery.owned.isPaused) return true;
+    if (delivery.tracker.trackedCount > maxTrackedRecords) return false;
     if (!lane.isRunning) return true;
-    if (this.#waitingBytes >= this.#options.waitingBytesMax) return false;
-    return lane.waiting.length < waitingMax || this.#free > 0;
+    if (this.#queuedBytes >= this.#options.maxQueuedBytes) return false;
+    return lane.queue.length < targetQueueLength || this.#emptyLanes > 0;
   }
 
-  #isOver({ owned, tracker }: Waiting): boolean {
+  #isCancelled({ owned, tracker }: RecordDelivery): boolean {
     return this.#isStopped || owned.isClosed || owned.tracker !== tracker;
   }
 
-  #laneOf(record: ReadRecord): Lane {
+  #selectLane(record: ReadRecord): Lane {
     const lanes = this.#lanes;
-    const keyed = record.key === null ? undefined : lanes[laneOfKey(record.key, lanes.length)];
+    const keyed = record.key === null ? undefined : lanes[laneForKey(record.key, lanes.length)];
     if (keyed !== undefined) return keyed;
-    return lanes.reduce((least, lane) => (loadOf(lane) < loadOf(least) ? lane : least));
+    return lanes.reduce((least, lane) => (laneLoad(lane) < laneLoad(least) ? lane : least));
   }
 
-  #place(lane: Lane, delivery: Waiting): void {
+  #enqueue(lane: Lane, delivery: RecordDelivery): void {
     const { owned, tracker, offset } = delivery;
-    if (this.#isOver(delivery)) {
+    if (this.#isCancelled(delivery)) {
       owned.abandon(tracker, offset);
       return;
     }
@@ -152,63 +155,111 @@ export class HandlerLanes {
       lane.paused.push(delivery);
       return;
     }
-    if (lane.waiting.length === 0) this.#free--;
-    lane.waiting.push(delivery);
-    this.#waitingBytes += bytesOf(delivery.item);
+    if (lane.queue.length === 0) this.#emptyLanes--;
+    lane.queue.push(delivery);
+    this.#queuedBytes += queuedRecordBytes(delivery.item);
   }
 
-  #take(lane: Lane): Waiting | undefined {
-    const next = lane.waiting.shift();
+  #dequeue(lane: Lane): RecordDelivery | undefined {
+    const next = lane.queue.shift();
     if (next === undefined) return undefined;
-    if (lane.waiting.length === 0) this.#free++;
-    this.#waitingBytes -= bytesOf(next.item);
+    if (lane.queue.length === 0) this.#emptyLanes++;
+    this.#queuedBytes -= queuedRecordBytes(next.item);
     return next;
   }
 
-  #begin(lane: Lane): void {
-    if (!lane.isRunning && lane.waiting.length > 0) void this.#run(lane);
+  #start(lane: Lane): void {
+    if (!lane.isRunning && lane.queue.length > 0) void this.#run(lane);
   }
 
   async #run(lane: Lane): Promise<void> {
     lane.isRunning = true;
     this.#running++;
-    while (lane.waiting.length > 0) {
-      // Asked anew behind each wait: of the lanes that have waited together, the first may have computed since.
-      const turn = this.#options.turns.owed();
-      if (turn !== undefined) {
-        await turn;
+    while (lane.queue.length > 0) {
+      // Check again after each wait: another lane that woke first may have used up the time slice.
+      const yielding = this.#options.guard.pendingYield();
+      if (yielding !== undefined) {
+        await yielding;
         continue;
       }
-      const next = this.#take(lane) as Waiting;
-      wake(this.#onRoom);
+      const next = this.#dequeue(lane) as RecordDelivery;
+      wake(this.#capacityWaiters);
       const { owned, tracker, offset } = next;
-      // A partition that has just gone on elsewhere is not worked on where it was.
-      if (this.#isOver(next)) {
+      // The partition may have been revoked or moved since the record was queued.
+      if (this.#isCancelled(next)) {
         owned.abandon(tracker, offset);
         continue;
       }
-      lane.atWork = next.item;
+      lane.inHandler = next.item;
       try {
-        await this.#options.handle(next, () => this.#isOver(next));
+        await this.#options.handle(next, () => this.#isCancelled(next));
         owned.finish(tracker, offset);
       } catch (error) {
         owned.abandon(tracker, offset);
         this.#options.onFailure(error, next);
       }
-      lane.atWork = undefined;
+      lane.inHandler = undefined;
     }
     lane.isRunning = false;
-    wake(this.#onRoom);
+    wake(this.#capacityWaiters);
     this.#running--;
-    if (this.#running === 0) wake(this.#onIdle);
+    if (this.#running === 0) wake(this.#idleWaiters);
   }
 }
 
-function wake(waiting: (() => void)[]): void {
-  if (waiting.length === 0) return;
-  for (const resolve of waiting.splice(0)) resolve();
+function wake(queue: (() => void)[]): void {
+  if (queue.length === 0) return;
+  for (const resolve of queue.splice(0)) resolve();
 }
 
-function loadOf(lane: Lane): number {
-  return lane.waiting.length + (lane.isRunning ? 1 : 0);
+function laneLoad(lane: Lane): number {
+  return lane.queue.length + (lane.isRunning ? 1 : 0);
 }
+
+/** Maps a key to a lane with the FNV-1a hash. */
+export function laneForKey(key: Uint8Array, lanes: number): number {
+  let hash = 0x811c9dc5;
+  for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
+  return (hash >>> 0) % lanes;
+}
+
+/** Approximate size of the objects that represent one record. */
+const recordOverheadBytes = 200;
+
+export function queuedRecordBytes({ key, value, headers }: ReadRecord): number {
+  let bytes = recordOverheadBytes + (key?.length ?? 0) + (value?.length ?? 0);
+  for (const header of headers) bytes += header.value?.length ?? 0;
+  return bytes;
+}
+
+/**
+ * Copies an undelivered record's bytes, so that it does not retain its whole batch while queued.
+ */
+export function detachFromBatch(record: ReadRecord): void {
+  replaceViews(record, (view) => Buffer.from(view));
+}
+
+/** Copies records into one unpooled allocation, since even a small pooled copy retains a slab. */
+export function copyRecordsTogether(records: readonly ReadRecord[]): void {
+  const copies = copyTogether(records.flatMap(recordBuffers));
+  let at = 0;
+  for (const record of records) replaceViews(record, () => copies[at++] as Buffer);
+}
+
+export function recordBuffers({ key, value, headers }: ReadRecord): Buffer[] {
+  return [key, value, ...headers.map((header) => header.value)].filter((view) => view !== null);
+}
+
+/** Visits the buffers in the same order as `recordBuffers`. */
+function replaceViews(record: ReadRecord, copy: (view: Buffer) => Buffer): void {
+  const writable: Pick<Writable<ReadRecord>, 'key' | 'value' | 'headers'> = record;
+  writable.key = record.key && copy(record.key);
+  writable.value = record.value && copy(record.value);
+  if (record.headers.length > 0)
+    writable.headers = record.headers.map(({ key, value }) => ({
+      key,
+      value: value && copy(value),
+    }));
+}
+
+type Writable<Of> = { -readonly [Name in keyof Of]: Of[Name] };

@@ -1,141 +1,135 @@
 /**
- * Commits of one member: what comes while one is under way goes together with the next. A commit is told
- * as done when the coordinator has it in every in-sync replica, and refused when the partition has been
- * given to somebody else (rule B6.7). Offsets of a partition never go back, unless the user seeks.
+ * Commits a member's offsets. One request is in flight at a time, and commits made meanwhile are
+ * combined into the next. A partition's offset never decreases, except after a seek.
  *
- * Invariant: a commit is sent under a generation of the session in which its partition was held. So the
- * coordinator refuses one that comes after somebody else has held the partition. Where this member was given it anew
- * the coordinator would take it: there the commit has to continue what the group has by then.
+ * Invariant: a commit carries a generation from the session in which the partition was owned, so
+ * the coordinator rejects it once the partition has another owner (rule B6.7). If the partition was
+ * reassigned to this same member, the coordinator would accept a stale commit, so the client first
+ * checks it against the group's current offset.
  */
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { partitionNumber } from '../../proto/model/ids.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import { partitionKey } from '../metadata/cluster-view.ts';
-import { commitNote } from './commit-note.ts';
-import { commitsOf } from './commits-of.ts';
+import type { EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
+import { type CoordinatorClient, fetchCommittedOffsets } from './coordinator-client.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
-import type { ReadEpochs } from './core/read-epochs.ts';
-import type { CoordinatorClient } from './group-line.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 
-interface Pending {
+interface PendingCommit {
   readonly owned: OwnedPartition;
-  /** Of the partition when the commit was asked for. */
-  readonly course: symbol;
-  /** Of that course. */
+  /** The partition's seek ID when the commit was requested. */
+  readonly seekId: symbol;
   readonly epochs: ReadEpochs;
   upTo: HandledUpTo;
   readonly waiters: { resolve(): void; reject(error: HighwaterError): void }[];
 }
 
-/** A commit is tried again over changes of the coordinator for so long. */
-const commitMsMax = 30_000;
+interface MemberIdentity {
+  readonly group: string;
+  readonly member: string;
+  readonly generation: number;
+}
+
+/** Includes retries across coordinator changes. */
+const commitTimeoutMs = 30_000;
 
 export class OffsetCommitter {
-  readonly #line: CoordinatorClient;
-  readonly #identity: () => {
-    readonly group: string;
-    readonly member: string;
-    readonly generation: number;
-  };
-  /** By course: what was asked for before a seek leaves before what was asked for after it. */
-  #pending = new Map<symbol, Pending>();
-  /** By partition, how many of its commits are asked for and not over. */
-  readonly #underWay = new Map<string, number>();
-  /** Of the last commit that was sent: an attempt that is held up on its way must not undo a later one. */
+  readonly #coordinator: CoordinatorClient;
+  readonly #identity: () => MemberIdentity;
+  /** Keyed by seek ID, so that commits from before and after a seek stay separate and in order. */
+  #pending = new Map<symbol, PendingCommit>();
+  /** The number of unfinished commits per partition. */
+  readonly #unfinished = new Map<string, number>();
+  /** Numbers the requests, so that a delayed attempt cannot overwrite a later commit. */
   #sequence = 0;
   #isRunning = false;
-  #turn: Promise<void> = Promise.resolve();
+  #currentRequest: Promise<void> = Promise.resolve();
 
-  constructor(
-    line: CoordinatorClient,
-    identity: () => {
-      readonly group: string;
-      readonly member: string;
-      readonly generation: number;
-    },
-  ) {
-    this.#line = line;
+  constructor(coordinator: CoordinatorClient, identity: () => MemberIdentity) {
+    this.#coordinator = coordinator;
     this.#identity = identity;
   }
 
-  /** Some commit is asked for and has no outcome. */
-  get isUnderWay(): boolean {
-    return this.#underWay.size > 0;
+  get hasPendingCommits(): boolean {
+    return this.#unfinished.size > 0;
   }
 
-  /** Commits that everything below is handled. */
+  /** Resolves once the coordinator has replicated the commit to every in-sync replica. */
   commit(owned: OwnedPartition, upTo: HandledUpTo): Promise<void> {
-    const { course, epochs } = owned;
-    const known = this.#pending.get(course);
-    if (known === undefined && isCommitted({ owned, course, upTo })) return Promise.resolve();
+    const { seekId, epochs } = owned;
+    const known = this.#pending.get(seekId);
+    if (known === undefined && isCommitted({ owned, seekId, upTo })) return Promise.resolve();
     if (known === undefined) this.#count(owned, 1);
     return new Promise((resolve, reject) => {
-      const pending = known ?? { owned, course, epochs, upTo, waiters: [] };
+      const pending = known ?? { owned, seekId, epochs, upTo, waiters: [] };
       if (upTo.offset > pending.upTo.offset) pending.upTo = upTo;
       pending.waiters.push({ resolve, reject });
-      this.#pending.set(course, pending);
+      this.#pending.set(seekId, pending);
       if (!this.#isRunning) void this.#run();
     });
   }
 
-  /** Commits that the group goes on where the partition stands, before anything is read there. */
-  pin(owned: OwnedPartition): Promise<void> {
+  /** Commits the partition's start position, so that a later owner starts there too. */
+  commitStart(owned: OwnedPartition): Promise<void> {
     const { offset, epoch } = owned.next;
     return this.commit(owned, { offset, leaderEpoch: epoch ?? leaderEpoch(0) });
   }
 
-  /** Resolves once no commit of the partition is under way, of this holding of it or of an earlier one. */
-  async settled(key: string): Promise<void> {
-    while (this.#underWay.has(key)) {
+  /** Resolves once the partition has no unfinished commit, including from an earlier ownership. */
+  async flush(key: string): Promise<void> {
+    while (this.#unfinished.has(key)) {
       await Promise.resolve();
-      await this.#turn;
+      await this.#currentRequest;
     }
   }
 
-  /** The session is over: what has not been sent is refused. What has been is still tried to its end. */
+  /** Fails the unsent commits. The request in flight continues, including its retries. */
   endSession(): void {
     const waiting = [...this.#pending.values()];
     this.#pending = new Map();
-    for (const one of waiting) {
-      this.#count(one.owned, -1);
-      fail(one, new HighwaterError('STALE_GENERATION', 'the session of this member is over'));
+    for (const commit of waiting) {
+      this.#count(commit.owned, -1);
+      rejectCommit(
+        commit,
+        new HighwaterError('STALE_GENERATION', "the consumer's group session has ended"),
+      );
     }
   }
 
   #count({ key }: OwnedPartition, change: 1 | -1): void {
-    const count = (this.#underWay.get(key) ?? 0) + change;
-    if (count === 0) this.#underWay.delete(key);
-    else this.#underWay.set(key, count);
+    const count = (this.#unfinished.get(key) ?? 0) + change;
+    if (count === 0) this.#unfinished.delete(key);
+    else this.#unfinished.set(key, count);
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // What the same turn asks for goes together.
+    // Let the caller add the commits of other partitions first.
     await Promise.resolve();
     while (this.#pending.size > 0) {
       const pending = [...this.#pending.values()];
       this.#pending = new Map();
-      const batch: Pending[] = [];
-      for (const one of pending) {
-        // What was under way when it was asked for has said as much.
-        if (isCommitted(one)) done(one);
-        else batch.push(one);
+      const batch: PendingCommit[] = [];
+      for (const commit of pending) {
+        // The previous request may already have covered this commit.
+        if (isCommitted(commit)) resolveCommit(commit);
+        else batch.push(commit);
       }
-      if (batch.length > 0) this.#turn = this.#send(batch);
-      await this.#turn;
+      if (batch.length > 0) this.#currentRequest = this.#send(batch);
+      await this.#currentRequest;
       for (const { owned } of pending) this.#count(owned, -1);
     }
     this.#isRunning = false;
   }
 
-  async #send(pending: readonly Pending[]): Promise<void> {
+  async #send(pending: readonly PendingCommit[]): Promise<void> {
     let batch = pending;
     try {
       const identity = this.#identity();
-      if (batch.some(({ owned }) => owned.isGivenAnew))
-        batch = await this.#continuing(batch, identity);
+      if (batch.some(({ owned }) => owned.isReassigned))
+        batch = await this.#rejectStale(batch, identity);
       if (batch.length === 0) return;
       const offsets = batch.map(
         ({ owned, epochs, upTo }): OffsetCommit => ({
@@ -143,63 +137,113 @@ export class OffsetCommitter {
           topic: '',
           partition: partitionNumber(owned.partition),
           position: upTo,
-          note: commitNote(owned.partitionsThen, epochs.below(upTo.offset)),
+          note: formatCommitNote(owned.initialPartitionCount, epochs.below(upTo.offset)),
         }),
       );
       const request = { ...identity, offsets, sequence: ++this.#sequence };
-      const refusals = await this.#line.commit(request, commitMsMax);
+      const errors = await this.#coordinator.commit(request, commitTimeoutMs);
       batch.forEach((pending, index) => {
-        const refusal = refusals[index];
-        if (refusal === undefined) done(pending);
-        else fail(pending, refusal);
+        const error = errors[index];
+        if (error === undefined) resolveCommit(pending);
+        else rejectCommit(pending, error);
       });
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      for (const one of batch) fail(one, error);
+      for (const commit of batch) rejectCommit(commit, error);
     }
   }
 
-  /** Refuses what would take the group back, or past what it is to handle again; the rest may be sent. */
-  async #continuing(
-    batch: readonly Pending[],
+  /** Fails commits that would rewind the group or undo a reset, and returns the others. */
+  async #rejectStale(
+    batch: readonly PendingCommit[],
     identity: { readonly group: string; readonly generation: number },
-  ): Promise<readonly Pending[]> {
-    const anew = batch.filter(({ owned }) => owned.isGivenAnew);
-    const places = anew.map(({ owned: { topic, partition } }) => ({ ...topic, partition }));
-    const commits = await commitsOf(this.#line, identity, places);
+  ): Promise<readonly PendingCommit[]> {
+    const reassigned = batch.filter(({ owned }) => owned.isReassigned);
+    const partitions = reassigned.map(({ owned: { topic, partition } }) => ({
+      ...topic,
+      partition,
+    }));
+    const commits = await fetchCommittedOffsets(this.#coordinator, identity, partitions);
     const found = new Map(
-      commits.map((one) => [partitionKey(one.topicId, one.partition), one.position?.offset]),
+      commits.map((commit) => [
+        partitionKey(commit.topicId, commit.partition),
+        commit.position?.offset,
+      ]),
     );
-    const refused = new Set(anew.filter((one) => !continues(one, found.get(one.owned.key))));
-    const error = new HighwaterError('STALE_GENERATION', 'the group has gone on elsewhere');
-    for (const one of refused) fail(one, error);
-    return batch.filter((one) => !refused.has(one));
+    const stale = new Set(
+      reassigned.filter((commit) => !continuesGroupOffset(commit, found.get(commit.owned.key))),
+    );
+    const error = new HighwaterError(
+      'STALE_GENERATION',
+      "the group's offset was changed by another member or by a reset",
+    );
+    for (const commit of stale) rejectCommit(commit, error);
+    return batch.filter((commit) => !stale.has(commit));
   }
 }
 
-/** True unless others have committed more than that meanwhile, or somebody has reset or deleted the group. */
-function continues({ owned, upTo }: Pending, found: Offset | undefined): boolean {
+/** False if another member has committed further, or the group was reset or deleted. */
+function continuesGroupOffset({ owned, upTo }: PendingCommit, found: Offset | undefined): boolean {
   const { committed } = owned;
   if (committed === undefined || found === undefined) return committed === found;
   return found >= committed && found <= upTo.offset;
 }
 
-function isCommitted({ owned, course, upTo }: Omit<Pending, 'epochs' | 'waiters'>): boolean {
-  return owned.course === course && owned.committed !== undefined && upTo.offset <= owned.committed;
+function isCommitted({ owned, seekId, upTo }: Omit<PendingCommit, 'epochs' | 'waiters'>): boolean {
+  return owned.seekId === seekId && owned.committed !== undefined && upTo.offset <= owned.committed;
 }
 
-function done({ owned, course, upTo, waiters }: Pending): void {
-  const isFurther = owned.committed === undefined || upTo.offset > owned.committed;
-  if (owned.course === course && isFurther) owned.committed = upTo.offset;
+function resolveCommit({ owned, seekId, upTo, waiters }: PendingCommit): void {
+  owned.recordCommit(seekId, upTo.offset);
   for (const waiter of waiters) waiter.resolve();
 }
 
-function fail({ owned, waiters }: Pending, error: HighwaterError): void {
-  const { topic, partition } = owned.place;
-  const told = new HighwaterError(error.code, `commit of ${topic}/${partition}: ${error.message}`, {
-    cause: error,
-    facts: { ...error.facts, topic, partition },
-    outcome: error.outcome,
-  });
-  for (const waiter of waiters) waiter.reject(told);
+function rejectCommit({ owned, waiters }: PendingCommit, error: HighwaterError): void {
+  const { topic, partition } = owned.topicPartition;
+  const wrapped = new HighwaterError(
+    error.code,
+    `cannot commit ${topic}/${partition}: ${error.message}`,
+    {
+      cause: error,
+      facts: { ...error.facts, topic, partition },
+      outcome: error.outcome,
+    },
+  );
+  for (const waiter of waiters) waiter.reject(wrapped);
+}
+
+const notePattern = /^began with (\d+) partitions(?:; read epoch (\d{1,15}) from (\d{1,15}))?$/;
+
+/**
+ * Formats the note stored with each commit. It is plain text because operators see it.
+ *
+ * - The topic's partition count when the group began reading it distinguishes two kinds of
+ *   uncommitted partition. One that was added later is read from its beginning; one whose owner
+ *   died before committing starts at `from`. This count never grows, whichever member commits.
+ * - The start of the last epoch read is where the next owner resumes if that epoch is lost.
+ */
+export function formatCommitNote(initialPartitionCount: number, epochStart?: EpochStart): string {
+  const began = `began with ${initialPartitionCount} partitions`;
+  return epochStart === undefined
+    ? began
+    : `${began}; read epoch ${epochStart.epoch} from ${epochStart.from}`;
+}
+
+/** Undefined if nothing was read before the commit, or if another client wrote the note. */
+export function parseEpochStart(note: string): EpochStart | undefined {
+  const [, , epoch, from] = notePattern.exec(note) ?? [];
+  return epoch === undefined ? undefined : { epoch: Number(epoch), from: Number(from) };
+}
+
+/** The lowest initial partition count per topic. Notes in other formats are ignored. */
+export function parseInitialPartitionCounts(
+  commits: readonly { readonly topicId: TopicId; readonly note: string }[],
+): ReadonlyMap<TopicId, number> {
+  const counts = new Map<TopicId, number>();
+  for (const { topicId, note } of commits) {
+    const count = notePattern.exec(note)?.[1];
+    if (count === undefined) continue;
+    counts.set(topicId, Math.min(counts.get(topicId) ?? Number.POSITIVE_INFINITY, Number(count)));
+  }
+  return counts;
 }

@@ -1,174 +1,276 @@
-/** One partition that this member holds: where it is read, what was handled, what is committed. */
+/**
+ * The state of one partition for as long as this member owns it: its read position, the records in
+ * flight and its committed offset. Each new assignment of the partition gets a new instance.
+ */
 import { partitionNumber } from '../../proto/model/ids.ts';
-import type { Offset } from '../../proto/model/offset.ts';
-import type { TopicView } from '../metadata/cluster-view.ts';
-import { partitionKey } from '../metadata/cluster-view.ts';
-import { cursorAt, type PartitionCursor } from '../reader/partition-cursor.ts';
-import type { StartPlace } from '../reader/start-offsets.ts';
+import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import { partitionKey, type TopicView } from '../metadata/cluster-view.ts';
+import { type EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
+import { PartitionCursor, type ReadPosition } from '../reader/partition-cursor.ts';
 import type { TopicPartition } from './consumer-options.ts';
 import { type HandledUpTo, OffsetTracker } from './core/offset-tracker.ts';
-import { ReadEpochs } from './core/read-epochs.ts';
+
+/** What the group's earlier commits say about a partition. */
+interface CommitHistory {
+  readonly initialPartitionCount: number;
+  readonly committed: Offset | undefined;
+  readonly epochStart: EpochStart | undefined;
+}
 
 export class OwnedPartition {
   readonly key: string;
   readonly topic: TopicView;
   readonly partition: number;
-  /** The generation in which it was given. */
-  readonly given: number;
-  /** How many the topic had when the group began to read it. */
-  partitionsThen: number;
-  /** Undefined while it is not read: paused, or given up by the reads. */
-  cursor: PartitionCursor | undefined;
-  /** By them the next cursor, and the next member, notices that an epoch was lost as a whole. */
-  epochs = new ReadEpochs();
-  tracker = new OffsetTracker();
-  /** Of before the last moves, with records that are still being handled. */
-  readonly #before = new Set<OffsetTracker>();
-  /** The next record to hand out. */
-  next: StartPlace;
-  /** The first record of this holding, or since the last seek: earlier records are not committed. */
-  from: Offset;
-  /** Where `next` stood when it went back last: what lies below was handed out all the same. */
-  #reachedBefore: Offset;
-  /** What lies below is not kept any more, or was passed over. */
+  /** The generation in which the partition was assigned. */
+  readonly generation: number;
+  /** The topic's partition count when the group began reading it. */
+  readonly initialPartitionCount: number;
+  #cursor: PartitionCursor | undefined;
+  #epochs: ReadEpochs;
+  #tracker = new OffsetTracker();
+  /** Replaced trackers that still have records in flight. */
+  readonly #oldTrackers = new Set<OffsetTracker>();
+  #next: ReadPosition;
+  #from: Offset;
+  /** The furthest position reached before a rewind. Records below it can still be committed. */
+  #maxDelivered: Offset;
+  /** A rewind never goes below this, because those records were deleted or skipped. */
   #skippedTo: Offset;
-  /** What the coordinator has, as far as this member knows. */
-  committed: Offset | undefined;
-  /** Another one after each seek: a commit of an earlier course says nothing of what this one has committed. */
-  course = Symbol('course');
+  #committed: Offset | undefined;
+  #seekId = Symbol('seek');
   #hasMoved = false;
-  isPaused = false;
-  /** When it went on after a pause: what had waited until then is not slow. */
-  resumedMs = Number.NEGATIVE_INFINITY;
-  /** Nothing more is handed out: it is on its way to another member, or lost. */
-  isClosed = false;
-  /** This member was given it again later: others may have committed meanwhile, or somebody has reset the group. */
-  isGivenAnew = false;
-  /** When the record was handed out whose handler was reported as slow last. */
-  reportedMs: number | undefined;
-  readonly #idle: (() => void)[] = [];
+  #isPaused = false;
+  #resumedMs = Number.NEGATIVE_INFINITY;
+  #isClosed = false;
+  #isReassigned = false;
+  /** Delivery time of the last record that was reported as slow. */
+  #reportedSlowMs: number | undefined;
+  readonly #idleWaiters: (() => void)[] = [];
 
-  constructor(topic: TopicView, partition: number, given: number, start: StartPlace) {
+  constructor(
+    topic: TopicView,
+    partition: number,
+    generation: number,
+    start: ReadPosition,
+    history?: CommitHistory,
+  ) {
     this.key = partitionKey(topic.topicId, partition);
     this.topic = topic;
     this.partition = partition;
-    this.given = given;
-    this.partitionsThen = topic.partitions.length;
-    this.next = start;
-    this.from = start.offset;
-    this.#reachedBefore = start.offset;
+    this.generation = generation;
+    this.initialPartitionCount = history?.initialPartitionCount ?? topic.partitions.length;
+    this.#committed = history?.committed;
+    this.#epochs = new ReadEpochs(history?.epochStart);
+    this.#next = start;
+    this.#from = start.offset;
+    this.#maxDelivered = start.offset;
     this.#skippedTo = start.offset;
   }
 
-  get place(): TopicPartition {
+  get topicPartition(): TopicPartition {
     return { topic: this.topic.name, partition: this.partition };
   }
 
-  /** True of an end within what was handed out in this course, also if that is to be handed out again. */
-  hasReached(end: Offset): boolean {
-    return end >= this.from && end <= Math.max(this.next.offset, this.#reachedBefore);
+  /** Undefined while the partition is not being fetched: paused, failed or closed. */
+  get cursor(): PartitionCursor | undefined {
+    return this.#cursor;
   }
 
-  /** True of what was handed out before a seek, unless that went right behind it: it tells nothing of this course. */
-  isBeforeSeek(course: symbol | undefined, end: Offset): boolean {
-    return this.#hasMoved && course !== this.course && end !== this.from;
+  /** Lets the next cursor, and the next owner, detect the loss of a whole leader epoch. */
+  get epochs(): ReadEpochs {
+    return this.#epochs;
   }
 
-  /** A cursor that begins at the next record to hand out. */
-  openCursor(nowMs: number, drawn: number): PartitionCursor {
-    const place = { topic: this.topic, partition: partitionNumber(this.partition) };
-    this.cursor = cursorAt(place, this.next, nowMs, drawn);
-    this.cursor.stretch = this.epochs.below(this.next.offset);
-    return this.cursor;
+  /** Replaced on every seek or rewind, which cancels the deliveries made under the old one. */
+  get tracker(): OffsetTracker {
+    return this.#tracker;
   }
 
-  /** It is not read any more; returns the cursor that did. */
+  /** The position of the next record to deliver. */
+  get next(): ReadPosition {
+    return this.#next;
+  }
+
+  /** Where this ownership, or the last seek, started. Earlier records cannot be committed. */
+  get from(): Offset {
+    return this.#from;
+  }
+
+  /** The last known committed offset. A seek clears it, so that lower offsets can be committed. */
+  get committed(): Offset | undefined {
+    return this.#committed;
+  }
+
+  /** Changes with every seek, to tell earlier records and commits from later ones. */
+  get seekId(): symbol {
+    return this.#seekId;
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  /** The partition is being revoked or was lost, so nothing more is delivered. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Assigned to this member again later, so the group's offset may have changed in between. */
+  get isReassigned(): boolean {
+    return this.#isReassigned;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(nowMs: number): void {
+    this.#isPaused = false;
+    this.#resumedMs = nowMs;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  markReassigned(): void {
+    this.#isReassigned = true;
+  }
+
+  /** Records the delivery of a record, or of a batch that ends at `lastOffset`. */
+  deliver(lastOffset: Offset, epoch: LeaderEpoch, nowMs: number): void {
+    this.#next = { offset: (lastOffset + 1) as Offset, epoch };
+    this.#tracker.begin(lastOffset, epoch, nowMs);
+  }
+
+  /** Records an acknowledged commit, unless there was a seek after it was requested. */
+  recordCommit(seekId: symbol, offset: Offset): void {
+    const isFurther = this.#committed === undefined || offset > this.#committed;
+    if (seekId === this.#seekId && isFurther) this.#committed = offset;
+  }
+
+  /** Returns the oldest record's age since delivery or resume, once, if it reaches the threshold. */
+  pollSlowHandler(nowMs: number, thresholdMs: number): number | undefined {
+    const beganMs = this.#tracker.oldestBeganMs;
+    if (beganMs === undefined || beganMs === this.#reportedSlowMs) return undefined;
+    const elapsedMs = nowMs - Math.max(beganMs, this.#resumedMs);
+    if (elapsedMs < thresholdMs) return undefined;
+    this.#reportedSlowMs = beganMs;
+    return elapsedMs;
+  }
+
+  /** True if the records up to `end` were delivered since the last seek, even if rewound since. */
+  wasDelivered(end: Offset): boolean {
+    return end >= this.#from && end <= Math.max(this.#next.offset, this.#maxDelivered);
+  }
+
+  /** True for a delivery from before the last seek, unless the seek went exactly to its `end`. */
+  isBeforeSeek(seekId: symbol | undefined, end: Offset): boolean {
+    return this.#hasMoved && seekId !== this.#seekId && end !== this.#from;
+  }
+
+  /** Creates a cursor at the next record to deliver. */
+  openCursor(random: Random): PartitionCursor {
+    const epochStart = this.#epochs.below(this.#next.offset);
+    this.#cursor = new PartitionCursor(
+      this.topic,
+      partitionNumber(this.partition),
+      this.#next,
+      random,
+      epochStart,
+    );
+    return this.#cursor;
+  }
+
+  /** Detaches and returns the current cursor. */
   closeCursor(): PartitionCursor | undefined {
     const { cursor } = this;
-    this.cursor = undefined;
+    this.#cursor = undefined;
     return cursor;
   }
 
   /**
-   * The next commit still covers what was handled below the place. It does not name the place itself: a broker may
-   * refuse that, and records below it may have waited for a handler.
+   * Seeks, keeping uncommitted progress below `offset` for the next commit. The target itself is
+   * not committed: it may be out of range, and records below it may never have been handled.
    */
   seek(offset: Offset): void {
-    const { handled } = this.tracker;
-    const isOwed = handled !== undefined && handled.offset > (this.committed ?? -1);
+    const { handled } = this.#tracker;
+    const isUncommitted = handled !== undefined && handled.offset > (this.#committed ?? -1);
     this.moveTo({ offset, epoch: undefined });
-    if (isOwed && handled.offset <= offset) this.tracker = OffsetTracker.behind(handled);
+    if (isUncommitted && handled.offset <= offset)
+      this.#tracker = OffsetTracker.startingAfter(handled);
   }
 
-  /** Goes on elsewhere: what is under way is forgotten, and commits begin anew. */
-  moveTo(start: StartPlace): void {
-    this.committed = undefined;
-    this.epochs = new ReadEpochs();
-    this.course = Symbol('course');
+  /** Restarts at another position, forgetting in-flight records and commit progress. */
+  moveTo(start: ReadPosition): void {
+    this.#committed = undefined;
+    this.#epochs = new ReadEpochs();
+    this.#seekId = Symbol('seek');
     this.#hasMoved = true;
-    this.from = start.offset;
-    this.#reachedBefore = start.offset;
+    this.#from = start.offset;
+    this.#maxDelivered = start.offset;
     this.#skippedTo = start.offset;
-    this.#goOnAt(start, new OffsetTracker());
+    this.#restartAt(start, new OffsetTracker());
   }
 
-  /** Goes on behind records that are lost; what was handed out before them is still being handled. */
-  skipTo(start: StartPlace): void {
-    this.next = start;
+  /** Skips deleted records, while still tracking the ones delivered before them. */
+  skipTo(start: ReadPosition): void {
+    this.#next = start;
     this.#skippedTo = start.offset;
   }
 
   /**
-   * Hands out again from here on, since nobody handled it. What is handled before it stays handled, and what the
-   * user has committed of it, as some records of a batch.
+   * Rewinds to redeliver unhandled records, but not below the committed offset: the user may have
+   * committed part of a batch.
    */
-  goBackTo(start: StartPlace): void {
-    if (this.next.offset > this.#reachedBefore) this.#reachedBefore = this.next.offset;
+  rewindTo(start: ReadPosition): void {
+    if (this.#next.offset > this.#maxDelivered) this.#maxDelivered = this.#next.offset;
     const { committed = start.offset } = this;
-    const least = committed > this.#skippedTo ? committed : this.#skippedTo;
-    const place = least > start.offset ? { offset: least, epoch: undefined } : start;
-    // Without an epoch no broker could tell that what was handled before the place is cut off.
-    const epoch = place.epoch ?? this.next.epoch;
-    this.#goOnAt({ ...place, epoch }, OffsetTracker.behind(this.tracker.handled));
+    const floor = committed > this.#skippedTo ? committed : this.#skippedTo;
+    const position = floor > start.offset ? { offset: floor, epoch: undefined } : start;
+    // Keep an epoch, or brokers could not detect a truncation below this position.
+    const epoch = position.epoch ?? this.#next.epoch;
+    this.#restartAt({ ...position, epoch }, OffsetTracker.startingAfter(this.#tracker.handled));
   }
 
-  /** Goes on behind what the user says is handled: none of it is handed out again. */
-  goOnBehind(upTo: HandledUpTo): void {
+  /** Moves forward to a position that the user has committed, so that it is not redelivered. */
+  continueAfter(upTo: HandledUpTo): void {
     const start = { offset: upTo.offset, epoch: upTo.leaderEpoch };
-    this.#goOnAt(start, OffsetTracker.behind(upTo));
+    this.#restartAt(start, OffsetTracker.startingAfter(upTo));
   }
 
-  /** A record of this holding is handled. */
+  /** Marks a record as handled, in the tracker that it was delivered under. */
   finish(tracker: OffsetTracker, offset: Offset): void {
     tracker.finish(offset);
     if (tracker.inFlight === 0) this.#onDone(tracker);
   }
 
-  /** A record of this holding will not be handled here. */
+  /** Marks a record as unhandled, in the tracker that it was delivered under. */
   abandon(tracker: OffsetTracker, offset: Offset): void {
     tracker.abandon(offset);
     if (tracker.inFlight === 0) this.#onDone(tracker);
   }
 
-  /** Resolves once no record of it is being handled, of before a seek neither. */
+  /** Resolves once no record is in flight, including those from before a seek. */
   idle(): Promise<void> {
     if (this.#isIdle) return Promise.resolve();
-    return new Promise((resolve) => this.#idle.push(resolve));
+    return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
   get #isIdle(): boolean {
-    return this.tracker.inFlight === 0 && this.#before.size === 0;
+    return this.#tracker.inFlight === 0 && this.#oldTrackers.size === 0;
   }
 
-  #goOnAt(start: StartPlace, tracker: OffsetTracker): void {
-    this.next = start;
-    if (this.tracker.inFlight > 0) this.#before.add(this.tracker);
-    this.tracker = tracker;
+  #restartAt(start: ReadPosition, tracker: OffsetTracker): void {
+    this.#next = start;
+    if (this.#tracker.inFlight > 0) this.#oldTrackers.add(this.#tracker);
+    this.#tracker = tracker;
   }
 
   #onDone(tracker: OffsetTracker): void {
-    this.#before.delete(tracker);
-    if (this.#idle.length === 0 || !this.#isIdle) return;
-    for (const resolve of this.#idle.splice(0)) resolve();
+    this.#oldTrackers.delete(tracker);
+    if (this.#idleWaiters.length === 0 || !this.#isIdle) return;
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Hands out what was read, in order of each partition, and never anything of a partition that this
- * member may no longer hold. One consumer of it at a time.
+ * Delivers fetched records in partition order, skipping partitions that the member may no longer
+ * own. It supports one caller at a time.
  */
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
@@ -8,105 +8,104 @@ import { isCompressionLoaded, loadCompression } from '../../proto/records/compre
 import { compressionNames } from '../../proto/records/compression-id.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { EventLoopGuard } from '../reader/event-loop-guard.ts';
+import type { FetchedChunk } from '../reader/fetch-buffer.ts';
+import type { Fetcher } from '../reader/fetcher.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
-import type { PartitionReads } from '../reader/partition-reads.ts';
-import type { ReadChunk } from '../reader/read-chunk.ts';
 import { nextRecord, ReadBatch, type ReadRecord } from '../reader/read-record.ts';
-import { Turns } from '../reader/turns.ts';
+import type { AssignmentManager } from './assignment-manager.ts';
 import type { OffsetTracker } from './core/offset-tracker.ts';
 import type { OwnedPartition } from './owned-partition.ts';
-import type { PartitionHolder } from './partition-holder.ts';
 
-/** One record or batch that was handed out: to be finished or abandoned. */
+/** A delivered record or batch. The receiver must finish or abandon it. */
 export interface Delivery<Item> {
   readonly item: Item;
   readonly owned: OwnedPartition;
   readonly tracker: OffsetTracker;
-  /** Of its last record: what is finished or abandoned. */
+  /** The last offset, which identifies the delivery to its tracker. */
   readonly offset: Offset;
-  /** Of its first record: where to go on if it is not handled. */
+  /** The offset to rewind to if the item is not handled. */
   readonly first: Offset;
 }
 
 export interface RecordSourceOptions {
-  readonly reads: PartitionReads;
-  readonly holder: PartitionHolder;
+  readonly fetcher: Fetcher;
+  readonly assignments: AssignmentManager;
   readonly clock: Clock;
-  /** Gives up what is held if the session may be over. */
+  /** Drops all partitions if the group session may have expired. */
   readonly checkSession: (nowMs: number) => void;
-  /** Nothing more comes of what this cursor reads, and all that came is handed out. */
-  readonly onGivenUp: (cursor: PartitionCursor, error: HighwaterError) => void;
+  /** Called for a partition's fetch error, after its earlier records were delivered. */
+  readonly onFetchFailed: (cursor: PartitionCursor, error: HighwaterError) => void;
 }
 
-interface ChunkAtHand {
-  readonly chunk: ReadChunk;
-  /** Who held its partition when it was taken. */
+interface CurrentChunk {
+  readonly chunk: FetchedChunk;
+  /** The owner of the chunk's cursor when the chunk was taken from the buffer. */
   readonly owned: OwnedPartition | undefined;
-  at: number;
+  batchIndex: number;
 }
 
-/** Thrown once; whoever asks for records after that has tried again what failed. */
-interface Failure {
+/** An error that is thrown once. The next request for records calls `retry`. */
+interface PendingError {
   readonly error: unknown;
   readonly retry: (() => void) | undefined;
 }
 
 export class RecordSource {
-  readonly turns: Turns;
+  readonly guard: EventLoopGuard;
   readonly #options: RecordSourceOptions;
-  #chunk: ChunkAtHand | undefined;
+  #chunk: CurrentChunk | undefined;
   #batch:
     | { readonly batch: ReadBatch; readonly cursor: RecordCursor; readonly epoch: LeaderEpoch }
     | undefined;
   #awaitsArrival = false;
   #wake: ((arrival?: Promise<boolean>) => void) | undefined;
-  readonly #failures: Failure[] = [];
-  /** Of the failure that was thrown last. */
-  #retry: Failure['retry'];
+  readonly #failures: PendingError[] = [];
+  /** The retry of the last error thrown. */
+  #retry: PendingError['retry'];
   #isInterrupted = false;
   #end: { readonly error: HighwaterError | undefined } | undefined;
 
   constructor(options: RecordSourceOptions) {
     this.#options = options;
-    this.turns = new Turns(options.clock);
+    this.guard = new EventLoopGuard(options.clock);
   }
 
-  /** The failure of one partition, which is tried again after it was thrown, or of the user's listener. */
+  /** Queues a recoverable error to be thrown to the loop or run. */
   fail(error: unknown, retry?: () => void): void {
     this.#failures.push({ error, retry });
     this.#wake?.();
   }
 
-  /** Whoever waits for the next one is told that there is none; the one after that waits again. */
+  /** Makes the current or next wait return undefined, once. */
   interrupt(): void {
     this.#isInterrupted = true;
     this.#wake?.();
   }
 
-  /** An interruption that nobody has met is over. */
-  goOn(): void {
+  clearInterrupt(): void {
     this.#isInterrupted = false;
   }
 
-  /** Nothing more is handed out. */
+  /** Ends delivery for good. */
   finish(error?: HighwaterError): void {
     this.#end ??= { error };
     this.#wake?.();
   }
 
-  /** True from the moment on in which its consumer begins to close, or is refused by its group. */
+  /** True once the consumer starts closing or the group has rejected it. */
   get isFinished(): boolean {
     return this.#end !== undefined;
   }
 
-  /** The next record if it is there without waiting; undefined too where `nextRecord` has more to say. */
-  recordAtOnce(): Delivery<ReadRecord> | undefined {
+  /** The synchronous fast path. If it returns undefined, call `nextRecord`. */
+  pollRecord(): Delivery<ReadRecord> | undefined {
     if (this.#batch === undefined || this.#isInterrupted) return undefined;
     if (this.#end !== undefined || this.#failures.length > 0) return undefined;
     const nowMs = this.#options.clock.now();
-    if (this.turns.owed(nowMs) !== undefined) return undefined;
+    if (this.guard.pendingYield(nowMs) !== undefined) return undefined;
     this.#options.checkSession(nowMs);
-    return this.#recordAtHand(nowMs);
+    return this.#takeRecord(nowMs);
   }
 
   /** The next record; undefined at the end. */
@@ -115,13 +114,13 @@ export class RecordSource {
       const nowMs = this.#options.clock.now();
       this.#options.checkSession(nowMs);
       this.#throwFailure();
-      if (this.#isOver()) return undefined;
-      const turn = this.turns.owed(nowMs);
-      if (turn !== undefined) {
-        await turn;
+      if (this.#shouldStop()) return undefined;
+      const yielding = this.guard.pendingYield(nowMs);
+      if (yielding !== undefined) {
+        await yielding;
         continue;
       }
-      const delivery = this.#recordAtHand(nowMs);
+      const delivery = this.#takeRecord(nowMs);
       if (delivery !== undefined) return delivery;
       const batch = await this.#nextBatch();
       if (batch === undefined) continue;
@@ -132,26 +131,29 @@ export class RecordSource {
   /** The next whole batch; undefined at the end. */
   async nextBatch(): Promise<Delivery<ReadBatch> | undefined> {
     this.#batch = undefined;
-    for (let turn = this.turns.owed(); turn !== undefined; turn = this.turns.owed()) await turn;
+    for (
+      let yielding = this.guard.pendingYield();
+      yielding !== undefined;
+      yielding = this.guard.pendingYield()
+    )
+      await yielding;
     for (;;) {
       this.#throwFailure();
-      if (this.#isOver()) return undefined;
+      if (this.#shouldStop()) return undefined;
       const batch = await this.#nextBatch();
-      // The process may have stood still while it waited.
+      // The session may have expired during the wait.
       const nowMs = this.#options.clock.now();
       this.#options.checkSession(nowMs);
       const owned = this.#owned();
       if (batch === undefined || owned === undefined || this.#end !== undefined) continue;
       const first = owned.next.offset;
-      const epoch = batch.leaderEpoch;
-      owned.next = { offset: batch.endOffset, epoch };
       const offset = batch.header.lastOffset;
-      owned.tracker.begin(offset, epoch, nowMs);
+      owned.deliver(offset, batch.leaderEpoch, nowMs);
       return { item: batch, owned, tracker: owned.tracker, offset, first };
     }
   }
 
-  #recordAtHand(nowMs: number): Delivery<ReadRecord> | undefined {
+  #takeRecord(nowMs: number): Delivery<ReadRecord> | undefined {
     const current = this.#batch;
     const owned = current === undefined ? undefined : this.#owned();
     if (current === undefined || owned === undefined) {
@@ -162,16 +164,15 @@ export class RecordSource {
     const item = nextRecord(batch.place, cursor);
     if (item === undefined) {
       this.#batch = undefined;
-      if (this.#chunk !== undefined) this.#chunk.at++;
+      if (this.#chunk !== undefined) this.#chunk.batchIndex++;
       return undefined;
     }
     const { offset } = cursor;
-    owned.next = { offset: (offset + 1) as Offset, epoch };
-    owned.tracker.begin(offset, epoch, nowMs);
+    owned.deliver(offset, epoch, nowMs);
     return { item, owned, tracker: owned.tracker, offset, first: offset };
   }
 
-  /** Who holds what the chunk at hand brought; undefined if that has changed since it came. */
+  /** The current chunk's partition, or undefined if it was closed, paused or moved since. */
   #owned(): OwnedPartition | undefined {
     const owned = this.#chunk?.owned;
     if (owned === undefined || owned.isClosed) return undefined;
@@ -180,35 +181,39 @@ export class RecordSource {
 
   async #nextBatch(): Promise<ReadBatch | undefined> {
     for (;;) {
-      const batch = this.#batchAtHand();
+      const batch = this.#currentBatch();
       if (batch !== undefined) {
         if (!isCompressionLoaded(batch.header.compression))
           await loadCompression(compressionNames[batch.header.compression]);
         return batch;
       }
-      if (!(await this.#arrived())) return undefined;
-      const chunk = this.#options.reads.queue.take();
+      if (!(await this.#waitForChunk())) return undefined;
+      const chunk = this.#options.fetcher.buffer.take();
       if (chunk === undefined) continue;
       if (chunk.failure !== undefined) {
-        this.#options.onGivenUp(chunk.cursor, chunk.failure);
+        this.#options.onFetchFailed(chunk.cursor, chunk.failure);
         continue;
       }
-      this.#chunk = { chunk, owned: this.#options.holder.readBy(chunk.cursor), at: 0 };
+      this.#chunk = {
+        chunk,
+        owned: this.#options.assignments.findByCursor(chunk.cursor),
+        batchIndex: 0,
+      };
     }
   }
 
-  /** The first batch with something left: one that cannot be opened, or that a loop left, stays it. */
-  #batchAtHand(): ReadBatch | undefined {
+  /** The first batch with undelivered records. A batch that failed to open is returned again. */
+  #currentBatch(): ReadBatch | undefined {
     const current = this.#chunk;
     if (current === undefined) return undefined;
     const { chunk } = current;
     for (;;) {
       const owned = this.#owned();
-      const header = chunk.headers[current.at];
+      const header = chunk.headers[current.batchIndex];
       if (owned === undefined || header === undefined) break;
       const from = owned.next.offset;
       const batch = new ReadBatch(
-        { ...chunk.place, from, course: owned.course },
+        { ...chunk.range, from, seekId: owned.seekId },
         chunk.bytes,
         header,
       );
@@ -216,16 +221,16 @@ export class RecordSource {
         owned.epochs.read(header.leaderEpoch, Math.max(header.baseOffset, from));
         return batch;
       }
-      current.at++;
+      current.batchIndex++;
     }
     this.#chunk = undefined;
-    this.#options.reads.queue.consumed(chunk);
-    this.#options.reads.replenish();
+    this.#options.fetcher.buffer.release(chunk);
+    this.#options.fetcher.replenish();
     return undefined;
   }
 
   /** True when there is a chunk; false at the end. */
-  async #arrived(): Promise<boolean> {
+  async #waitForChunk(): Promise<boolean> {
     for (;;) {
       this.#throwFailure();
       if (this.#end !== undefined || this.#isInterrupted) return false;
@@ -238,22 +243,22 @@ export class RecordSource {
     }
   }
 
-  /** Once for all waits: each that was given up would stay with the promise until a record comes. */
+  /** Subscribes once for all waits, or each interrupted wait would leak until a record arrives. */
   #awaitArrival(): void {
     this.#awaitsArrival = true;
-    const arrival = this.#options.reads.queue.arrived();
-    const tell = (): void => {
+    const arrival = this.#options.fetcher.buffer.waitForChunk();
+    const notify = (): void => {
       this.#awaitsArrival = false;
       this.#wake?.(arrival);
     };
-    arrival.then(tell, tell);
+    arrival.then(notify, notify);
   }
 
   /** True at the end, and once after an interruption. */
-  #isOver(): boolean {
-    const isOver = this.#end !== undefined || this.#isInterrupted;
+  #shouldStop(): boolean {
+    const shouldStop = this.#end !== undefined || this.#isInterrupted;
     this.#isInterrupted = false;
-    return isOver;
+    return shouldStop;
   }
 
   #throwFailure(): void {

@@ -1,63 +1,68 @@
-/**
- * Writes many records without a promise for each: for pipes and loads. `write` asks to wait only when
- * there is no room, or once in a while for the next turn of the event loop; what fails is told by the next
- * `write` and by `flush`.
- */
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { WaitingGroup } from './batch-waiters.ts';
+import { TimeSlice, yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import type { GroupWaiter } from './batch-waiters.ts';
+import { estimateRecordBytes, type ProducerRecord } from './producer-record.ts';
 import type { BatchReceipt } from './receipt.ts';
-import { bytesOf, type ProducerRecord } from './record.ts';
 
-/** What became of everything that was written. */
+/** Totals for a {@link BulkWriter} since it was created. */
 export interface BulkSummary {
+  /** The number of records acknowledged. */
   readonly written: number;
-  /** Semi-sync records that were acknowledged as `leader`. */
+  /** How many of them requested `semi-sync`, but were acknowledged by the leader alone. */
   readonly degraded: number;
 }
 
-/** What a bulk writer needs of its producer. */
 export interface BulkHost {
   readonly clock: Clock;
-  /** Puts the record into a batch for the group; a promise if there is no room for another. */
-  place(record: ProducerRecord, acks: Acks, group: WaitingGroup): Promise<void> | undefined;
+  /** Appends a record. Returns a promise if the next one must wait for memory. */
+  append(record: ProducerRecord, acks: Acks, group: GroupWaiter): Promise<void> | undefined;
   flush(): Promise<void>;
 }
 
 /**
- * Nothing leaves within a turn of the event loop, and whoever always has a next record would never end it.
- * Shorter turns would make smaller batches, which cost more.
+ * Requests are sent between event-loop ticks, so a caller that always has another record must be
+ * made to yield. Yielding more often would produce smaller, less efficient batches.
  */
-const turnBytesMax = 4 * 1024 * 1024;
+const maxBytesPerTick = 4 * 1024 * 1024;
 
+/**
+ * Writes many records without a promise for each, for imports and pipelines. A failure is reported
+ * by the next {@link write} or {@link flush}. Created by {@link Producer.writer}.
+ *
+ * @example
+ * const writer = producer.writer();
+ * for (const value of values) await writer.write({ topic: 'events', value });
+ * await writer.flush();
+ */
 export class BulkWriter implements AsyncDisposable {
   readonly #host: BulkHost;
   readonly #acks: Acks;
-  /** Of records since the last turn that was waited for. */
-  #bytesInTurn = 0;
+  readonly #slice: TimeSlice;
   #written = 0;
   #degraded = 0;
   #failed = 0;
   #error: HighwaterError | undefined;
-  /** Of any record that failed: the first error speaks for all of them. */
+  /** True if any failed record may have been written, not only those of the first error. */
   #mayBeWritten = false;
-  readonly #group: WaitingGroup = {
-    written: (batch: BatchReceipt, _from: number, count: number) => {
+  readonly #group: GroupWaiter = {
+    onWritten: (batch: BatchReceipt, _from: number, count: number) => {
       this.#written += count;
-      if (batch.answer?.degraded === true) this.#degraded += count;
+      if (batch.response?.degraded === true) this.#degraded += count;
     },
-    failed: (error: HighwaterError, count: number) => {
+    onFailed: (error: HighwaterError, count: number) => {
       this.#failed += count;
       this.#error ??= error;
       if (error.mayHaveBeenApplied) this.#mayBeWritten = true;
     },
   };
 
+  /** @internal */
   constructor(host: BulkHost, acks: Acks) {
     this.#host = host;
     this.#acks = acks;
+    this.#slice = new TimeSlice(host.clock, { maxBytes: maxBytesPerTick });
   }
 
   /** Records acknowledged so far. */
@@ -65,18 +70,22 @@ export class BulkWriter implements AsyncDisposable {
     return this.#written;
   }
 
-  /** Records that have failed so far: each may have been written or not. */
+  /** Records that have failed so far. Some of them may have been written. */
   get failedCount(): number {
     return this.#failed;
   }
 
-  /** Takes one record. Await what it returns; it is undefined while the next one may follow at once. */
+  /**
+   * Queues one record. Returns a promise when the caller must wait before writing more, and
+   * undefined otherwise.
+   * @throws If the record is invalid or an earlier record has failed.
+   */
   write(record: ProducerRecord): Promise<void> | undefined {
     if (this.#error !== undefined) throw this.#failure(this.#error);
-    const room = this.#host.place(record, this.#acks, this.#group);
-    this.#bytesInTurn += bytesOf(record);
-    if (room !== undefined || this.#bytesInTurn < turnBytesMax) return room;
-    this.#bytesInTurn = 0;
+    const backpressure = this.#host.append(record, this.#acks, this.#group);
+    this.#slice.spend(1, estimateRecordBytes(record));
+    if (backpressure !== undefined || !this.#slice.isExhausted) return backpressure;
+    this.#slice.reset();
     return yieldToEventLoop(this.#host.clock);
   }
 
@@ -87,6 +96,7 @@ export class BulkWriter implements AsyncDisposable {
     return { written: this.#written, degraded: this.#degraded };
   }
 
+  /** Calls {@link flush}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.flush();
   }

@@ -1,81 +1,83 @@
 /**
- * One partition as a producer writes it: its queue, who leads it, and who is told what became of a
- * batch. Decisions are the queue's; this file counts the memory and keeps the pause between attempts.
+ * The producer's state for one partition. `PartitionQueue` makes the ordering and retry decisions;
+ * this class adds memory accounting, the backoff timer and notifying the waiters.
  *
- * Invariant: where records look for a batch of this partition, they find one that is `open`, or none. So whatever
- * makes the queue close a batch is followed by `#forgetClosed`, before anybody is told of it.
+ * Invariant: the partition's slot in `openBatches` holds an open batch or nothing. Whenever the
+ * queue may have closed a batch, `#clearClosedBatch` runs before any callback.
  */
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
-import type { HighwaterError } from '../../proto/model/errors.ts';
+import type { Acks } from '../../proto/model/acks.ts';
+import { HighwaterError, type HighwaterErrorOptions } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
+import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { batchChunkBytes } from '../../proto/records/record-writer.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session.ts';
-import type { BatchWaiters } from './batch-waiters.ts';
-import { type BatchFailed, PartitionQueue } from './core/partition-queue.ts';
-import type { QueuedBatch } from './core/queued-batch.ts';
-import type { LeaderSender } from './leader-sender.ts';
-import { noLeader, type Obstacles } from './obstacles.ts';
-import { OpenBatch } from './open-batch.ts';
+import type { BatchWaiters, GroupWaiter, RecordWaiter } from './batch-waiters.ts';
+import { type BatchFailure, PartitionQueue } from './core/partition-queue.ts';
+import type { ProducerBatch } from './core/producer-batch.ts';
+import type { ProducerRecord } from './producer-record.ts';
 import { type BatchReceipt, positionAfter } from './receipt.ts';
 
-/** What a partition needs of its producer. */
+/** The rest of the producer, as seen by a partition. */
 export interface PartitionHost {
   readonly clock: Clock;
   readonly random: Random;
   readonly session: Session;
   readonly isIdempotent: boolean;
-  /** So long beyond its deadline a batch waits for the answer to a retry. */
+  /** Extra time beyond its deadline that a batch waits for the response to a retry. */
   readonly graceMs: number;
   readonly storedLevel: BatchReceipt['storedLevel'];
-  /** Memory was taken (positive) or given back. */
-  bytesChanged(difference: number): void;
-  /** Nobody reads the memory of the batch any more. */
-  memoryFree(memory: Buffer): void;
-  /** A batch has left: records without a key may go elsewhere. */
-  batchLeft(partition: PartitionProducer): void;
-  /** How many batches of the producer were begun after this one. */
-  begunSince(batch: WaitedBatch): number;
-  /** A batch has its outcome. */
-  batchOver(batch: WaitedBatch): void;
-  /** Records are sent again, or wait for a leader, because of this. */
-  retried(partition: PartitionProducer, error: HighwaterError): void;
-  /** This partition has no producer id, or its epochs are used up. */
-  identityWanted(partition: PartitionProducer): void;
-  /** The producer id has taken long enough to be worth telling. */
-  isIdentityLate(): boolean;
+  /** Memory was allocated (positive) or freed (negative). */
+  onBytesChanged(difference: number): void;
+  recycleBuffer(memory: Buffer): void;
+  onBatchSent(partition: PartitionProducer): void;
+  /** How many batches the producer has started since this one. */
+  batchesStartedSince(batch: PendingBatch): number;
+  /** A batch was acknowledged or has failed for good. */
+  onBatchComplete(batch: PendingBatch): void;
+  /** Records are being retried, or are blocked, because of `error`. */
+  onRetry(partition: PartitionProducer, error: HighwaterError): void;
+  /** The partition has no producer ID, or has exhausted its epochs. */
+  requestProducerId(partition: PartitionProducer): void;
+  /** Whether the wait for a producer ID is long enough to report. */
+  isProducerIdLate(): boolean;
 }
 
-export type WaitedBatch = QueuedBatch<BatchWaiters>;
+/** The sender for a partition's leader, implemented by `BrokerSender`. */
+export interface PartitionLeader {
+  readonly bytesInFlight: number;
+  enqueue(partition: PartitionProducer): void;
+  abandon(partition: PartitionProducer): void;
+}
+
+export type PendingBatch = ProducerBatch<BatchWaiters>;
 
 const backoff = { minMs: 10, maxMs: 1_000 };
-const bytesExpectedMin = 4096;
-/** A batch that outgrows its memory is copied, so that one small batch between large ones is no news. */
+const minExpectedBytes = 4096;
+/** Outgrowing a buffer costs a copy, so the size estimate has headroom and shrinks slowly. */
 const expectedGrowth = 1.1;
 const expectedDecay = 0.75;
-/** More batches that fill side by side take their memory piece by piece: most of it would lie empty. */
-const sideBySideMax = 32;
+/**
+ * With more batches filling at once, they grow in chunks: full-size buffers would be mostly empty.
+ */
+const maxPreallocatedBatches = 32;
 
 export class PartitionProducer {
-  /** As the metadata shows it at present. */
-  topic: TopicView;
   readonly partition: PartitionNumber;
   readonly queue: PartitionQueue<BatchWaiters>;
-  /** Who sends to the leader; undefined while there is none. */
-  sender: LeaderSender | undefined;
-  /** Epoch of that leadership. */
-  leaderEpoch = -1;
-  /** The places behind what was acknowledged, one for each leader: a later one may have lost what lay before. */
-  writtenEnds: readonly SessionPosition[] = [];
-  /** Bytes of memory to begin the next batch with. */
-  bytesExpected = bytesExpectedMin;
+  #topic: TopicView;
+  #sender: PartitionLeader | undefined;
+  #leaderEpoch = -1;
+  #writtenEnds: readonly SessionPosition[] = [];
+  #expectedBytes = minExpectedBytes;
   readonly #host: PartitionHost;
-  /** Of all partitions of the topic: the batch that takes whatever comes. */
-  readonly #open: (OpenBatch | undefined)[];
-  #timer: Timer | undefined;
+  /** The open batches of the whole topic, indexed by partition. */
+  readonly #openBatches: (OpenBatch | undefined)[];
+  #retryTimer: Timer | undefined;
 
   constructor(
     host: PartitionHost,
@@ -84,191 +86,309 @@ export class PartitionProducer {
     open: (OpenBatch | undefined)[],
   ) {
     this.#host = host;
-    this.#open = open;
-    this.topic = topic;
+    this.#openBatches = open;
+    this.#topic = topic;
     this.partition = partition;
     this.queue = new PartitionQueue(host.isIdempotent);
   }
 
-  /** What its leader has not answered, of all partitions, and what waits here to be sent. */
-  get bytesOwed(): number {
-    let bytes = this.sender?.bytesInFlight ?? 0;
+  get topic(): TopicView {
+    return this.#topic;
+  }
+
+  /** Undefined until a leader is known, and after `close`. */
+  get sender(): PartitionLeader | undefined {
+    return this.#sender;
+  }
+
+  /** The end of the acknowledged writes in each leader epoch, for barriers. */
+  get writtenEnds(): readonly SessionPosition[] {
+    return this.#writtenEnds;
+  }
+
+  /** The estimated size of the next batch. */
+  get expectedBytes(): number {
+    return this.#expectedBytes;
+  }
+
+  /** This partition's unsent bytes, plus everything in flight to its leader. */
+  get backlogBytes(): number {
+    let bytes = this.#sender?.bytesInFlight ?? 0;
     for (const batch of this.queue.batches()) {
       if (batch.state !== 'in-flight') bytes += batch.byteLength;
     }
     return bytes;
   }
 
-  /** Begins a batch behind all others. No other records come into it before it is `begun`. */
-  begin(plan: WaitedBatch['plan']): OpenBatch {
-    if (plan.acks !== 'none') this.queue.noteUse(this.#host.clock.wall());
+  updateTopic(topic: TopicView): void {
+    this.#topic = topic;
+  }
+
+  /** Returns false if neither the leader nor its epoch has changed. */
+  setLeader(sender: PartitionLeader, leaderEpoch: number): boolean {
+    if (sender === this.#sender && leaderEpoch === this.#leaderEpoch) return false;
+    this.#sender = sender;
+    this.#leaderEpoch = leaderEpoch;
+    this.queue.leaderChanged();
+    return true;
+  }
+
+  /** Stops tracking writes that a barrier has confirmed or reported as lost. */
+  forgetWrittenEnd(end: SessionPosition): void {
+    this.#writtenEnds = this.#writtenEnds.filter((other) => other !== end);
+  }
+
+  /** Starts a batch. After appending its first records, call `activate` or `drop`. */
+  begin(plan: PendingBatch['plan']): OpenBatch {
+    if (plan.acks !== 'none') this.queue.recordUse(this.#host.clock.wall());
     const open = new OpenBatch(this, plan);
-    this.#forgetClosed();
+    this.#clearClosedBatch();
     return open;
   }
 
-  /** The batch has its first records. */
-  begun(open: OpenBatch): void {
+  /** Makes a new batch available to later records and to the sender. */
+  activate(open: OpenBatch): void {
     const { batch } = open;
-    if (batch.state === 'open' && !batch.plan.isExclusive) this.#open[this.partition] = open;
+    if (batch.state === 'open' && !batch.plan.isExclusive) this.#openBatches[this.partition] = open;
     this.recount(batch);
-    if (this.queue.waitsForIdentity) this.#host.identityWanted(this);
+    if (this.queue.needsProducerId) this.#host.requestProducerId(this);
     this.wake();
   }
 
-  /** The batch was begun in vain: its first records do not fit. */
-  drop(batch: WaitedBatch): void {
+  /** Discards a new batch whose first records did not fit. */
+  drop(batch: PendingBatch): void {
     this.queue.drop(batch);
-    this.#giveBack(batch);
+    this.#releaseBytes(batch);
   }
 
-  /** There is something to send, or may be. */
+  /** Notifies the sender that a batch may be ready. */
   wake(): void {
-    this.sender?.enqueue(this);
+    this.#sender?.enqueue(this);
   }
 
-  /** Counts the memory of a batch anew: it has grown, or was compressed. */
-  recount(batch: WaitedBatch): void {
+  /** Updates the memory accounting after a batch has grown or been compressed. */
+  recount(batch: PendingBatch): void {
     const { bytesHeld } = batch;
     if (bytesHeld === batch.bytesCounted) return;
-    this.#host.bytesChanged(bytesHeld - batch.bytesCounted);
+    this.#host.onBytesChanged(bytesHeld - batch.bytesCounted);
     batch.bytesCounted = bytesHeld;
   }
 
-  /** A batch takes no more records: the next one is expected to need as much, and a little more. */
-  filled(batch: WaitedBatch): void {
-    const before = this.bytesExpected * expectedDecay;
-    const bytes = Math.ceil(Math.max(batch.byteLength * expectedGrowth, before, bytesExpectedMin));
-    const isCrowded = this.#host.begunSince(batch) > sideBySideMax;
-    this.bytesExpected = isCrowded ? Math.min(bytes, batchChunkBytes) : bytes;
+  /** Estimates the size of the next batch from one that was just closed. */
+  updateSizeEstimate(batch: PendingBatch): void {
+    const before = this.#expectedBytes * expectedDecay;
+    const bytes = Math.ceil(Math.max(batch.byteLength * expectedGrowth, before, minExpectedBytes));
+    const isCrowded = this.#host.batchesStartedSince(batch) > maxPreallocatedBatches;
+    this.#expectedBytes = isCrowded ? Math.min(bytes, batchChunkBytes) : bytes;
   }
 
-  /** A batch is on its way, its bytes made. */
-  sealed(batch: WaitedBatch): void {
-    this.#forgetClosed();
+  /** Called when a batch has been encoded for sending. */
+  onSealed(batch: PendingBatch): void {
+    this.#clearClosedBatch();
     this.recount(batch);
-    if (batch.hasLeftMemory) this.#freeMemory(batch);
-    this.#host.batchLeft(this);
+    if (batch.isCopiedOut) this.#recycleBuffer(batch);
+    this.#host.onBatchSent(this);
   }
 
-  /** A batch at level `none` has left. */
-  left(batch: WaitedBatch): void {
-    this.#giveBack(batch);
-    batch.plan.waiters.written(this.#receipt(batch, undefined));
-    this.#host.batchOver(batch);
+  /** Completes an acks=none batch as soon as it is sent. */
+  onSentWithoutAck(batch: PendingBatch): void {
+    this.#releaseBytes(batch);
+    batch.plan.waiters.complete(this.#receipt(batch, undefined));
+    this.#host.onBatchComplete(batch);
   }
 
-  /** The answer to an attempt; one to an earlier attempt is ignored. */
-  written(batch: WaitedBatch, attempt: number, answer: WireReceipt): void {
+  /** Ignores responses to superseded attempts, as does `onRejected`. */
+  onAcknowledged(batch: PendingBatch, attempt: number, response: WireReceipt): void {
     if (batch.state !== 'in-flight' || batch.attempts !== attempt) return;
-    const failed = this.queue.written(batch, this.#host.clock.now());
-    this.#giveBack(batch);
-    if (attempt === 1) this.#freeMemory(batch);
-    const receipt = this.#receipt(batch, answer);
+    const failed = this.queue.acknowledge(batch, this.#host.clock.now());
+    this.#releaseBytes(batch);
+    if (attempt === 1) this.#recycleBuffer(batch);
+    const receipt = this.#receipt(batch, response);
     const position = positionAfter(receipt, receipt.recordCount - 1);
     if (position !== undefined) {
-      this.#host.session.advance(this.topic.topicId, this.partition, position);
-      this.#noteEnd(position);
+      this.#host.session.advance(this.#topic.topicId, this.partition, position);
+      this.#recordWrittenEnd(position);
     }
-    if (!batch.isTold) {
-      batch.plan.waiters.written(receipt);
-      this.#host.batchOver(batch);
+    if (!batch.isReported) {
+      batch.plan.waiters.complete(receipt);
+      this.#host.onBatchComplete(batch);
     }
-    this.tell(failed);
+    this.#reportFailures(failed);
   }
 
-  refused(batch: WaitedBatch, attempt: number, answer: HighwaterError): void {
+  onRejected(batch: PendingBatch, attempt: number, response: HighwaterError): void {
     if (batch.state !== 'in-flight' || batch.attempts !== attempt) return;
-    const error = this.#reasonOf(answer);
+    const error = this.#clarifyError(response);
     const { clock, random } = this.#host;
-    const pauseMs = backoffDelayMs(random, this.queue.failures + 1, backoff);
-    this.tell(this.queue.refused(batch, error, clock.now(), pauseMs));
-    if (this.queue.batches().includes(batch)) this.#host.retried(this, error);
+    const backoffMs = backoffDelayMs(random, this.queue.failures + 1, backoff);
+    this.#reportFailures(this.queue.reject(batch, error, clock.now(), backoffMs));
+    if (this.queue.batches().includes(batch)) this.#host.onRetry(this, error);
     if (this.queue.isEmpty) return;
-    this.#timer?.cancel();
+    this.#retryTimer?.cancel();
     const leftMs = Math.max(0, this.queue.notBeforeMs - clock.now());
-    // What has become late in the pause is not sent again: nobody would wait for the answer.
-    this.#timer = clock.after(leftMs, () => this.expire(clock.now()));
+    // Expire before retrying, so that a batch that timed out during the backoff is not sent again.
+    this.#retryTimer = clock.after(leftMs, () => this.expire(clock.now()));
   }
 
-  /** Nothing can be sent, and so nobody refuses: what waits is told all the same why it does. */
-  tellObstacle(obstacles: Obstacles): void {
-    const error = this.#obstacle(obstacles);
+  /** Records why nothing can be sent, so that timeouts and `onRetry` have a cause to report. */
+  reportIfBlocked(errors: BlockedErrors): void {
+    const error = this.#blockingError(errors);
     if (error === undefined) return;
     for (const batch of this.queue.batches()) batch.failure ??= error;
-    if (this.sender === undefined || this.#host.isIdentityLate()) this.#host.retried(this, error);
+    if (this.#sender === undefined || this.#host.isProducerIdLate())
+      this.#host.onRetry(this, error);
   }
 
-  /** Fails what is past its deadline, and lets the rest go on. */
+  /** Fails batches that are past their deadline, and wakes the sender for the rest. */
   expire(nowMs: number): void {
-    this.tell(this.queue.expire(nowMs, this.#host.graceMs));
+    this.#reportFailures(this.queue.expire(nowMs, this.#host.graceMs));
   }
 
-  /** None of the batches that are here is sent any more. */
   failAll(error: HighwaterError): void {
-    this.#timer?.cancel();
-    this.tell(this.queue.failAll(error));
+    this.#retryTimer?.cancel();
+    this.#reportFailures(this.queue.failAll(error));
   }
 
-  /** Tells the waiters of failed batches. */
-  tell(failed: readonly BatchFailed<BatchWaiters>[]): void {
-    // Before anybody is told: the room that one of them leaves is given to records that wait.
-    if (failed.length > 0) this.#forgetClosed();
+  close(error: HighwaterError): void {
+    this.#sender = undefined;
+    this.failAll(error);
+  }
+
+  #reportFailures(failed: readonly BatchFailure<BatchWaiters>[]): void {
+    // Clear first: completing a batch frees memory, which appends backlogged records synchronously.
+    if (failed.length > 0) this.#clearClosedBatch();
     for (const { batch, error } of failed) {
-      this.#giveBack(batch);
-      batch.plan.waiters.failed(error, batch.recordCount);
-      this.#host.batchOver(batch);
+      this.#releaseBytes(batch);
+      batch.plan.waiters.fail(error, batch.recordCount);
+      this.#host.onBatchComplete(batch);
     }
-    if (this.queue.waitsForIdentity && !this.queue.isEmpty) this.#host.identityWanted(this);
+    if (this.queue.needsProducerId && !this.queue.isEmpty) this.#host.requestProducerId(this);
     this.wake();
   }
 
-  /** The last leader is asked on while there is none: that it does not lead is not why nothing is written. */
-  #reasonOf(answer: HighwaterError): HighwaterError {
-    const isLed = this.topic.partitions[this.partition]?.leader !== undefined;
-    if (isLed || answer.code !== 'NOT_LEADER') return answer;
-    return noLeader({ facts: answer.facts, outcome: answer.outcome });
+  /**
+   * A leaderless partition still sends to its former leader, whose NOT_LEADER would be misleading.
+   */
+  #clarifyError(response: HighwaterError): HighwaterError {
+    const hasLeader = this.#topic.partitions[this.partition]?.leader !== undefined;
+    if (hasLeader || response.code !== 'NOT_LEADER') return response;
+    return noLeaderError({ facts: response.facts, outcome: response.outcome });
   }
 
-  #obstacle(obstacles: Obstacles): HighwaterError | undefined {
-    if (this.sender === undefined) return obstacles.noLeader;
-    return this.queue.waitsForIdentity ? obstacles.noIdentity : undefined;
+  #blockingError(errors: BlockedErrors): HighwaterError | undefined {
+    if (this.#sender === undefined) return errors.noLeader;
+    return this.queue.needsProducerId ? errors.noProducerId : undefined;
   }
 
-  #noteEnd(end: SessionPosition): void {
-    const last = this.writtenEnds.at(-1);
+  #recordWrittenEnd(end: SessionPosition): void {
+    const last = this.#writtenEnds.at(-1);
     const isSame = last?.leaderEpoch === end.leaderEpoch;
     if (last === undefined || end.leaderEpoch > last.leaderEpoch)
-      this.writtenEnds = [...this.writtenEnds, end];
+      this.#writtenEnds = [...this.#writtenEnds, end];
     else if (isSame && end.offset > last.offset)
-      this.writtenEnds = [...this.writtenEnds.slice(0, -1), end];
+      this.#writtenEnds = [...this.#writtenEnds.slice(0, -1), end];
   }
 
-  #freeMemory({ plan }: WaitedBatch): void {
+  #recycleBuffer({ plan }: PendingBatch): void {
     const { memory } = plan;
     plan.memory = undefined;
-    if (memory !== undefined) this.#host.memoryFree(memory);
+    if (memory !== undefined) this.#host.recycleBuffer(memory);
   }
 
-  #forgetClosed(): void {
-    if (this.#open[this.partition]?.batch.state !== 'open') this.#open[this.partition] = undefined;
+  #clearClosedBatch(): void {
+    if (this.#openBatches[this.partition]?.batch.state !== 'open')
+      this.#openBatches[this.partition] = undefined;
   }
 
-  #giveBack(batch: WaitedBatch): void {
-    this.#host.bytesChanged(-batch.bytesCounted);
+  #releaseBytes(batch: PendingBatch): void {
+    this.#host.onBytesChanged(-batch.bytesCounted);
     batch.bytesCounted = 0;
   }
 
-  #receipt(batch: WaitedBatch, answer: WireReceipt | undefined): BatchReceipt {
-    const { topicId, name } = this.topic;
+  #receipt(batch: PendingBatch, response: WireReceipt | undefined): BatchReceipt {
+    const { topicId, name } = this.#topic;
     return {
       topicId,
       topic: name,
       partition: this.partition,
       acks: batch.plan.acks,
       recordCount: batch.recordCount,
-      answer,
+      response,
       storedLevel: this.#host.storedLevel,
     };
   }
+}
+
+/**
+ * A batch that accepts records. Everything that an append touches is kept in this one object: with
+ * a thousand open batches, each further object is a cache miss that costs as much as copying a KiB.
+ */
+export class OpenBatch extends BatchBuilder {
+  readonly acks: Acks;
+  readonly deadlineMs: number;
+  /** The group that waits for the last record, if any. */
+  #group: GroupWaiter | undefined;
+  readonly #waiters: BatchWaiters;
+  readonly partition: PartitionProducer;
+  readonly batch: PendingBatch;
+
+  constructor(partition: PartitionProducer, plan: PendingBatch['plan']) {
+    super({
+      maxBytes: plan.maxBytes,
+      expectedBytes: plan.expectedBytes,
+      memory: plan.memory,
+      allocator: plan.allocator,
+    });
+    this.acks = plan.acks;
+    this.deadlineMs = plan.deadlineMs;
+    this.#waiters = plan.waiters;
+    this.partition = partition;
+    this.batch = partition.queue.begin(plan, this);
+  }
+
+  /** Appends a record, using `wallMs` if it has no timestamp. Returns false if it does not fit. */
+  tryAppend({ timestamp, key, value, headers }: ProducerRecord, wallMs: number): boolean {
+    const before = this.bytesHeld;
+    const isTaken = this.append(timestamp ?? wallMs, key, value, headers);
+    if (this.bytesHeld !== before) this.partition.recount(this.batch);
+    return isTaken;
+  }
+
+  addWaiter(index: number, waiting: RecordWaiter): void {
+    this.#group = undefined;
+    this.#waiters.addRecord(index, waiting);
+  }
+
+  /** Assigns the records from `index` on to a group, until another waiter is added. */
+  addGroupWaiter(index: number, group: GroupWaiter): void {
+    if (group === this.#group) return;
+    this.#group = group;
+    this.#waiters.addGroup(index, group);
+  }
+}
+
+/**
+ * The errors for partitions that cannot send at all, created lazily and shared. Capturing a stack
+ * trace for thousands of partitions on every sweep would starve the event loop.
+ */
+export class BlockedErrors {
+  #noLeader: HighwaterError | undefined;
+  #noIdentity: HighwaterError | undefined;
+
+  get noLeader(): HighwaterError {
+    this.#noLeader ??= noLeaderError();
+    return this.#noLeader;
+  }
+
+  get noProducerId(): HighwaterError {
+    this.#noIdentity ??= new HighwaterError(
+      'CONTROLLER_NOT_AVAILABLE',
+      'still waiting for a producer ID from the active controller',
+    );
+    return this.#noIdentity;
+  }
+}
+
+export function noLeaderError(options?: HighwaterErrorOptions): HighwaterError {
+  return new HighwaterError('LEADER_NOT_AVAILABLE', 'the partition has no leader', options);
 }

@@ -1,45 +1,89 @@
-/** What a user may choose of a producer. */
+/** Producer options, with their defaults and validation. */
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
 import { type Session, validateSession } from '../session.ts';
 import { rejectUnknownOptions, validateChoice, validateOptions } from '../validation.ts';
-import type { Partitioner } from './written-topic.ts';
+import type { ProducerRecord } from './producer-record.ts';
 
+/** Returns the partition for a record, from 0 to `count - 1`. Called once per record. */
+export type Partitioner = (record: ProducerRecord, count: number) => number;
+
+/** Options for {@link Client.producer}. Durations are in milliseconds. */
 export interface ProducerOptions {
-  /** Level of a send that names none; `all` by default. */
+  /**
+   * Acknowledgement level for sends that do not set their own.
+   * @defaultValue 'all'
+   */
   readonly acks?: Acks;
-  /** `none` by default. Codecs other than gzip are optional packages. */
+  /**
+   * Compression codec for batches. Codecs other than gzip are optional packages.
+   * @defaultValue 'none'
+   */
   readonly compression?: CompressionName;
-  /** True by default: retries neither lose nor double a record. False: what may be written is not retried. */
+  /**
+   * Whether brokers deduplicate retries. If false, a batch that may have been written is not
+   * retried, and only one batch per partition is in flight.
+   * @defaultValue true
+   */
   readonly idempotent?: boolean;
-  /** Memory for records that are not acknowledged; 64 MiB by default. Under load an eighth more is kept for reuse. */
+  /**
+   * Memory limit for unacknowledged batches, in bytes. Further sends wait, and fail with
+   * `OVERLOADED` once the waiting records reach the same size. Under load, an extra eighth is kept
+   * for buffer reuse.
+   * @defaultValue 64 MiB
+   */
   readonly bufferBytesMax?: number;
-  /** A batch that has reached this size is closed; 1 MiB by default. */
+  /**
+   * Size in bytes at which a batch stops accepting records.
+   * @defaultValue 1 MiB
+   */
   readonly batchBytesTarget?: number;
-  /** From `send` to the outcome, all attempts together; 120 s by default. */
+  /**
+   * Time limit from `send` to its outcome, including all retries.
+   * @defaultValue 120000
+   */
   readonly deliveryTimeoutMs?: number;
-  /** How long a leader may wait for the level in one attempt; 30 s by default. */
+  /**
+   * How long a leader may wait for replication in one attempt.
+   * @defaultValue 30000
+   */
   readonly requestTimeoutMs?: number;
-  /** Silence after which a leader that owes answers is examined, and a missing producer id is told; 2 s by default. */
+  /**
+   * How long a leader with requests in flight may stay silent before it gets a health probe. Also
+   * how long to wait for a producer ID before reporting the delay to `onRetry`.
+   * @defaultValue 2000
+   */
   readonly silenceMs?: number;
-  /** How long `close` waits for what is under way; 10 s by default. */
+  /**
+   * How long `close` waits for pending sends.
+   * @defaultValue 10000
+   */
   readonly closeTimeoutMs?: number;
-  /** Instead of murmur2 by key and sticky without one. */
+  /**
+   * Chooses the partition of records that do not set one.
+   * @defaultValue murmur2 hash of the key, or sticky partitioning for records without a key
+   */
   readonly partitioner?: Partitioner;
-  /** What is written counts for reads of this session; the client's own by default. */
+  /**
+   * The session that records this producer's writes, so that its readers see them.
+   * @defaultValue the client's session
+   */
   readonly session?: Session;
   /**
-   * Told each time that records were refused and are sent again, or cannot be sent: why a send takes long.
-   * What it throws, or rejects with, becomes a warning of the process (`HIGHWATER_ON_RETRY_FAILED`), the first time.
+   * Called whenever records are retried or cannot be sent yet, which explains slow sends. If it
+   * throws or rejects, the first error becomes the process warning `HIGHWATER_ON_RETRY_FAILED`.
    */
   readonly onRetry?: (retry: ProducerRetry) => unknown;
 }
 
-/** Records of one partition are sent again, because of this. */
+/** Passed to {@link ProducerOptions.onRetry}. */
 export interface ProducerRetry {
+  /** The topic of the delayed records. */
   readonly topic: string;
+  /** The partition of the delayed records. */
   readonly partition: number;
+  /** Why the records are delayed. */
   readonly error: HighwaterError;
 }
 
@@ -55,19 +99,19 @@ const defaults: ProducerSettings = {
   silenceMs: 2_000,
   closeTimeoutMs: 10_000,
 };
-const sweepMsMax = 250;
+const maxSweepIntervalMs = 250;
 
-/** The options with a value each. */
+/** The options with defaults applied. */
 export type ProducerSettings = Required<
   Omit<ProducerOptions, 'partitioner' | 'session' | 'onRetry'>
 >;
 
-/** The defaults overlaid with what was given. Throws INVALID_CONFIG for what cannot be meant. */
+/** Validates the options and applies the defaults. */
 export function producerSettings(options: ProducerOptions): ProducerSettings {
-  const others = { partitioner: true, session: true, onRetry: true };
+  const withoutDefault = { partitioner: true, session: true, onRetry: true };
   rejectUnknownOptions(
     validateOptions(options, 'producer'),
-    { ...defaults, ...others },
+    { ...defaults, ...withoutDefault },
     'producer',
   );
   validateSession(options.session);
@@ -86,12 +130,17 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
   return settings;
 }
 
-/** How often deadlines and silence are looked at. */
-export function sweepMsOf({ deliveryTimeoutMs, silenceMs }: ProducerSettings): number {
-  return Math.max(1, Math.min(sweepMsMax, deliveryTimeoutMs / 4, silenceMs / 4));
+/** How often delivery deadlines and broker liveness are checked. */
+export function sweepIntervalMs({ deliveryTimeoutMs, silenceMs }: ProducerSettings): number {
+  return Math.max(1, Math.min(maxSweepIntervalMs, deliveryTimeoutMs / 4, silenceMs / 4));
 }
 
-/** How long a producer id may take before that is told: a busy cluster takes its time, and has a controller. */
-export function identityMsOf({ deliveryTimeoutMs, silenceMs }: ProducerSettings): number {
+/**
+ * How long to wait for a producer ID before reporting it. A short wait only means a busy cluster.
+ */
+export function producerIdDelayThresholdMs({
+  deliveryTimeoutMs,
+  silenceMs,
+}: ProducerSettings): number {
   return Math.min(silenceMs, deliveryTimeoutMs / 2);
 }

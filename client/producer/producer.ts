@@ -1,286 +1,346 @@
 /**
- * Writes records. A record sent to an idle leader leaves at once; under load records gather into
- * batches and batches into messages. Retries keep the order and never double a record; a send fails as
- * not written only if that is certain. Awaiting `send` is all the backpressure that is needed.
+ * The producer's public API, and the wiring of its pipeline. `RecordAccumulator` appends records to
+ * batches, each `PartitionProducer` queues them, and `Sender` delivers them to the leaders.
  */
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { loadCompression } from '../../proto/records/compression/codecs.ts';
 import type { ClientContext } from '../client-context.ts';
+import type { ClientRuntime } from '../connection/connection-pool.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
 import { abortError, raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
-import { type BarrierResult, barrierOf } from './barrier.ts';
-import type { WaitingGroup } from './batch-waiters.ts';
+import {
+  deferReceipt,
+  type GroupWaiter,
+  SendBatchWaiter,
+  type SentBatch,
+} from './batch-waiters.ts';
 import { BulkWriter } from './bulk-writer.ts';
-import { capturePromise } from './captured-promise.ts';
-import type { Leaders } from './leaders.ts';
-import type { ProducerIdentities } from './producer-identity.ts';
+import {
+  awaitStoredLevel,
+  type BarrierResult,
+  runBarrier,
+  type StoredLimits,
+  type WantedLevel,
+} from './durability.ts';
+import { type PartitionHost, PartitionProducer } from './partition-producer.ts';
+import { ProducerIdManager } from './producer-id-manager.ts';
 import {
   type ProducerOptions,
+  type ProducerRetry,
   type ProducerSettings,
+  producerIdDelayThresholdMs,
   producerSettings,
+  sweepIntervalMs,
 } from './producer-options.ts';
-import type { Receipt } from './receipt.ts';
 import {
-  faultOf,
-  levelOf,
+  findRecordError,
   type ProducerRecord,
+  resolveAcks,
   type SendBatchOptions,
   type SendOptions,
-} from './record.ts';
-import type { RecordBuffer } from './record-buffer.ts';
-import { SendGroup, type SentBatch } from './send-group.ts';
-import type { StoredLimits, WantedLevel } from './stored-level.ts';
-import { askForTopic } from './topic-question.ts';
-import { UnresolvedBatches } from './unresolved-batches.ts';
-import type { SentRecords, UnknownPlace, WaitingLine } from './waiting-line.ts';
-import { createWriting } from './writing.ts';
-import type { WrittenTopics } from './written-topics.ts';
+} from './producer-record.ts';
+import type { Receipt } from './receipt.ts';
+import { RecordAccumulator } from './record-accumulator.ts';
+import { Sender } from './sender.ts';
+import { ProducerTopics } from './topic-partitioner.ts';
 
+/**
+ * Writes records. Created by {@link Client.producer}.
+ *
+ * An idle producer sends immediately, and batches automatically under load. Retries preserve order
+ * and never duplicate a record. Awaiting {@link send} provides backpressure.
+ */
 export class Producer implements AsyncDisposable {
-  readonly #parts: ClientContext;
-  readonly #options: ProducerSettings;
-  readonly #buffer: RecordBuffer;
-  readonly #line: WaitingLine;
-  readonly #leaders: Leaders;
-  readonly #topics: WrittenTopics;
-  readonly #identities: ProducerIdentities;
-  readonly #unresolved = new UnresolvedBatches();
+  readonly #context: ClientContext;
+  readonly #settings: ProducerSettings;
+  readonly #accumulator: RecordAccumulator;
+  readonly #sender: Sender;
+  readonly #producerIds: ProducerIdManager;
   readonly #stopWatching: () => void;
-  readonly #stop = new AbortController();
   readonly #onClosed: () => void;
-  /** Why nothing more is sent. */
-  #refusal: HighwaterError | undefined;
-  #isCodecLoaded: boolean;
+  /** Set once the producer accepts no more records. */
+  #closeReason: HighwaterError | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: ClientContext, options: ProducerOptions, onClosed: () => void) {
-    this.#parts = parts;
-    this.#options = producerSettings(options);
+  /** @internal */
+  constructor(context: ClientContext, options: ProducerOptions, onClosed: () => void) {
+    const { runtime, metadata } = context;
+    const settings = producerSettings(options);
+    this.#context = context;
+    this.#settings = settings;
     this.#onClosed = onClosed;
-    this.#isCodecLoaded = this.#options.compression === 'none';
-    const writing = createWriting(parts, options, {
-      unresolved: this.#unresolved,
-      isCodecLoaded: () => this.#isCodecLoaded,
-      placeWanted: (place) => void this.#resolvePlace(place),
+    this.#producerIds = new ProducerIdManager(context);
+    this.#sender = new Sender(context, settings, {
+      expireBacklog: (nowMs) => this.#accumulator.expireBacklog(nowMs),
+      onDrained: () => this.#accumulator.pool.clear(),
+      onPartitionRemoved: () => this.#producerIds.retire(),
     });
-    this.#identities = writing.identities;
-    this.#leaders = writing.leaders;
-    this.#topics = writing.topics;
-    this.#buffer = writing.buffer;
-    this.#line = writing.line;
-    this.#stopWatching = parts.metadata.onChange(() => {
-      this.#topics.refresh();
-      this.#leaders.refresh();
+    const topics: ProducerTopics = new ProducerTopics(metadata, {
+      host: this.#createPartitionHost(options, (partition) => topics.onBatchSent(partition)),
+      random: runtime.random,
+      partitioner: options.partitioner,
+      canReach: (leader) => this.#sender.canReach(leader),
+      onAdded: (partition) => this.#sender.add(partition),
     });
-    if (!this.#isCodecLoaded) void this.#loadCodec();
+    this.#accumulator = new RecordAccumulator(context, settings, topics, this.#sender);
+    this.#stopWatching = metadata.onChange(() => {
+      topics.refresh();
+      this.#sender.refresh();
+    });
+    this.#sender
+      .loadCodec()
+      .catch((caught: unknown) => this.#shutDown(HighwaterError.from(caught)));
   }
 
-  /** Bytes of memory that records under way hold. */
+  /** Bytes of memory held by unacknowledged batches. */
   get bufferedBytes(): number {
-    return this.#buffer.bytesHeld;
+    return this.#accumulator.bytesHeld;
   }
 
   /**
-   * Sends one record. Resolves when the level is reached. Rejects with an error whose `outcome` says
-   * whether the record may have been written.
+   * Sends one record, and resolves when it is acknowledged at the requested level.
+   * @throws A {@link HighwaterError} whose `outcome` says whether the record may have been written.
    */
   send(record: ProducerRecord, options?: SendOptions): Promise<Receipt> {
     const signal = options?.signal;
-    const waiting = capturePromise();
-    let begun: StartedWork | undefined;
+    const deferred = deferReceipt();
+    let started: StartedWork | undefined;
     try {
-      this.#check(record, signal);
-      const acks = levelOf(options, this.#options.acks, 'send');
-      const placing = this.#buffer.place(record, acks);
-      if (typeof placing === 'string') {
-        this.#buffer.wait(
+      this.#validate(record, signal);
+      const acks = resolveAcks(options, this.#settings.acks, 'send');
+      const result = this.#accumulator.tryAppend(record, acks);
+      if (typeof result === 'string') {
+        this.#accumulator.defer(
           {
             acks,
-            faultOf: () => (signal?.aborted === true ? abortError(signal) : undefined),
-            placed: ({ open, index }) => {
-              begun = open.batch;
-              open.awaitOne(index, waiting);
+            validate: () => (signal?.aborted === true ? abortError(signal) : undefined),
+            onAppended: ({ open, index }) => {
+              started = open.batch;
+              open.addWaiter(index, deferred);
             },
-            failed: waiting.reject,
+            onFailed: deferred.reject,
           },
           record,
-          placing,
+          result,
         );
       } else {
-        begun = placing.open.batch;
-        placing.open.awaitOne(placing.index, waiting);
+        started = result.open.batch;
+        result.open.addWaiter(result.index, deferred);
       }
     } catch (caught) {
-      waiting.reject(HighwaterError.from(caught));
-      return waiting.promise;
+      deferred.reject(HighwaterError.from(caught));
+      return deferred.promise;
     }
-    if (signal === undefined) return waiting.promise;
-    return raceAbort(waiting.promise, signal, () => begun);
+    if (signal === undefined) return deferred.promise;
+    return raceAbort(deferred.promise, signal, () => started);
   }
 
   /**
-   * Sends many records with one promise; it rejects if any of them fails. Very many are put into batches
-   * over several turns: the event loop is never held up for long, and nothing that is sent later overtakes.
-   * The bytes of the records must not change until the promise settles.
+   * Sends many records with one promise, which rejects if any of them fails. A large list is
+   * processed over several event-loop ticks, and later sends do not overtake it. Do not modify the
+   * records or their buffers until the promise settles.
    */
   async sendBatch(
     records: readonly ProducerRecord[],
     options: SendBatchOptions = {},
   ): Promise<SentBatch> {
-    const acks = levelOf(options, this.#options.acks, 'sendBatch');
+    const acks = resolveAcks(options, this.#settings.acks, 'sendBatch');
     validateList(records, 'sendBatch');
-    const group = new SendGroup(records.length);
+    const group = new SendBatchWaiter(records.length);
     const { signal, expectedOffset } = options;
     const expected = expectedOffset === undefined ? undefined : validateOffset(expectedOffset);
     if (expected !== undefined && records.length === 0)
-      throw invalidRequest('expectedOffset: without a record there is no partition to compare');
+      throw invalidRequest(
+        'expectedOffset requires at least one record, to identify the partition',
+      );
     if (expected !== undefined && acks === 'none')
-      throw invalidRequest('expectedOffset: at acks none nobody would say whether it held');
+      throw invalidRequest(
+        'expectedOffset cannot be used with acks none, because a mismatch would not be reported',
+      );
     const isAtomic = options.atomic === true || expected !== undefined;
-    if (isAtomic) for (const record of records) this.#check(record, signal);
-    if (this.#refusal !== undefined) {
-      group.failed(this.#refusal, records.length);
+    if (isAtomic) for (const record of records) this.#validate(record, signal);
+    let started: StartedWork | undefined;
+    if (this.#closeReason !== undefined) {
+      group.onFailed(this.#closeReason, records.length);
     } else {
-      const together = isAtomic ? { expectedOffset: expected } : undefined;
-      this.#placeAll({ records: [...records], acks, together }, signal, group);
+      this.#accumulator.appendAll({
+        records: [...records],
+        acks,
+        atomic: isAtomic ? { expectedOffset: expected } : undefined,
+        validate: (record) =>
+          signal?.aborted === true
+            ? abortError(signal)
+            : (group.timeoutError ?? findRecordError(record)),
+        onAppended: ({ open, index }) => {
+          started ??= open.batch;
+          open.addGroupWaiter(index, group);
+        },
+        onFailed: (error, count) => group.onFailed(error, count),
+      });
     }
     if (signal === undefined) return group.promise;
-    return raceAbort(group.promise, signal, () => group.begun);
+    return raceAbort(group.promise, signal, () => started);
   }
 
-  /** For many records in a row: no promise for each, errors at the next write and at the flush. */
+  /** Creates a {@link BulkWriter}, which streams many records without a promise for each. */
   writer(options: Pick<SendOptions, 'acks'> = {}): BulkWriter {
     return new BulkWriter(
       {
-        clock: this.#parts.runtime.clock,
-        place: (record, acks, group) => this.#place(record, acks, group),
+        clock: this.#context.runtime.clock,
+        append: (record, acks, group) => this.#appendForGroup(record, acks, group),
         flush: () => this.flush(),
       },
-      levelOf(options, this.#options.acks, 'writer'),
+      resolveAcks(options, this.#settings.acks, 'writer'),
     );
   }
 
-  /** Resolves when there is room for another record. For senders that do not await `send`. */
+  /**
+   * Resolves when the buffer can take another record. Use it for backpressure if you do not await
+   * `send`.
+   */
   ready(): Promise<void> {
-    return this.#buffer.roomy();
+    return this.#accumulator.awaitCapacity();
   }
 
-  /** Resolves when everything sent before has its outcome, good or bad. */
+  /**
+   * Resolves when all earlier sends have succeeded or failed.
+   * @param options - `signal` cancels the wait, but not the sends.
+   */
   async flush(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     const { signal } = validateOptions(options, 'flush');
-    const flushed = this.#flush();
+    const flushed = this.#accumulator.flush();
     await (signal === undefined ? flushed : raceAbort(flushed, signal));
   }
 
   /**
-   * Flushes, then waits until everything acknowledged so far is stored by so many replicas or at a
-   * level; tells for each partition how far that came in time. Rejects with ACK_TIMEOUT where not even
-   * the flush was over by then.
+   * Flushes, then waits until all acknowledged records reach an acknowledgement level or a number
+   * of replicas.
+   * @returns One result per written partition. Check `isReached`, which is false after a timeout.
+   * @throws `ACK_TIMEOUT` if the flush times out, or `LEADERSHIP_LOST` if a new leader lacks
+   * acknowledged records.
    */
   barrier(wanted: WantedLevel & StoredLimits): Promise<readonly BarrierResult[]> {
-    const host = { flush: () => this.#flush(), leaders: this.#leaders };
-    return barrierOf(this.#parts, host, wanted);
+    const host = { flush: () => this.#accumulator.flush(), sender: this.#sender };
+    return runBarrier(this.#context, host, wanted);
   }
 
   /**
-   * Waits a bounded time for what is under way, then fails the rest with CLOSED; each says whether it
-   * may have been written. Always returns.
+   * Waits for pending sends, then fails the rest with `CLOSED`. The `outcome` of each error says
+   * whether that record may have been written.
+   * @param options - `timeoutMs` overrides {@link ProducerOptions.closeTimeoutMs}.
    */
   close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
-    this.#closing ??= this.#close(options.timeoutMs ?? this.#options.closeTimeoutMs);
+    this.#closing ??= this.#close(options.timeoutMs ?? this.#settings.closeTimeoutMs);
     return this.#closing;
   }
 
+  /** Calls {@link close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
-  async #flush(): Promise<void> {
-    await this.#line.passed();
-    await this.#unresolved.over();
-  }
-
   async #close(timeoutMs: number): Promise<void> {
     const closed = new HighwaterError('CLOSED', 'the producer is closed');
-    const { clock } = this.#parts.runtime;
-    this.#refusal ??= closed;
+    const { clock } = this.#context.runtime;
+    this.#closeReason ??= closed;
     await waitForCallback({ clock, deadlineMs: clock.now() + timeoutMs }, (end) => {
-      void this.#flush().then(() => this.#leaders.finish().then(end));
+      void this.#accumulator.flush().then(() => this.#sender.finish().then(end));
       return () => undefined;
     });
-    this.#end(closed);
+    this.#shutDown(closed);
     this.#onClosed();
   }
 
-  #end(error: HighwaterError): void {
-    this.#stop.abort();
+  #shutDown(error: HighwaterError): void {
+    this.#closeReason ??= error;
     this.#stopWatching();
-    this.#identities.close();
-    this.#buffer.close(error);
-    this.#leaders.close(error);
+    this.#producerIds.close();
+    this.#accumulator.close(error);
+    this.#sender.close(error);
   }
 
-  /** What was sent before a close is placed all the same. */
-  #placeAll(
-    sent: Pick<SentRecords, 'records' | 'acks' | 'together'>,
-    signal: AbortSignal | undefined,
-    group: SendGroup,
-  ): void {
-    this.#buffer.placeAll({
-      ...sent,
-      faultOf: (record) =>
-        signal?.aborted === true ? abortError(signal) : (group.lateness ?? faultOf(record)),
-      placed: ({ open, index }) => {
-        group.begun ??= open.batch;
-        open.awaitGroup(index, group);
-      },
-      failed: (error, count) => group.failed(error, count),
-    });
-  }
-
-  /** Puts a record of a group into a batch; a promise if the next one has to wait for room. */
-  #place(record: ProducerRecord, acks: Acks, group: WaitingGroup): Promise<void> | undefined {
-    this.#check(record, undefined);
-    const placing = this.#buffer.place(record, acks);
-    if (typeof placing !== 'string') {
-      placing.open.awaitGroup(placing.index, group);
+  /** Appends a bulk writer's record. Returns a promise if the next one must wait for memory. */
+  #appendForGroup(
+    record: ProducerRecord,
+    acks: Acks,
+    group: GroupWaiter,
+  ): Promise<void> | undefined {
+    this.#validate(record, undefined);
+    const result = this.#accumulator.tryAppend(record, acks);
+    if (typeof result !== 'string') {
+      result.open.addGroupWaiter(result.index, group);
       return undefined;
     }
-    this.#buffer.wait(
+    this.#accumulator.defer(
       {
         acks,
-        faultOf: () => undefined,
-        placed: ({ open, index }) => open.awaitGroup(index, group),
-        failed: (error) => group.failed(error, 1),
+        validate: () => undefined,
+        onAppended: ({ open, index }) => open.addGroupWaiter(index, group),
+        onFailed: (error) => group.onFailed(error, 1),
       },
       record,
-      placing,
+      result,
     );
-    return this.#buffer.hasRoom ? undefined : this.#buffer.roomy();
+    return this.#accumulator.hasCapacity ? undefined : this.#accumulator.awaitCapacity();
   }
 
-  #check(record: ProducerRecord, signal: AbortSignal | undefined): void {
+  #validate(record: ProducerRecord, signal: AbortSignal | undefined): void {
     if (signal?.aborted === true) throw abortError(signal);
-    const fault = this.#refusal ?? faultOf(record);
-    if (fault !== undefined) throw fault;
+    const error = this.#closeReason ?? findRecordError(record);
+    if (error !== undefined) throw error;
   }
 
-  async #resolvePlace(place: UnknownPlace): Promise<void> {
-    const { deliveryTimeoutMs } = this.#options;
-    const error = await askForTopic(this.#parts, place, deliveryTimeoutMs, this.#stop.signal);
-    this.#buffer.placeResolved(place, error);
+  #createPartitionHost(
+    options: ProducerOptions,
+    onBatchSent: (partition: PartitionProducer) => void,
+  ): PartitionHost {
+    const { runtime, session } = this.#context;
+    const notifyRetry = createRetryNotifier(runtime, options);
+    return {
+      clock: runtime.clock,
+      random: runtime.random,
+      session: options.session ?? session,
+      isIdempotent: this.#settings.idempotent,
+      graceMs: sweepIntervalMs(this.#settings),
+      storedLevel: (position, wanted, limits) =>
+        awaitStoredLevel(this.#context, position, wanted, limits),
+      onBatchSent,
+      recycleBuffer: (buffer) => this.#accumulator.pool.recycle(buffer),
+      onBytesChanged: (difference) => this.#accumulator.onBytesChanged(difference),
+      batchesStartedSince: (batch) => this.#accumulator.batchesStartedSince(batch),
+      onBatchComplete: (batch) => this.#accumulator.onBatchComplete(batch),
+      onRetry: ({ topic, partition }, error) => {
+        this.#sender.connectToSuccessor(error);
+        notifyRetry?.({ topic: topic.name, partition, error });
+      },
+      requestProducerId: (partition) => this.#producerIds.provide(partition),
+      isProducerIdLate: () =>
+        this.#producerIds.waitedMs >= producerIdDelayThresholdMs(this.#settings),
+    };
   }
+}
 
-  async #loadCodec(): Promise<void> {
+/**
+ * Wraps `onRetry` so that its errors can neither fail a send nor crash the process during a
+ * failover. Warns only once, because it is called for every partition.
+ */
+function createRetryNotifier(
+  { clock, warn }: ClientRuntime,
+  { onRetry }: ProducerOptions,
+): ((retry: ProducerRetry) => void) | undefined {
+  if (onRetry === undefined) return undefined;
+  let hasWarned = false;
+  const notify = async (retry: ProducerRetry): Promise<void> => {
     try {
-      await loadCompression(this.#options.compression);
-      this.#isCodecLoaded = true;
-      for (const partition of this.#leaders.partitions()) partition.wake();
+      await onRetry(retry);
     } catch (caught) {
-      const error = HighwaterError.from(caught);
-      this.#refusal ??= error;
-      this.#end(error);
+      if (hasWarned) return;
+      hasWarned = true;
+      const detail = caught instanceof Error ? (caught.stack ?? '') : '';
+      const code = 'HIGHWATER_ON_RETRY_FAILED';
+      warn?.(`The producer's onRetry callback failed: ${String(caught)}`, { code, detail });
     }
-  }
+  };
+  // Deferred, because the callback may call back into the producer.
+  return (retry) => clock.soon(() => void notify(retry));
 }

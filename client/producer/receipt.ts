@@ -1,6 +1,6 @@
 /**
- * What an acknowledgement says, of a batch and of each of its records. A record's receipt is two words
- * beside the batch's; its numbers are made when they are asked for.
+ * Write acknowledgements. A record's receipt holds only its batch's receipt and an index, and
+ * computes everything else on demand.
  */
 import { inspect } from 'node:util';
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
@@ -9,90 +9,93 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { Session } from '../session.ts';
-import type { StoredLevel, StoredLimits, WantedLevel, WrittenPlace } from './stored-level.ts';
+import type { StoredLevel, StoredLimits, WantedLevel, WrittenPosition } from './durability.ts';
 
-/** The facts of one acknowledged batch. */
+/** Shared by the receipts of all records in a batch. */
 export interface BatchReceipt {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: PartitionNumber;
   readonly acks: Acks;
   readonly recordCount: number;
-  /** Absent at level `none`: nobody has answered. */
-  readonly answer: WireReceipt | undefined;
-  /** Asks how far a place has been stored since. */
+  /** Undefined with acks=none. */
+  readonly response: WireReceipt | undefined;
+  /** Waits for the records to reach a stronger level. */
   readonly storedLevel: (
-    place: WrittenPlace,
+    position: WrittenPosition,
     wanted: WantedLevel,
     limits?: StoredLimits,
   ) => Promise<StoredLevel>;
 }
 
-/** The proof of one write. */
+/** Describes where a record was written and how durable it was when acknowledged. */
 export class Receipt {
   readonly #batch: BatchReceipt;
   readonly #index: number;
 
+  /** @internal */
   constructor(batch: BatchReceipt, index: number) {
     this.#batch = batch;
     this.#index = index;
   }
 
+  /** The topic name. */
   get topic(): string {
     return this.#batch.topic;
   }
 
-  /** Which topic of that name: one that is deleted and made again is another. */
+  /** The topic's unique ID. A topic that is deleted and recreated gets a new one. */
   get topicId(): string {
     return this.#batch.topicId;
   }
 
+  /** The partition that the record was sent to. */
   get partition(): number {
     return this.#batch.partition;
   }
 
-  /** The level that was asked for. */
+  /** The requested acknowledgement level. */
   get acks(): Acks {
     return this.#batch.acks;
   }
 
-  /** False at level `none`: the record was sent, and nothing more is known. */
+  /** False with `acks: 'none'`, where the record was sent but nothing more is known. */
   get isAcknowledged(): boolean {
-    return this.#batch.answer !== undefined;
+    return this.#batch.response !== undefined;
   }
 
-  /** The record's offset; -1n at level `none`. */
+  /** The record's offset, or `-1n` with `acks: 'none'`. */
   get offset(): bigint {
-    const { answer } = this.#batch;
-    return answer === undefined ? -1n : BigInt(answer.baseOffset + this.#index);
+    const { response } = this.#batch;
+    return response === undefined ? -1n : BigInt(response.baseOffset + this.#index);
   }
 
-  /** -1 at level `none`. */
+  /** The epoch of the leader that acknowledged the record, or -1 with `acks: 'none'`. */
   get leaderEpoch(): number {
-    return this.#batch.answer?.leaderEpoch ?? -1;
+    return this.#batch.response?.leaderEpoch ?? -1;
   }
 
-  /** Nodes that had stored it when it was acknowledged. */
+  /** IDs of the brokers that had stored the record when it was acknowledged. */
   get storedBy(): readonly number[] {
-    return this.#batch.answer?.storedBy ?? [];
+    return this.#batch.response?.storedBy ?? [];
   }
 
-  /** Size of the committed in-sync set at that moment. */
+  /** The size of the ISR when the record was acknowledged. */
   get isrSize(): number {
-    return this.#batch.answer?.isrSize ?? 0;
+    return this.#batch.response?.isrSize ?? 0;
   }
 
-  /** `semi-sync` was asked for and the topic let it pass as `leader`. */
+  /** True if `semi-sync` was requested, but the topic allowed falling back to `leader`. */
   get isDegraded(): boolean {
-    return this.#batch.answer?.degraded ?? false;
+    return this.#batch.response?.degraded ?? false;
   }
 
-  /** A retry met what an earlier attempt had stored. */
+  /** True if a retry found the record already written. It is in the log only once. */
   get isDuplicate(): boolean {
-    return this.#batch.answer?.duplicate ?? false;
+    return this.#batch.response?.duplicate ?? false;
   }
 
-  /** A session token of this write alone: who reads with it sees the record, on any replica. */
+  /** A session token for this write. A reader that uses it sees the record on any replica. */
   get sessionToken(): string {
     const session = new Session();
     const { topicId, partition } = this.#batch;
@@ -102,28 +105,35 @@ export class Receipt {
   }
 
   /**
-   * Certainty in stages: resolves once this record has reached a stronger level than the one that it
-   * was acknowledged at. Rejects with ACK_TIMEOUT if that takes too long, and with LEADERSHIP_LOST if
-   * the record may have been lost with its leader.
+   * Waits until the record reaches a stronger acknowledgement level than it was sent with.
+   * @throws `ACK_TIMEOUT` on a timeout, or `LEADERSHIP_LOST` if the record may have been lost in a
+   * failover.
    */
   async reached(acks: Acks, limits?: StoredLimits): Promise<StoredLevel> {
     const position = positionAfter(this.#batch, this.#index);
     if (position === undefined)
-      throw new HighwaterError('INVALID_REQUEST', 'nothing is known of a record sent at none');
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        'cannot wait for a record sent with acks none: its offset is unknown',
+      );
     const { topicId, partition, storedLevel } = this.#batch;
     const found = await storedLevel({ topicId, partition, ...position }, { acks }, limits);
     if (found.isReached) return found;
-    throw new HighwaterError('ACK_TIMEOUT', `the record has not reached ${acks} in time`, {
-      facts: { storedBy: found.storedBy.join(','), isrSize: found.isrSize },
-    });
+    throw new HighwaterError(
+      'ACK_TIMEOUT',
+      `timed out waiting for the record to reach acks ${acks}`,
+      {
+        facts: { storedBy: found.storedBy.join(','), isrSize: found.isrSize },
+      },
+    );
   }
 
-  /** The offset as a text, which JSON can hold whole. */
+  /** Returns the main fields, with the offset as a string because JSON has no bigint. */
   toJSON(): Record<string, unknown> {
     return { ...this[inspect.custom](), offset: this.offset.toString() };
   }
 
-  /** What a print of it shows. */
+  /** Returns the fields that `console.log` shows. */
   [inspect.custom](): Record<string, unknown> {
     return {
       topic: this.topic,
@@ -139,12 +149,12 @@ export class Receipt {
   }
 }
 
-/** The place behind a record of an acknowledged batch. */
+/** The position just after a record of an acknowledged batch. */
 export function positionAfter(
   batch: BatchReceipt,
   index: number,
 ): { readonly offset: Offset; readonly leaderEpoch: LeaderEpoch } | undefined {
-  const { answer } = batch;
-  if (answer === undefined) return undefined;
-  return { offset: offset(answer.baseOffset + index + 1), leaderEpoch: answer.leaderEpoch };
+  const { response } = batch;
+  if (response === undefined) return undefined;
+  return { offset: offset(response.baseOffset + index + 1), leaderEpoch: response.leaderEpoch };
 }

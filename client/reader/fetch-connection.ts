@@ -1,4 +1,7 @@
-/** A reader's stream from one broker: partitions start on it, credit flows one way and batches the other. */
+/**
+ * A reader's fetch streams, one per broker. The client subscribes to partitions and grants credit,
+ * and the broker pushes batches while it has credit.
+ */
 import {
   type FetchResponse,
   type FetchStreamRequest,
@@ -13,10 +16,11 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import type { ClientContext } from '../client-context.ts';
 import type { ConnectionPool } from '../connection/connection-pool.ts';
 import { LivenessMonitor } from '../connection/liveness.ts';
 import { partitionKey } from '../metadata/cluster-view.ts';
-import type { CreditLine } from './core/credit.ts';
+import { type CreditHolder, decideGrants } from './core/credit.ts';
 
 export interface FetchConnectionOptions {
   readonly nodeId: NodeId;
@@ -24,76 +28,82 @@ export interface FetchConnectionOptions {
   readonly channels: ConnectionPool;
   readonly clock: Clock;
   readonly level: ReadLevel;
-  /** Of all connections that a reader has had. */
-  readonly silences: Map<NodeId, LivenessMonitor>;
+  /** One monitor per broker, kept across reconnects. */
+  readonly monitors: Map<NodeId, LivenessMonitor>;
   readonly onMessage: (connection: FetchConnection, message: FetchResponse) => void;
   readonly onClose: (connection: FetchConnection, error: HighwaterError | undefined) => void;
 }
 
-/** A broker that is silent for so long is asked whether it lives. */
+/** A broker that stays silent this long gets a health probe. */
 const silenceMs = 5_000;
 
-export class FetchConnection implements CreditLine {
+export class FetchConnection implements CreditHolder {
   readonly nodeId: NodeId;
   readonly address: string;
-  credit = 0;
+  #credit = 0;
   readonly #options: FetchConnectionOptions;
   readonly #channel: RpcChannel;
   readonly #stream: RpcStream<FetchStreamRequest>;
-  readonly #start = new Map<string, PartitionRead>();
-  #stop: PartitionStop[] = [];
-  #grant = 0;
-  readonly #schedule: () => void;
+  readonly #pendingStarts = new Map<string, PartitionRead>();
+  #pendingStops: PartitionStop[] = [];
+  #pendingCredit = 0;
+  readonly #sendSoon: () => void;
   #isOpen = true;
-  readonly #silence: LivenessMonitor;
+  readonly #liveness: LivenessMonitor;
 
   constructor(options: FetchConnectionOptions) {
     this.#options = options;
     this.nodeId = options.nodeId;
     this.address = options.address;
-    const { nodeId, silences, clock, channels } = options;
-    this.#silence = silences.get(nodeId) ?? new LivenessMonitor(clock, channels.headers, silenceMs);
-    silences.set(nodeId, this.#silence);
-    this.#silence.recordSend(clock.now());
-    this.#schedule = oncePerTick(clock, () => this.#send());
-    // Another reader's flow must not stand behind this one's, so each has a connection of its own.
+    const { nodeId, monitors, clock, channels } = options;
+    this.#liveness =
+      monitors.get(nodeId) ?? new LivenessMonitor(clock, channels.headers, silenceMs);
+    monitors.set(nodeId, this.#liveness);
+    this.#liveness.recordSend(clock.now());
+    this.#sendSoon = oncePerTick(clock, () => this.#send());
+    // A dedicated connection keeps a slow reader from blocking the others.
     this.#channel = options.channels.openDedicated(options.address, 'fetch');
     this.#stream = this.#channel.stream(
       fetchService.fetchStream,
       {
         onMessage: (message) => {
-          this.#silence.recordResponse();
-          this.credit -= message.batches[0]?.length ?? 0;
+          this.#liveness.recordResponse();
+          this.#credit -= message.batches[0]?.length ?? 0;
           if (this.#isOpen) options.onMessage(this, message);
         },
-        onClose: (error) => this.#closed(error),
+        onClose: (error) => this.#onClose(error),
       },
       { headers: options.channels.headers },
     );
   }
 
-  start(read: PartitionRead): void {
-    this.#start.set(partitionKey(read.topicId, read.partition), read);
-    this.#schedule();
+  get credit(): number {
+    return this.#credit;
   }
 
-  /** What begins in the same message is not begun: the broker stops first, and then begins. */
+  start(read: PartitionRead): void {
+    this.#pendingStarts.set(partitionKey(read.topicId, read.partition), read);
+    this.#sendSoon();
+  }
+
+  /**
+   * Also cancels an unsent start, because the broker applies a request's stops before its starts.
+   */
   stop(partition: PartitionStop): void {
-    this.#start.delete(partitionKey(partition.topicId, partition.partition));
-    this.#stop.push(partition);
-    this.#schedule();
+    this.#pendingStarts.delete(partitionKey(partition.topicId, partition.partition));
+    this.#pendingStops.push(partition);
+    this.#sendSoon();
   }
 
   grant(bytes: number): void {
-    this.credit += bytes;
-    this.#grant += bytes;
-    this.#schedule();
+    this.#credit += bytes;
+    this.#pendingCredit += bytes;
+    this.#sendSoon();
   }
 
-  /** Called from time to time. */
-  async checkSilence(nowMs: number): Promise<void> {
-    if (this.#isOpen && (await this.#silence.isUnresponsive(nowMs, this.#channel)))
-      this.#closed(undefined);
+  async checkLiveness(nowMs: number): Promise<void> {
+    if (this.#isOpen && (await this.#liveness.isUnresponsive(nowMs, this.#channel)))
+      this.#onClose(undefined);
   }
 
   close(): void {
@@ -102,24 +112,93 @@ export class FetchConnection implements CreditLine {
     this.#options.channels.drop(this.#channel);
   }
 
-  /** What one turn asks for leaves as one message. */
+  /** Sends all changes from this tick as one request. */
   #send(): void {
     if (!this.#isOpen) return;
     this.#stream.send({
-      start: [...this.#start.values()],
-      stop: this.#stop,
-      creditBytes: this.#grant,
+      start: [...this.#pendingStarts.values()],
+      stop: this.#pendingStops,
+      creditBytes: this.#pendingCredit,
       level: this.#options.level,
       maxMessageBytes: limits.maxRpcMessageBytes,
     });
-    this.#start.clear();
-    this.#stop = [];
-    this.#grant = 0;
+    this.#pendingStarts.clear();
+    this.#pendingStops = [];
+    this.#pendingCredit = 0;
   }
 
-  #closed(error: HighwaterError | undefined): void {
+  #onClose(error: HighwaterError | undefined): void {
     if (!this.#isOpen) return;
     this.close();
     this.#options.onClose(this, error);
+  }
+}
+
+export interface FetchConnectionsOptions {
+  readonly context: ClientContext;
+  readonly level: ReadLevel;
+  readonly prefetchBytesMax: number;
+  readonly onMessage: (connection: FetchConnection, message: FetchResponse) => void;
+  /** The partitions fetched through this connection must be restarted. */
+  readonly onClose: (connection: FetchConnection, error: HighwaterError | undefined) => void;
+}
+
+/** The connections of one reader, which share its prefetch budget. */
+export class FetchConnections {
+  readonly #options: FetchConnectionsOptions;
+  readonly #open = new Map<NodeId, FetchConnection>();
+  readonly #monitors = new Map<NodeId, LivenessMonitor>();
+
+  constructor(options: FetchConnectionsOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the connection to a broker, replacing it if the broker's address has changed. */
+  connect(nodeId: NodeId, address: string): FetchConnection {
+    const existing = this.#open.get(nodeId);
+    if (existing?.address === address) return existing;
+    // `close` does not call `onClose`, but the connection's other partitions must restart too.
+    if (existing !== undefined) {
+      existing.close();
+      this.#onClose(existing, undefined);
+    }
+    const { context, level, onMessage } = this.#options;
+    const connection = new FetchConnection({
+      nodeId,
+      address,
+      channels: context.channels,
+      clock: context.runtime.clock,
+      level,
+      monitors: this.#monitors,
+      onMessage,
+      onClose: (from, error) => this.#onClose(from, error),
+    });
+    this.#open.set(nodeId, connection);
+    return connection;
+  }
+
+  /** Distributes the part of the budget that buffered data does not use. */
+  grant(queuedBytes: number): void {
+    const streams = [...this.#open.values()];
+    for (const { stream, bytes } of decideGrants(
+      streams,
+      this.#options.prefetchBytesMax,
+      queuedBytes,
+    ))
+      stream.grant(bytes);
+  }
+
+  checkLiveness(nowMs: number): void {
+    for (const connection of this.#open.values()) void connection.checkLiveness(nowMs);
+  }
+
+  close(): void {
+    for (const connection of this.#open.values()) connection.close();
+    this.#open.clear();
+  }
+
+  #onClose(connection: FetchConnection, error: HighwaterError | undefined): void {
+    if (this.#open.get(connection.nodeId) === connection) this.#open.delete(connection.nodeId);
+    this.#options.onClose(connection, error);
   }
 }

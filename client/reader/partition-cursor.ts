@@ -1,162 +1,187 @@
-/** Where a reader stands in one partition, and which broker it asks. */
+/**
+ * A reader's position in one partition, with the leader epochs needed to detect that the log was
+ * truncated beneath it (rule B6.8).
+ */
 import type { PartitionBatches, PartitionRead } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
+import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
+import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { Session, SessionPosition } from '../session.ts';
-import type { FetchConnection } from './fetch-connection.ts';
-import type { StartPlace } from './start-offsets.ts';
+import type { EpochStart } from './core/read-epochs.ts';
+import type { PartitionRange } from './read-record.ts';
 
-export interface PartitionCursor {
+/** A position to start reading from. */
+export interface ReadPosition {
+  readonly offset: Offset;
+  /**
+   * A leader epoch that had begun when the position was obtained, and is at least that of the
+   * preceding record. It reveals a truncation even if nothing has been read yet.
+   */
+  readonly epoch: LeaderEpoch | undefined;
+  /** Skips the records before the first one with at least this timestamp. */
+  readonly sinceMs?: number;
+}
+
+export interface ReadRange {
+  readonly start: ReadPosition;
+  /** The exclusive end offset. Undefined follows the log indefinitely. */
+  readonly to: Offset | undefined;
+  /** The leader epoch of the log end, if the read is limited by it. */
+  readonly toEpoch: LeaderEpoch | undefined;
+  /** `to` is before the log end, so its epoch may be older and the pair is not a valid token. */
+  readonly isBeforeLogEnd?: boolean;
+}
+
+export class PartitionCursor {
   readonly topic: TopicView;
   readonly partition: PartitionNumber;
-  /** Exclusive end of a bounded read. */
-  to: Offset | undefined;
-  /** Had begun when that was told to be the end; undefined where nobody said. */
-  toEpoch?: LeaderEpoch | undefined;
-  /** The end is given as a token too: a replica serves nothing before it has reached it. */
-  isEndAwaited?: boolean;
-  /** The next offset to be received; behind what is queued. */
-  next: Offset;
-  /** Epoch of the record before it, where it is known. */
-  epoch: LeaderEpoch | undefined;
-  /** The epoch of the last batch that was received, and the first offset that was received of it. */
-  stretch?: { readonly epoch: number; readonly from: number } | undefined;
-  /** Records before the first one of the time that was asked for are passed over. */
-  sinceMs?: number | undefined;
-  /** Names the last start; answers to earlier ones are passed over. */
-  tag?: number;
-  /** Of the token that the last start carried. */
-  tokenEpoch?: LeaderEpoch | undefined;
-  /** Who is asked at present. */
-  connection: FetchConnection | undefined;
-  /** Something came since the last start there. */
-  isHeard: boolean;
-  startedMs: number;
-  /** Failures in a row. */
-  failures: number;
-  /** Since when every answer is that the partition is not known: that is bearable only for a while. */
-  unknownSinceMs: number | undefined;
-  /** What the metadata said of the partition when the last attempt failed, until the next one begins. */
-  failedUnder?: string | undefined;
-  /** Brokers that failed, and until when they are passed over. */
-  readonly avoided: Map<NodeId, number>;
-  /** Draws the replica among several. */
-  readonly drawn: number;
-  /** Where it begins is being asked, or where it goes on because what it stands at is not kept. */
-  isMoving: boolean;
-  isDone: boolean;
-}
+  /** A random number for choosing among equally good replicas. */
+  readonly tieBreaker: number;
+  #next: Offset;
+  /** The leader epoch of the record before `#next`, if known. */
+  #epoch: LeaderEpoch | undefined;
+  /** Where this reader entered the most recent leader epoch. */
+  #epochStart: EpochStart | undefined;
+  #to: Offset | undefined;
+  #toEpoch: LeaderEpoch | undefined;
+  #isEndAwaited = false;
+  /** The epoch of the token in the last fetch request. */
+  #tokenEpoch: LeaderEpoch | undefined;
+  #isDone = false;
 
-/** A replica that has told nothing by then lags behind the session: the leader does not. */
-const laggingMs = 1_000;
-
-/** A cursor without an end, for which nobody has been asked yet. */
-export function cursorAt(
-  { topic, partition }: Pick<PartitionCursor, 'topic' | 'partition'>,
-  start: StartPlace,
-  nowMs: number,
-  drawn: number,
-): PartitionCursor {
-  return {
-    topic,
-    partition,
-    to: undefined,
-    next: start.offset,
-    epoch: start.epoch,
-    connection: undefined,
-    isHeard: false,
-    startedMs: nowMs,
-    failures: 0,
-    unknownSinceMs: undefined,
-    avoided: new Map(),
-    drawn,
-    isMoving: false,
-    isDone: false,
-  };
-}
-
-/** What was asked for is not kept: goes on where the reader's user wants, and the replica can. */
-export function restartAt(cursor: PartitionCursor, place: StartPlace, keptFrom: number): void {
-  const isKept = place.offset >= keptFrom;
-  cursor.next = isKept ? place.offset : offset(keptFrom);
-  cursor.epoch = isKept ? place.epoch : undefined;
-  cursor.stretch = undefined;
-}
-
-/**
- * Epochs rise along a log. Where an older one follows, a replica leads that has never heard of the later one,
- * which is lost as a whole. Its broker cannot tell: a position may name a later epoch than that of its record.
- */
-export function checkEpochs(cursor: PartitionCursor, headers: readonly BatchHeader[]): void {
-  for (const { leaderEpoch: epoch, baseOffset } of headers) {
-    const { stretch } = cursor;
-    if (stretch === undefined || epoch > stretch.epoch)
-      cursor.stretch = { epoch, from: Math.max(baseOffset, cursor.next) };
-    else if (epoch < stretch.epoch)
-      throw new HighwaterError('POSITION_LOST', `The records of epoch ${stretch.epoch} are lost.`, {
-        facts: { divergedAt: stretch.from },
-      });
+  constructor(
+    topic: TopicView,
+    partition: PartitionNumber,
+    start: ReadPosition,
+    random: Random,
+    epochStart?: EpochStart,
+  ) {
+    this.topic = topic;
+    this.partition = partition;
+    this.tieBreaker = random.below(1024);
+    this.#next = start.offset;
+    this.#epoch = start.epoch;
+    this.#epochStart = epochStart;
   }
-}
 
-/** What was received is whole: the cursor goes on behind it. */
-export function received(cursor: PartitionCursor, part: PartitionBatches, bytes: number): void {
-  cursor.isHeard = true;
-  cursor.failures = 0;
-  cursor.unknownSinceMs = undefined;
-  if (bytes > 0) {
-    cursor.next = part.nextOffset;
-    cursor.epoch = part.nextEpoch;
+  /** The offsets that have not been received yet. */
+  get remaining(): PartitionRange {
+    const { topic, partition } = this;
+    return { topicId: topic.topicId, topic: topic.name, partition, from: this.#next, to: this.#to };
   }
-  if (cursor.to !== undefined && cursor.next >= cursor.to) cursor.isDone = true;
-}
 
-/** True if the broker that is asked might have sent something and has not. */
-export function isLagging(cursor: PartitionCursor, nowMs: number): boolean {
-  const { connection, isDone, isHeard, startedMs } = cursor;
-  const mightSend = connection !== undefined && connection.credit > 0;
-  return mightSend && !isDone && !isHeard && nowMs - startedMs >= laggingMs;
-}
+  get isAtEnd(): boolean {
+    return this.#to !== undefined && this.#next >= this.#to;
+  }
 
-/** The request that begins, or goes on, where the cursor stands. */
-export function readOf(cursor: PartitionCursor, session: Session): PartitionRead {
-  const { topic, partition, next, epoch, to, tag } = cursor;
-  return {
-    topicId: topic.topicId,
-    topic: '',
-    partition,
-    offset: next,
-    offsetEpoch: epoch,
-    token: tokenOf(cursor, session),
-    endOffset: to,
-    endEpoch: to === undefined ? undefined : cursor.toEpoch,
-    maxBytes: 0,
-    tag,
-  };
-}
+  /** Nothing more will be fetched: the range is complete, or the read failed or was stopped. */
+  get isDone(): boolean {
+    return this.#isDone;
+  }
 
-/**
- * What the session has seen, or the end of a bounded read: a broker of an earlier version, which does not look at the
- * epoch of the end, would wait in vain for one that was cut off.
- */
-function tokenOf(cursor: PartitionCursor, session: Session): SessionPosition | undefined {
-  const { topic, partition, to, toEpoch, isEndAwaited } = cursor;
-  const seen = session.positionOf(topic.topicId, partition);
-  if (to === undefined) return seen ?? beginningOf(cursor.stretch);
-  if (toEpoch === undefined || isEndAwaited !== true) return seen;
-  // The end says nothing of what this session has seen in an earlier epoch, which may be lost.
-  const saysMore = seen !== undefined && (seen.offset >= to || seen.leaderEpoch < toEpoch);
-  return saysMore ? seen : { offset: to, leaderEpoch: toEpoch };
-}
+  markDone(): void {
+    this.#isDone = true;
+  }
 
-/**
- * The first record that was received of the last epoch. A token names its epoch exactly, as a position does not: a
- * broker that has never heard of it says that the histories part there, also where no older record follows.
- */
-function beginningOf(stretch: PartitionCursor['stretch']): SessionPosition | undefined {
-  if (stretch === undefined) return undefined;
-  return { offset: offset(stretch.from + 1), leaderEpoch: leaderEpoch(stretch.epoch) };
+  /** With `isEndAwaited`, a replica serves nothing until it has the whole range. */
+  setRange({ start, to, toEpoch }: ReadRange, isEndAwaited: boolean): void {
+    this.#next = start.offset;
+    this.#epoch = start.epoch;
+    this.#to = to;
+    this.#toEpoch = toEpoch;
+    this.#isEndAwaited = isEndAwaited;
+  }
+
+  /** Moves to `position` after OFFSET_OUT_OF_RANGE, but not below the replica's log start offset. */
+  reset(position: ReadPosition, logStartOffset: number): void {
+    const isRetained = position.offset >= logStartOffset;
+    this.#next = isRetained ? position.offset : offset(logStartOffset);
+    this.#epoch = isRetained ? position.epoch : undefined;
+    this.#epochStart = undefined;
+  }
+
+  /** Advances past received batches. Throws POSITION_LOST if they do not continue the log. */
+  advance(fetched: PartitionBatches, headers: readonly BatchHeader[]): void {
+    this.#checkEpochs(headers);
+    if (headers.length > 0) {
+      this.#next = fetched.nextOffset;
+      this.#epoch = fetched.nextEpoch;
+    }
+    if (this.isAtEnd) this.#isDone = true;
+  }
+
+  /** Builds the request that starts fetching at this position. */
+  createRequest(session: Session, tag: number): PartitionRead {
+    const token = this.#token(session);
+    this.#tokenEpoch = token?.leaderEpoch;
+    return {
+      topicId: this.topic.topicId,
+      topic: '',
+      partition: this.partition,
+      offset: this.#next,
+      offsetEpoch: this.#epoch,
+      token,
+      endOffset: this.#to,
+      endEpoch: this.#to === undefined ? undefined : this.#toEpoch,
+      maxBytes: 0,
+      tag,
+    };
+  }
+
+  /** Removes what a POSITION_LOST error covers from the session. A later epoch is not affected. */
+  forgetLostPosition(session: Session, { facts }: HighwaterError): void {
+    const { topic, partition } = this;
+    // A start position that was lost never reached the cursor, so the error carries its epoch.
+    const epoch = this.#epoch ?? Number(facts['offsetEpoch'] ?? 0);
+    const known = session.positionOf(topic.topicId, partition);
+    if (known !== undefined && known.leaderEpoch <= Math.max(epoch, this.#tokenEpoch ?? 0))
+      session.forget(topic.topicId, partition, Number(facts['divergedAt'] ?? 0));
+  }
+
+  /**
+   * Epochs never decrease along a log. If one does, the new leader never saw the later epoch, and
+   * all its records are lost. The broker cannot detect this from the position, whose epoch may
+   * legitimately be later than that of its record.
+   */
+  #checkEpochs(headers: readonly BatchHeader[]): void {
+    for (const { leaderEpoch: epoch, baseOffset } of headers) {
+      const current = this.#epochStart;
+      if (current === undefined || epoch > current.epoch)
+        this.#epochStart = { epoch, from: Math.max(baseOffset, this.#next) };
+      else if (epoch < current.epoch)
+        throw new HighwaterError(
+          'POSITION_LOST',
+          `the records of leader epoch ${current.epoch} were lost in a failover`,
+          {
+            facts: { divergedAt: current.from },
+          },
+        );
+    }
+  }
+
+  /**
+   * The position that the replica must have: the session's, or the end of a bounded read. Older
+   * brokers ignore `endEpoch`, and without a token would wait forever for a truncated end.
+   */
+  #token(session: Session): SessionPosition | undefined {
+    const seen = session.positionOf(this.topic.topicId, this.partition);
+    if (this.#to === undefined) return seen ?? this.#epochStartToken();
+    if (this.#toEpoch === undefined || !this.#isEndAwaited) return seen;
+    // The end does not cover what the session saw in an earlier epoch, which may have been lost.
+    const isStricter =
+      seen !== undefined && (seen.offset >= this.#to || seen.leaderEpoch < this.#toEpoch);
+    return isStricter ? seen : { offset: this.#to, leaderEpoch: this.#toEpoch };
+  }
+
+  /**
+   * A token for the first record received in the latest epoch. A token's epoch is exact, so a
+   * broker that never saw that epoch reports the divergence even if no older record follows.
+   */
+  #epochStartToken(): SessionPosition | undefined {
+    const start = this.#epochStart;
+    return start && { offset: offset(start.from + 1), leaderEpoch: leaderEpoch(start.epoch) };
+  }
 }

@@ -13,25 +13,35 @@ import { attributeBits } from '../../proto/records/batch-layout.ts';
 import { openBatch } from '../../proto/records/open-batch.ts';
 import { RecordCursor, type RecordHeader } from '../../proto/records/record-cursor.ts';
 
-/** One record. Who keeps its key or value keeps the memory of its batch: copy what is kept for long. */
+/**
+ * A record from a reader or consumer. Its key, value and headers share the memory of the fetched
+ * batch, so copy them if you keep them for long.
+ */
 export class ReadRecord {
+  /** The topic name. */
   readonly topic: string;
+  /** The partition number. */
   readonly partition: number;
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly timestamp: number;
+  /** The key, or null if the record has none. */
   readonly key: Buffer | null;
+  /** The value, or null if the record has none (a tombstone in a compacted topic). */
   readonly value: Buffer | null;
-  /** In their order; a name may occur more than once. */
+  /** The headers in their original order. Names may repeat. */
   readonly headers: readonly RecordHeader[];
+  /** The leader epoch in which the record was written. */
   readonly leaderEpoch: number;
-  /** Of its own, as all that it says: copies of the record, to a worker too, keep it. */
+  // A field rather than a getter, so that copies of the record (to a worker, for example) keep it.
+  /** The record's offset in its partition. */
   readonly offset: bigint;
-  readonly #place: BatchPlace;
+  readonly #range: PartitionRange;
 
-  constructor(place: BatchPlace, cursor: RecordCursor) {
-    this.#place = place;
-    this.topic = place.topic;
-    this.partition = place.partition;
+  /** @internal */
+  constructor(range: PartitionRange, cursor: RecordCursor) {
+    this.#range = range;
+    this.topic = range.topic;
+    this.partition = range.partition;
     this.timestamp = cursor.timestamp;
     this.key = cursor.key();
     this.value = cursor.value();
@@ -40,14 +50,14 @@ export class ReadRecord {
     this.offset = BigInt(cursor.offset);
   }
 
-  /** Which topic of that name: one that is deleted and made again is another. */
+  /** The topic's unique ID. A topic that is deleted and recreated gets a new one. */
   get topicId(): string {
-    return this.#place.topicId;
+    return this.#range.topicId;
   }
 
-  /** Where a record or a batch was read. */
-  static placeOf(read: ReadRecord | ReadBatch): BatchPlace {
-    return read instanceof ReadRecord ? read.#place : read.place;
+  /** @internal */
+  static rangeOf(read: ReadRecord | ReadBatch): PartitionRange {
+    return read instanceof ReadRecord ? read.#range : read.place;
   }
 
   /** The value as UTF-8 text; empty if there is none. */
@@ -55,89 +65,97 @@ export class ReadRecord {
     return this.value?.toString() ?? '';
   }
 
-  /** The value of the first header of a name. */
+  /** The value of the first header with this name, or undefined if there is none. */
   header(name: string): Buffer | null | undefined {
     return this.headers.find((header) => header.key === name)?.value;
   }
 
-  /** The offset as a text, which JSON can hold whole. */
+  /** Returns the record's fields, with the offset as a string because JSON has no bigint. */
   toJSON(): Record<string, unknown> {
-    return { ...this.#shown(), offset: this.offset.toString() };
+    return { ...this.#fields(), offset: this.offset.toString() };
   }
 
-  /** What a print of it shows. */
+  /** Returns the fields that `console.log` shows. */
   [inspect.custom](): Record<string, unknown> {
-    return this.#shown();
+    return this.#fields();
   }
 
-  #shown(): Record<string, unknown> {
+  #fields(): Record<string, unknown> {
     const { topic, partition, offset, leaderEpoch: epoch, timestamp, key, value, headers } = this;
     return { topic, partition, offset, leaderEpoch: epoch, timestamp, key, value, headers };
   }
 }
 
-/** Where a batch was read, and which of its records were asked for. */
-export interface BatchPlace {
+/** The partition that a batch came from, and the range of offsets to deliver from it. */
+export interface PartitionRange {
   readonly topicId: TopicId;
   readonly topic: string;
   readonly partition: number;
-  /** Records below are older than what was asked for. */
+  /** Inclusive. */
   readonly from: Offset;
   /** Exclusive. */
   readonly to: Offset | undefined;
-  /** Of a consumer's partition: another one after each seek. */
-  readonly course?: symbol;
+  /** Set by consumers, to recognize records that were delivered before a seek. */
+  readonly seekId?: symbol;
 }
 
-/** One batch: the unit of bulk reading. */
+/** A record batch as stored in the log. Iterate it to get its records. */
 export class ReadBatch implements Iterable<ReadRecord> {
+  /** The topic name. */
   readonly topic: string;
+  /** The partition number. */
   readonly partition: number;
+  /** The decoded batch header. */
   readonly header: BatchHeader;
-  readonly place: BatchPlace;
+  /** @internal */
+  readonly place: PartitionRange;
   readonly #bytes: Buffer;
 
-  constructor(place: BatchPlace, bytes: Buffer, header: BatchHeader) {
-    this.topic = place.topic;
-    this.partition = place.partition;
+  /** @internal */
+  constructor(range: PartitionRange, bytes: Buffer, header: BatchHeader) {
+    this.topic = range.topic;
+    this.partition = range.partition;
     this.header = header;
-    this.place = place;
+    this.place = range;
     this.#bytes = bytes;
   }
 
-  /** Which topic of that name. */
+  /** The topic's unique ID. A topic that is deleted and recreated gets a new one. */
   get topicId(): string {
     return this.place.topicId;
   }
 
+  /** The first offset of the batch, which may precede the requested range. */
   get baseOffset(): bigint {
     return BigInt(this.header.baseOffset);
   }
 
-  /** The offset behind the batch. */
+  /** The offset after the batch, as a number. */
   get endOffset(): Offset {
     return offsetAfter(this.header.lastOffset, 1);
   }
 
+  /** The leader epoch in which the batch was written. */
   get leaderEpoch(): LeaderEpoch {
     return leaderEpoch(Math.max(0, this.header.leaderEpoch));
   }
 
-  /** Of the last record, inclusive. */
+  /** The last offset of the batch, inclusive. */
   get lastOffset(): bigint {
     return BigInt(this.header.lastOffset);
   }
 
-  /** Records in the batch, those before the asked offset included. */
+  /** The number of records in the batch, including any outside the requested range. */
   get recordCount(): number {
     return this.header.recordCount;
   }
 
+  /** The stored size of the batch in bytes, after compression. */
   get byteLength(): number {
     return this.header.byteLength;
   }
 
-  /** The records that were asked for. */
+  /** Iterates the records within the requested range. */
   *[Symbol.iterator](): IterableIterator<ReadRecord> {
     const cursor = this.cursor();
     for (;;) {
@@ -147,7 +165,10 @@ export class ReadBatch implements Iterable<ReadRecord> {
     }
   }
 
-  /** The records without an object for each. Throws if the batch is damaged. */
+  /**
+   * Returns a cursor over all records of the batch, which allocates no object per record.
+   * @throws If the batch is corrupt.
+   */
   cursor(): RecordCursor {
     const opened = openBatch(this.#bytes, this.header);
     if (opened instanceof RecordCursor) return opened;
@@ -156,22 +177,22 @@ export class ReadBatch implements Iterable<ReadRecord> {
     });
   }
 
-  /** Markers that the log keeps for itself are not records. */
+  /** True for control batches, which readers and consumers skip. */
   get isControl(): boolean {
     return (this.header.attributes & attributeBits.control) !== 0;
   }
 }
 
-/** The next record that was asked for. */
-export function nextRecord(place: BatchPlace, cursor: RecordCursor): ReadRecord | undefined {
-  return moveToAsked(place, cursor) ? new ReadRecord(place, cursor) : undefined;
+/** Returns the next record in the requested range. */
+export function nextRecord(range: PartitionRange, cursor: RecordCursor): ReadRecord | undefined {
+  return advanceInRange(range, cursor) ? new ReadRecord(range, cursor) : undefined;
 }
 
-/** Moves the cursor to the next record that was asked for; false if there is none. */
-export function moveToAsked(place: BatchPlace, cursor: RecordCursor): boolean {
+/** Advances to the next record in the requested range. Returns false if there is none. */
+export function advanceInRange(range: PartitionRange, cursor: RecordCursor): boolean {
   while (cursor.next()) {
     const { offset } = cursor;
-    if (offset >= place.from) return place.to === undefined || offset < place.to;
+    if (offset >= range.from) return range.to === undefined || offset < range.to;
   }
   return false;
 }

@@ -1,4 +1,4 @@
-/** What a user says about a reader, checked before anything is asked for. */
+/** Reader options, with their defaults and validation. */
 
 import { type Session, validateSession } from '../session.ts';
 import {
@@ -11,34 +11,102 @@ import {
   validateOptions,
 } from '../validation.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
-import type { ReadEnd, ReadStart } from './start-offsets.ts';
 
+/** Where to start reading in each partition. `latest` reads only new records. */
+export type ReadStart =
+  | 'earliest'
+  | 'latest'
+  | {
+      /** The first offset to read. */
+      readonly offset: bigint;
+      /** The leader epoch of the preceding record. With it, a truncation raises `POSITION_LOST`. */
+      readonly leaderEpoch?: number;
+    }
+  | {
+      /** Start at the first record at or after this time, in milliseconds since the Unix epoch. */
+      readonly timestamp: number;
+    }
+  | {
+      /** Start this many offsets before the end. */
+      readonly last: number;
+    };
+
+/** Where to stop reading in each partition. `latest` is the end as of the start of the read. */
+export type ReadEnd =
+  | 'latest'
+  | {
+      /** Stop before this offset. */
+      readonly offset: bigint;
+    };
+
+/** Options for {@link Client.reader}. */
 export interface ReaderOptions {
+  /** The topic to read. */
   readonly topic: string;
-  /** One partition; all of them if absent. */
+  /**
+   * The only partition to read.
+   * @defaultValue all partitions, including those added during an unbounded read
+   */
   readonly partition?: number;
-  /** `earliest` by default. */
+  /**
+   * Where to start.
+   * @defaultValue 'earliest'
+   */
   readonly from?: ReadStart;
-  /** Where to end; never by default. */
+  /**
+   * Where to stop.
+   * @defaultValue no end
+   */
   readonly to?: ReadEnd;
-  /** What to do where the next offset is no longer kept, or not written yet; `fail` by default. */
+  /**
+   * What to do if the next offset was deleted or is beyond the log end: throw
+   * `OFFSET_OUT_OF_RANGE`, or continue from the earliest or latest offset.
+   * @defaultValue 'fail'
+   */
   readonly onOutOfRange?: 'fail' | 'earliest' | 'latest';
-  /** False waits for nothing: reading ends at what is the end when it begins, wherever `to` is. */
+  /**
+   * Whether to wait for new records. If false, the read stops at the current end of the log even if
+   * `to` is further.
+   * @defaultValue true
+   */
   readonly follow?: boolean;
-  /** `leader` by default; `nearest` prefers the own rack; or one node. */
+  /**
+   * The replica to fetch from: the leader, an in-sync replica (preferably in {@link rack}), or the
+   * one on a given node ID.
+   * @defaultValue 'leader'
+   */
   readonly readFrom?: 'leader' | 'nearest' | number;
-  /** This reader's rack, for `nearest`. */
+  /**
+   * This reader's rack, for `readFrom: 'nearest'`.
+   * @defaultValue no rack
+   */
   readonly rack?: string;
-  /** `session` by default: never behind what this session has written or seen. */
+  /**
+   * The consistency level.
+   *
+   * - `any`: whatever committed records the replica has.
+   * - `session`: at least everything that the session has written or read.
+   * - `leader`: always served by the leader, regardless of `readFrom`.
+   * - `linearizable`: served by a leader that first proves it has not been replaced.
+   *
+   * @defaultValue 'session'
+   */
   readonly level?: 'any' | 'session' | 'leader' | 'linearizable';
-  /** Bytes that may be received ahead; 8 MiB by default. */
+  /**
+   * How many bytes to fetch ahead, across all partitions.
+   * @defaultValue 8 MiB
+   */
   readonly prefetchBytesMax?: number;
-  /** The client's own by default. */
+  /**
+   * The session that this reader must not fall behind, and that it advances.
+   * @defaultValue the client's session
+   */
   readonly session?: Session;
+  /** Closes the reader, and makes its loop throw `CANCELLED`. */
   readonly signal?: AbortSignal;
 }
 
-const names: Readonly<Record<keyof ReaderOptions, true>> = {
+const optionNames: Readonly<Record<keyof ReaderOptions, true>> = {
   topic: true,
   partition: true,
   from: true,
@@ -53,7 +121,7 @@ const names: Readonly<Record<keyof ReaderOptions, true>> = {
   signal: true,
 };
 
-/** What has a default, with a value each. */
+/** The options that have defaults, with those applied. */
 export interface ReaderSettings {
   readonly readFrom: ReadFrom;
   readonly level: NonNullable<ReaderOptions['level']>;
@@ -61,42 +129,46 @@ export interface ReaderSettings {
   readonly prefetchBytesMax: number;
 }
 
-const prefetchBytesMaxDefault = 8 * 1024 * 1024;
+const defaultPrefetchBytes = 8 * 1024 * 1024;
 const levels = ['any', 'session', 'leader', 'linearizable'] as const;
-const outOfRange = ['fail', 'earliest', 'latest'] as const;
+const outOfRangePolicies = ['fail', 'earliest', 'latest'] as const;
 
-/** Checks what the user gave. Throws INVALID_REQUEST for what cannot be meant. */
+/** Validates the options and applies the defaults. */
 export function readerSettings(options: ReaderOptions): ReaderSettings {
   const { topic, from, to, readFrom = 'leader' } = validateOptions(options, 'reader');
-  rejectUnknownOptions(options, names, 'reader');
-  if (typeof topic !== 'string') throw invalidRequest('a reader names its topic');
+  rejectUnknownOptions(options, optionNames, 'reader');
+  if (typeof topic !== 'string') throw invalidRequest('reader: topic must be a topic name');
   validateSession(options.session);
-  checkPlace(from, ['earliest', 'latest'], 'from');
-  checkPlace(to, ['latest'], 'to');
+  validatePosition(from, ['earliest', 'latest'], 'from');
+  validatePosition(to, ['latest'], 'to');
   return {
     readFrom:
       typeof readFrom === 'number'
         ? validateNodeId(readFrom)
         : validateChoice(readFrom, ['leader', 'nearest'], 'readFrom'),
     level: validateChoice(options.level ?? 'session', levels, 'level'),
-    onOutOfRange: validateChoice(options.onOutOfRange ?? 'fail', outOfRange, 'onOutOfRange'),
+    onOutOfRange: validateChoice(
+      options.onOutOfRange ?? 'fail',
+      outOfRangePolicies,
+      'onOutOfRange',
+    ),
     prefetchBytesMax: validateCount(
-      options.prefetchBytesMax ?? prefetchBytesMaxDefault,
+      options.prefetchBytesMax ?? defaultPrefetchBytes,
       1,
       'prefetchBytesMax',
     ),
   };
 }
 
-/** A word, or an object such as `{ offset: 12n }`; what the object holds is checked where it is used. */
-function checkPlace(
-  place: ReadStart | ReadEnd | undefined,
-  words: readonly string[],
-  what: string,
+/** Checks only the shape. The fields of an object are validated when it is resolved. */
+function validatePosition(
+  position: ReadStart | ReadEnd | undefined,
+  keywords: readonly string[],
+  label: string,
 ): void {
-  if (place === undefined || (typeof place === 'object' && place !== null)) return;
-  if (typeof place === 'string' && words.includes(place)) return;
+  if (position === undefined || (typeof position === 'object' && position !== null)) return;
+  if (typeof position === 'string' && keywords.includes(position)) return;
   throw invalidRequest(
-    `${what} ${formatValue(place)}: expected ${words.join(', ')} or an object such as { offset: 12n }`,
+    `${label} ${formatValue(position)}: expected ${keywords.join(', ')} or an object such as { offset: 12n }`,
   );
 }

@@ -1,13 +1,12 @@
 /**
- * Reads without a group: from any place, bounded or following, from the leader or any replica. An async
- * iterable of records, or of batches for bulk. Memory is bounded by the bytes that may be sent ahead:
- * a loop that stops reading stops the brokers.
+ * The reader's public API: resolves each partition's range, then iterates what `Fetcher` buffers.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
+import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
@@ -15,64 +14,73 @@ import { awaitTopic, topicLookupTimeoutMs } from '../metadata/topic-lookup.ts';
 import type { Session } from '../session.ts';
 import { invalidRequest } from '../validation.ts';
 import { abortError, interruptible, sleep } from '../waiting.ts';
-import { CatchUp } from './catch-up.ts';
 import type { ReadFrom } from './core/replica-choice.ts';
-import type { OffsetLevel } from './offset-questions.ts';
-import { cursorAt, type PartitionCursor } from './partition-cursor.ts';
-import { PartitionReads } from './partition-reads.ts';
-import type { ReadChunk } from './read-chunk.ts';
-import { forgetLost, missingReplica } from './read-failure.ts';
-import { awaitPlace, hasEnd, readRange } from './read-range.ts';
-import { ReadBatch, type ReadRecord } from './read-record.ts';
-import { type ReaderOptions, readerSettings } from './reader-options.ts';
-import { RecordIterator } from './record-iterator.ts';
-import { leaderless } from './replica-candidates.ts';
+import { EventLoopGuard } from './event-loop-guard.ts';
+import type { FetchedChunk } from './fetch-buffer.ts';
+import { Fetcher } from './fetcher.ts';
+import type { OffsetLevel } from './list-offsets-batcher.ts';
 import {
-  type ReadStart,
+  hasEnd,
+  resolveRange,
   resolveStart,
-  type StartPlace,
+  retryIfUnbounded,
   selectPartitions,
-} from './start-offsets.ts';
-import { Turns } from './turns.ts';
+} from './offset-resolver.ts';
+import { PartitionCursor, type ReadPosition } from './partition-cursor.ts';
+import { findMissingReplicaError } from './read-errors.ts';
+import { nextRecord, ReadBatch, type ReadRecord } from './read-record.ts';
+import { type ReaderOptions, type ReadStart, readerSettings } from './reader-options.ts';
 
 /**
- * Nothing is read for so long while it is not known where every partition begins: in a healthy cluster what
- * a loop does with its first record changes neither `latest` nor the end of another partition.
+ * How long fetching waits for the ranges of all partitions. In a healthy cluster, writes made by
+ * the loop body therefore cannot shift another partition's start or end.
  */
-const togetherMs = 1_000;
-const unplaced: StartPlace = { offset: offset(0), epoch: undefined };
+const resolveAllTimeoutMs = 1_000;
+const unresolvedPosition: ReadPosition = { offset: offset(0), epoch: undefined };
 
+/**
+ * Reads a topic without a consumer group. Created by {@link Client.reader}.
+ *
+ * A reader can be iterated once, and starts fetching when the loop begins. Prefetching is limited,
+ * so a slow loop applies backpressure to the brokers.
+ *
+ * @example
+ * for await (const record of client.reader({ topic: 'orders', follow: false })) {
+ *   console.log(record.offset, record.text());
+ * }
+ */
 export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
-  readonly #parts: ClientContext;
+  readonly #context: ClientContext;
   readonly #options: ReaderOptions;
   readonly #readFrom: ReadFrom;
   readonly #session: Session;
-  readonly #reads: PartitionReads;
-  readonly #turns: Turns;
+  readonly #fetcher: Fetcher;
+  readonly #guard: EventLoopGuard;
   readonly #stop = new AbortController();
   readonly #onClosed: () => void;
   #starting: Promise<void> | undefined;
   readonly #cursors: PartitionCursor[] = [];
-  /** Those that have not consumed what was their end a moment ago. */
+  /** Partitions that have not been consumed up to their high watermark. */
   readonly #behind = new Set<PartitionCursor>();
-  /** How many of the topic's partitions are read, or begun. */
-  #taken = 0;
+  /** Start timestamps of the partitions that have not delivered their first record yet. */
+  readonly #sinceMs = new Map<PartitionCursor, number>();
+  #partitionCount = 0;
   #stopWatching: () => void = () => undefined;
-  readonly #catchUp = new CatchUp();
-  /** A loop has begun: there is one stream of records, and no more than one may take them. */
-  #isRead = false;
+  readonly #catchUp = new CatchUpWaiters();
+  #isIterating = false;
   #isClosed = false;
 
-  constructor(parts: ClientContext, options: ReaderOptions, onClosed: () => void) {
+  /** @internal */
+  constructor(context: ClientContext, options: ReaderOptions, onClosed: () => void) {
     const { readFrom, level, onOutOfRange, prefetchBytesMax } = readerSettings(options);
-    this.#parts = parts;
+    this.#context = context;
     this.#options = options;
     this.#readFrom = readFrom;
     this.#onClosed = onClosed;
-    this.#session = options.session ?? parts.session;
-    this.#turns = new Turns(parts.runtime.clock);
-    this.#reads = new PartitionReads({
-      parts,
+    this.#session = options.session ?? context.session;
+    this.#guard = new EventLoopGuard(context.runtime.clock);
+    this.#fetcher = new Fetcher({
+      context,
       session: this.#session,
       readFrom,
       rack: options.rack,
@@ -80,7 +88,7 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
       prefetchBytesMax,
       ...(onOutOfRange === 'fail'
         ? {}
-        : { restart: (cursor: PartitionCursor) => this.#placeAt(cursor, onOutOfRange) }),
+        : { resetPosition: (cursor: PartitionCursor) => this.#resolveReset(cursor, onOutOfRange) }),
     });
     if (options.signal !== undefined) listenForAbort(options.signal, this.#onAbort);
     if (options.signal?.aborted === true) this.#onAbort();
@@ -88,55 +96,69 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
 
   /** Bytes received and not yet consumed. */
   get bufferedBytes(): number {
-    return this.#reads.queue.bytes;
+    return this.#fetcher.buffer.bytes;
   }
 
-  /** True while everything below the watermarks of a moment ago was consumed. */
+  /** True while every partition has been consumed up to its last reported high watermark. */
   get isCaughtUp(): boolean {
     return this.#cursors.length > 0 && this.#behind.size === 0;
   }
 
-  /** The partitions that are still to be read and have no leader at present: why nothing new comes of them. */
+  /** The unfinished partitions that currently have no leader, which explains a stalled read. */
   get withoutLeader(): readonly number[] {
-    return leaderless(this.#parts.metadata.view, this.#options, this.#cursors);
+    const { topic, partition: only } = this.#options;
+    const done = new Set(
+      this.#cursors.filter(({ isDone }) => isDone).map(({ partition }) => partition),
+    );
+    return (this.#context.metadata.view.topicsByName.get(topic)?.partitions ?? [])
+      .filter(({ leader, partition }) => leader === undefined && !done.has(partition))
+      .map(({ partition }) => partition)
+      .filter((partition) => only === undefined || partition === only);
   }
 
   /**
-   * Resolves when every partition was consumed up to what was its end at some moment; rejects with what ended
-   * the reader before.
+   * Resolves once the reader {@link isCaughtUp} or has finished its range. Rejects if it fails or
+   * is closed first.
    */
   caughtUp(): Promise<void> {
     return this.isCaughtUp ? Promise.resolve() : this.#catchUp.wait();
   }
 
+  /** Iterates the records, in order within each partition. Leaving the loop closes the reader. */
   [Symbol.asyncIterator](): AsyncIterator<ReadRecord> {
     const batches = this.batches()[Symbol.asyncIterator]();
-    return new RecordIterator(batches, this.#turns, () => this.#stop.signal.aborted);
+    return new RecordIterator(batches, this.#guard, () => this.#stop.signal.aborted);
   }
 
-  /** The same records, a batch at a time. Leaving the loop closes the reader. */
+  /** Iterates whole batches, for bulk processing. Leaving the loop closes the reader. */
   batches(): AsyncGenerator<ReadBatch> {
     return interruptible(this.#batches(), () => this.close());
   }
 
   async *#batches(): AsyncGenerator<ReadBatch> {
-    if (this.#isRead && !this.#isClosed)
-      throw invalidRequest('another loop reads from this reader: each needs a reader of its own');
-    this.#isRead = true;
+    if (this.#isIterating && !this.#isClosed)
+      throw invalidRequest(
+        'another loop is already iterating this reader; create a separate reader for each loop',
+      );
+    this.#isIterating = true;
     try {
       this.#starting ??= this.#start();
       await this.#starting.catch((error: unknown) => {
         if (!this.#isClosed) throw error;
       });
-      while (await this.#reads.queue.arrived()) {
-        const chunk = this.#reads.queue.take();
+      while (await this.#fetcher.buffer.waitForChunk()) {
+        const chunk = this.#fetcher.buffer.take();
         if (chunk !== undefined) yield* this.#deliver(chunk);
       }
-      // What was asked for ended there.
-      if (!this.#isClosed) this.#catchUp.reached();
+      // A bounded read that is complete counts as caught up.
+      if (!this.#isClosed) this.#catchUp.resolveAll();
     } catch (caught) {
       const error = HighwaterError.from(caught);
-      forgetLost(this.#session, this.#cursors, error);
+      // Only now: until the error is thrown, lost records may still be delivered or the loop may exit.
+      if (error.code === 'POSITION_LOST')
+        this.#cursors
+          .find(({ partition }) => String(partition) === error.facts['partition'])
+          ?.forgetLostPosition(this.#session, error);
       this.#catchUp.fail(error);
       throw caught;
     } finally {
@@ -144,21 +166,22 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     }
   }
 
-  /** Ends the iteration. Always returns. */
+  /** Stops fetching and ends the iteration. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#stop.abort();
     this.#options.signal?.removeEventListener('abort', this.#onAbort);
     this.#stopWatching();
-    this.#reads.close();
-    this.#turns.close();
+    this.#fetcher.close();
+    this.#guard.close();
     this.#catchUp.fail(new HighwaterError('CLOSED', 'the reader is closed'));
-    // One that is given up from the start is closed before the client has listed it.
+    // Defer, because an already aborted signal closes the reader before the client has tracked it.
     await Promise.resolve();
     this.#onClosed();
   }
 
+  /** Calls {@link close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
@@ -168,139 +191,247 @@ export class Reader implements AsyncIterable<ReadRecord>, AsyncDisposable {
     this.#stop.abort(signal?.reason);
     if (signal !== undefined) {
       const error = abortError(signal);
-      this.#reads.queue.close(error);
+      this.#fetcher.buffer.close(error);
       this.#catchUp.fail(error);
     }
-    // No loop may ever come to do it; one that does is still told why.
+    // Close here, because no loop may ever run. A later loop still gets the error.
     void this.close();
   };
 
   async #start(): Promise<void> {
     const { topic: name, partition } = this.#options;
     await this.#awaitPartitions();
-    const topic = this.#parts.metadata.view.topicsByName.get(name);
-    if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', `no topic ${name}`);
+    const topic = this.#context.metadata.view.topicsByName.get(name);
+    if (topic === undefined)
+      throw new HighwaterError('UNKNOWN_TOPIC', `topic "${name}" does not exist`);
     const numbers = selectPartitions(topic, partition);
-    const missing = missingReplica(topic, numbers, this.#readFrom);
+    const missing = findMissingReplicaError(topic, numbers, this.#readFrom);
     if (missing !== undefined) throw missing;
-    this.#taken = topic.partitions.length;
+    this.#partitionCount = topic.partitions.length;
     const { from = 'earliest' } = this.#options;
     const { signal } = this.#stop;
     if (signal.aborted) return;
-    const cursors = numbers.map((number) => this.#take(topic, number));
-    const placing = new Map(cursors.map((cursor) => [cursor, this.#begin(cursor, from)]));
-    // A bounded reader ends with what was there when it began.
+    const cursors = numbers.map((number) => this.#addCursor(topic, number));
+    const resolving = new Map(cursors.map((cursor) => [cursor, this.#resolveRange(cursor, from)]));
+    // A bounded reader ignores partitions that are added later.
     if (partition === undefined && !hasEnd(this.#options))
-      this.#stopWatching = this.#parts.metadata.onChange(() => this.#pickUp(topic.topicId));
-    const late = sleep(this.#parts.runtime.clock, togetherMs, signal);
-    await Promise.race([Promise.all(placing.values()), late]);
-    // In one turn: the broker that answered first would get all credit, and keep it where it has nothing to send.
-    for (const [cursor, begun] of placing) void this.#reads.addSettled(cursor, begun);
+      this.#stopWatching = this.#context.metadata.onChange(() =>
+        this.#addNewPartitions(topic.topicId),
+      );
+    const timeout = sleep(this.#context.runtime.clock, resolveAllTimeoutMs, signal);
+    await Promise.race([Promise.all(resolving.values()), timeout]);
+    // Add all in one tick, or the first broker would get all the credit and might never use it.
+    for (const [cursor, resolved] of resolving)
+      void this.#fetcher.addWhenResolved(cursor, resolved);
   }
 
-  /** The view may not show a partition yet that has records which the level promises, nor the replica that is named. */
+  /**
+   * Refreshes the metadata if it may lack the requested replica, or a partition that the
+   * consistency level requires.
+   */
   async #awaitPartitions(): Promise<void> {
     const { topic: name, partition, level } = this.#options;
     const { signal } = this.#stop;
-    await awaitTopic(this.#parts, name, { partition, signal });
-    const topic = this.#parts.metadata.view.topicsByName.get(name);
+    await awaitTopic(this.#context, name, { partition, signal });
+    const topic = this.#context.metadata.view.topicsByName.get(name);
     if (topic === undefined) return;
-    const missing = missingReplica(topic, selectPartitions(topic, partition), this.#readFrom);
-    // Where nobody can tell more, the refusal goes by the view.
+    const missing = findMissingReplicaError(
+      topic,
+      selectPartitions(topic, partition),
+      this.#readFrom,
+    );
+    // If the refresh fails, the caller reports the missing replica from the cached view.
     if (missing !== undefined)
-      await this.#parts.calls
+      await this.#context.calls
         .catchUp({ signal, timeoutMs: topicLookupTimeoutMs })
         .catch(() => undefined);
     if (partition !== undefined || level === 'any') return;
     const isBehind = this.#session.lastPartitionOf(topic.topicId) >= topic.partitions.length;
-    if (isBehind || level === 'linearizable') await this.#parts.calls.catchUp({ signal });
+    if (isBehind || level === 'linearizable') await this.#context.calls.catchUp({ signal });
   }
 
-  /** Partitions that the topic was given since are read from their beginning, or from the time that was asked for. */
-  #pickUp(topicId: TopicId): void {
-    const topic = this.#parts.metadata.view.topicsById.get(topicId);
+  /** Starts newly added partitions from their beginning, or from the requested timestamp. */
+  #addNewPartitions(topicId: TopicId): void {
+    const topic = this.#context.metadata.view.topicsById.get(topicId);
     if (topic === undefined) return;
     const { from } = this.#options;
     const isTime = typeof from === 'object' && 'timestamp' in from;
-    while (this.#taken < topic.partitions.length) {
-      const cursor = this.#take(topic, this.#taken++);
-      void this.#reads.addSettled(cursor, this.#begin(cursor, isTime ? from : 'earliest'));
+    while (this.#partitionCount < topic.partitions.length) {
+      const cursor = this.#addCursor(topic, this.#partitionCount++);
+      void this.#fetcher.addWhenResolved(
+        cursor,
+        this.#resolveRange(cursor, isTime ? from : 'earliest'),
+      );
     }
   }
 
-  /** A cursor that has no place yet. */
-  #take(topic: TopicView, number: number): PartitionCursor {
-    const { clock, random } = this.#parts.runtime;
-    const place = { topic, partition: partitionNumber(number) };
-    const cursor = cursorAt(place, unplaced, clock.now(), random.below(1024));
-    // From now on: the reader has neither caught up nor ended without it.
+  /** Creates a cursor whose range is not resolved yet. */
+  #addCursor(topic: TopicView, number: number): PartitionCursor {
+    const cursor = new PartitionCursor(
+      topic,
+      partitionNumber(number),
+      unresolvedPosition,
+      this.#context.runtime.random,
+    );
+    // Register it now, so that the reader does not count as caught up without this partition.
     this.#cursors.push(cursor);
     this.#behind.add(cursor);
     return cursor;
   }
 
-  /** Where a partition goes on whose next offset is not kept. */
-  #placeAt(cursor: PartitionCursor, place: 'earliest' | 'latest'): Promise<StartPlace> {
+  /** Resolves where to continue after OFFSET_OUT_OF_RANGE. */
+  #resolveReset(cursor: PartitionCursor, policy: 'earliest' | 'latest'): Promise<ReadPosition> {
     const { topic, partition } = cursor;
-    const target = { context: this.#parts, topic, partition, signal: this.#stop.signal };
-    return awaitPlace(this.#options, () => resolveStart(target, place));
+    const target = { context: this.#context, topic, partition, signal: this.#stop.signal };
+    return retryIfUnbounded(this.#options, () => resolveStart(target, policy));
   }
 
-  /** Resolves once it is known where the partition begins. */
-  async #begin(cursor: PartitionCursor, from: ReadStart): Promise<void> {
+  async #resolveRange(cursor: PartitionCursor, from: ReadStart): Promise<void> {
     const { topic, partition } = cursor;
     const level: OffsetLevel = this.#options.level === 'linearizable' ? 'linearizable' : 'leader';
-    const target = { context: this.#parts, topic, partition, signal: this.#stop.signal, level };
-    const range = await awaitPlace(this.#options, () =>
-      readRange(target, from, this.#options, this.#session),
+    const target = { context: this.#context, topic, partition, signal: this.#stop.signal, level };
+    const range = await retryIfUnbounded(this.#options, () =>
+      resolveRange(target, from, this.#options, this.#session),
     );
-    const { start, to, isWithin = false } = range;
-    cursor.next = start.offset;
-    cursor.epoch = start.epoch;
-    cursor.sinceMs = start.sinceMs;
-    cursor.to = to;
-    cursor.toEpoch = range.toEpoch;
-    // Who names a node wants what it has by now, and not to wait until it has everything.
-    cursor.isEndAwaited = typeof this.#readFrom !== 'number' && !isWithin;
+    if (range.start.sinceMs !== undefined) this.#sinceMs.set(cursor, range.start.sinceMs);
+    // Reading from a specific node returns what it has so far, without waiting for the whole range.
+    cursor.setRange(range, typeof this.#readFrom !== 'number' && range.isBeforeLogEnd !== true);
   }
 
-  async *#deliver(chunk: ReadChunk): AsyncGenerator<ReadBatch> {
-    const { cursor, place, headers } = chunk;
+  async *#deliver(chunk: FetchedChunk): AsyncGenerator<ReadBatch> {
+    const { cursor, range, headers } = chunk;
     if (headers.length > 0) this.#behind.add(cursor);
     for (const header of headers) {
-      for (let turn = this.#turns.owed(); turn !== undefined; turn = this.#turns.owed()) await turn;
+      for (
+        let yielding = this.#guard.pendingYield();
+        yielding !== undefined;
+        yielding = this.#guard.pendingYield()
+      )
+        await yielding;
       if (this.#stop.signal.aborted) return;
-      const batch = new ReadBatch(place, chunk.bytes, header);
-      if (batch.isControl || header.lastOffset < place.from) continue;
+      const batch = new ReadBatch(range, chunk.bytes, header);
+      if (batch.isControl || header.lastOffset < range.from) continue;
       if (!isCompressionLoaded(header.compression))
         await loadCompression(compressionNames[header.compression]);
       this.#session.advance(cursor.topic.topicId, cursor.partition, {
         offset: batch.endOffset,
         leaderEpoch: batch.leaderEpoch,
       });
-      const { sinceMs } = cursor;
-      const from = sinceMs === undefined ? place.from : firstSince(batch, sinceMs);
-      // Compaction may have taken the record for which the batch was named.
+      const sinceMs = this.#sinceMs.get(cursor);
+      const from = sinceMs === undefined ? range.from : firstSince(batch, sinceMs);
+      // Compaction may have removed the record that matched the timestamp.
       if (from === undefined) continue;
-      cursor.sinceMs = undefined;
-      yield sinceMs === undefined ? batch : new ReadBatch({ ...place, from }, chunk.bytes, header);
+      if (sinceMs !== undefined) this.#sinceMs.delete(cursor);
+      yield sinceMs === undefined ? batch : new ReadBatch({ ...range, from }, chunk.bytes, header);
     }
-    this.#reads.queue.consumed(chunk);
-    this.#reads.replenish();
-    if (chunk.isCaughtUp) this.#hasCaughtUp(cursor);
+    this.#fetcher.buffer.release(chunk);
+    this.#fetcher.replenish();
+    if (chunk.isCaughtUp) this.#markCaughtUp(cursor);
   }
 
-  #hasCaughtUp(cursor: PartitionCursor): void {
+  #markCaughtUp(cursor: PartitionCursor): void {
     this.#behind.delete(cursor);
-    if (this.isCaughtUp) this.#catchUp.reached();
+    if (this.isCaughtUp) this.#catchUp.resolveAll();
   }
 }
 
-/** The offset of the first record of a time or later; undefined if there is none in the batch. */
+/** The offset of the batch's first record at or after `sinceMs`, if any. */
 function firstSince(batch: ReadBatch, sinceMs: number): Offset | undefined {
   const { from } = batch.place;
   const records = batch.cursor();
   while (records.next())
     if (records.offset >= from && records.timestamp >= sinceMs) return records.offset;
   return undefined;
+}
+
+/**
+ * Flattens batches into records. Written by hand because it costs only one resolved promise per
+ * record, unlike an async generator. Stops in the middle of a batch if the reader is closed.
+ */
+export class RecordIterator implements AsyncIterator<ReadRecord> {
+  readonly #batches: AsyncIterator<ReadBatch>;
+  readonly #guard: EventLoopGuard;
+  readonly #isClosed: () => boolean;
+  #batch: ReadBatch | undefined;
+  #cursor: RecordCursor | undefined;
+  /** The pending wait for a batch. Concurrent `next` calls queue behind it. */
+  #pending: Promise<unknown> | undefined;
+
+  constructor(batches: AsyncIterator<ReadBatch>, guard: EventLoopGuard, isClosed: () => boolean) {
+    this.#batches = batches;
+    this.#guard = guard;
+    this.#isClosed = isClosed;
+  }
+
+  next(): Promise<IteratorResult<ReadRecord>> {
+    const blocker = this.#pending ?? this.#guard.pendingYield();
+    if (blocker !== undefined) {
+      const retry = (): Promise<IteratorResult<ReadRecord>> => this.next();
+      return blocker.then(retry, retry);
+    }
+    const record = this.#nextInBatch();
+    if (record !== undefined) return Promise.resolve({ value: record, done: false });
+    const pending = this.#fromNextBatch().finally(() => {
+      this.#pending = undefined;
+    });
+    this.#pending = pending;
+    return pending;
+  }
+
+  async return(): Promise<IteratorResult<ReadRecord>> {
+    this.#batch = undefined;
+    this.#cursor = undefined;
+    await this.#batches.return?.();
+    return { value: undefined, done: true };
+  }
+
+  #nextInBatch(): ReadRecord | undefined {
+    if (this.#batch === undefined || this.#cursor === undefined || this.#isClosed())
+      return undefined;
+    return nextRecord(this.#batch.place, this.#cursor);
+  }
+
+  async #fromNextBatch(): Promise<IteratorResult<ReadRecord>> {
+    for (;;) {
+      const step = await this.#batches.next();
+      if (step.done === true) return { value: undefined, done: true };
+      this.#batch = step.value;
+      this.#cursor = await this.#open(step.value);
+      const record = this.#nextInBatch();
+      if (record !== undefined) return { value: record, done: false };
+    }
+  }
+
+  /** `for await` does not call `return` after `next` rejects, so close the reader here. */
+  async #open(batch: ReadBatch): Promise<RecordCursor> {
+    try {
+      return batch.cursor();
+    } catch (caught) {
+      await this.return();
+      throw caught;
+    }
+  }
+}
+
+/** The pending `caughtUp()` calls of a reader. */
+export class CatchUpWaiters {
+  #waiters: { resolve: () => void; reject: (error: HighwaterError) => void }[] = [];
+  #error: HighwaterError | undefined;
+
+  wait(): Promise<void> {
+    if (this.#error !== undefined) return Promise.reject(this.#error);
+    return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
+  }
+
+  resolveAll(): void {
+    for (const { resolve } of this.#waiters) resolve();
+    this.#waiters = [];
+  }
+
+  /** Rejects current and future waits. The first error wins. */
+  fail(error: HighwaterError): void {
+    this.#error ??= error;
+    for (const { reject } of this.#waiters) reject(this.#error);
+    this.#waiters = [];
+  }
 }

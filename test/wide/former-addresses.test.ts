@@ -1,7 +1,7 @@
 /** A client that outlives many addresses, as where each start of a broker is on another machine. */
 import { expect, it, onTestFinished } from 'vitest';
 import { openClient } from '../../client/client.ts';
-import { LeaderSender } from '../../client/producer/leader-sender.ts';
+import { BrokerSender } from '../../client/producer/broker-sender.ts';
 import { FakeCluster } from '../client/support/fake-cluster.ts';
 import { liveCount } from '../support/live-heap.ts';
 
@@ -31,7 +31,7 @@ it('keeps no channel to where a broker was', async () => {
 
 // Once its channel is closed, nothing of a sender shows on the network.
 it('a producer keeps no sender to where a leader was', async () => {
-  const before = liveCount(LeaderSender);
+  const before = liveCount(BrokerSender);
   await moveAround();
-  expect(liveCount(LeaderSender) - before).toBeLessThanOrEqual(2);
+  expect(liveCount(BrokerSender) - before).toBeLessThanOrEqual(2);
 });

@@ -1,8 +1,7 @@
 /** `highwater consume`: streams the records of a topic to standard output. */
 import type { Client } from '../../client.ts';
 import type { ReadRecord } from '../../reader/read-record.ts';
-import type { ReaderOptions } from '../../reader/reader-options.ts';
-import type { ReadStart } from '../../reader/start-offsets.ts';
+import type { ReaderOptions, ReadStart } from '../../reader/reader-options.ts';
 import { raceAbort } from '../../waiting.ts';
 import { choiceOption, integerOption, parseInteger, parseTimestamp } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';

@@ -2,7 +2,7 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { GroupInfo } from '../../admin/group-admin.ts';
 import type { Client } from '../../client.ts';
-import type { ReadStart } from '../../reader/start-offsets.ts';
+import type { ReadStart } from '../../reader/reader-options.ts';
 import { integerOption, parseTimestamp } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';

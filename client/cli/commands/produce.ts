@@ -5,7 +5,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
-import type { ProducerRecord } from '../../producer/record.ts';
+import type { ProducerRecord } from '../../producer/producer-record.ts';
 import { raceAbort, sleep, untilAborted } from '../../waiting.ts';
 import { choiceOption, integerOption, parsePairs } from '../arguments.ts';
 import {

@@ -1,21 +1,24 @@
 /**
- * From what a member holds to what it is to hold. A partition that was given anew in a later generation
- * has been somebody else's in between: it is let go and taken again, at its committed offset.
+ * Compares the partitions that a member owns with its target assignment. A partition that was
+ * assigned again in a later generation may have had another owner in between, so it is released
+ * first and then reopened at its committed offset.
  */
 
-/** By partition key, the generation in which it was given. */
-export type Grants = ReadonlyMap<string, number>;
+/** Maps each partition key to the generation in which the partition was assigned. */
+export type AssignedGenerations = ReadonlyMap<string, number>;
 
 export interface AssignmentChange {
   readonly release: readonly string[];
   readonly take: readonly string[];
 }
 
-/** What to let go and what to take, where `held` is what this member has at present. */
-export function assignmentChange(held: Grants, assigned: Grants): AssignmentChange {
+export function diffAssignment(
+  owned: AssignedGenerations,
+  assigned: AssignedGenerations,
+): AssignmentChange {
   const release: string[] = [];
   const take: string[] = [];
-  for (const [key, given] of held) if (assigned.get(key) !== given) release.push(key);
-  for (const key of assigned.keys()) if (!held.has(key)) take.push(key);
+  for (const [key, generation] of owned) if (assigned.get(key) !== generation) release.push(key);
+  for (const key of assigned.keys()) if (!owned.has(key)) take.push(key);
   return { release, take };
 }

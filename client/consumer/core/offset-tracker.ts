@@ -1,77 +1,83 @@
 /**
- * What of a partition was handed out, what was handled, and therefore what may be committed: the offset
- * below which everything that was handed out is handled, whatever the order in which it was.
+ * Computes the offset that is safe to commit for one partition. Records may finish in any order,
+ * and the offset advances only over a contiguous run of handled records.
  */
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import { offsetAfter } from '../../../proto/model/offset.ts';
 
-/** Everything below `offset` is handled; the last of it was written in `leaderEpoch`. */
+/** All records below `offset` are handled. `leaderEpoch` is that of the last one. */
 export interface HandledUpTo {
   readonly offset: Offset;
   readonly leaderEpoch: LeaderEpoch;
 }
 
-interface Begun {
+interface TrackedRecord {
   readonly leaderEpoch: LeaderEpoch;
   readonly beganMs: number;
   isHandled: boolean;
-  /** Nobody handles it any more; nothing from it on is ever committed by this tracker. */
+  /** The record will not be handled, so this tracker never advances past it. */
   isAbandoned: boolean;
 }
 
-/** No record. */
 const none = -1;
 
 export class OffsetTracker {
-  /** Records handed out and not below what is handled, in order of their offsets. Empty while `#sole` is one. */
-  readonly #begun = new Map<Offset, Begun>();
-  /** The only record under way, as in a loop that takes one after the other: it needs no entry. */
+  /**
+   * Delivered records from the first unhandled one on, in offset order. Empty while `#sole` is set.
+   */
+  readonly #records = new Map<Offset, TrackedRecord>();
+  /** The fast path for sequential processing: a single in-flight record needs no map entry. */
   #sole: Offset | typeof none = none;
   #soleEpoch: LeaderEpoch | typeof none = none;
   #soleBeganMs = 0;
-  /** The last handled record below which everything is handled; `none` before there is one. */
+  /** The last record of the contiguous handled run. */
   #last: Offset | typeof none = none;
   #lastEpoch: LeaderEpoch | typeof none = none;
   #inFlight = 0;
 
-  /** Records handed out and not handled. */
+  /** The number of delivered records that are neither handled nor abandoned. */
   get inFlight(): number {
     return this.#inFlight;
   }
 
-  /** Records from the first one on that is not handled, the handled ones among them too. */
-  get kept(): number {
-    return this.#begun.size;
+  /** The number of records remembered, including handled ones that follow an unhandled one. */
+  get trackedCount(): number {
+    return this.#records.size;
   }
 
-  /** What may be committed; undefined before anything was handled. */
+  /** The position to commit, or undefined if nothing has been handled. */
   get handled(): HandledUpTo | undefined {
     if (this.#last === none || this.#lastEpoch === none) return undefined;
     return { offset: offsetAfter(this.#last, 1), leaderEpoch: this.#lastEpoch };
   }
 
-  /** When the oldest record that is not handled was handed out. */
+  /** When the oldest in-flight record was delivered. */
   get oldestBeganMs(): number | undefined {
     if (this.#sole !== none) return this.#soleBeganMs;
-    for (const { isHandled, isAbandoned, beganMs } of this.#begun.values())
+    for (const { isHandled, isAbandoned, beganMs } of this.#records.values())
       if (!isHandled && !isAbandoned) return beganMs;
     return undefined;
   }
 
-  /** A record is handed out; offsets grow. */
+  /** Records a delivery. Offsets must increase. */
   begin(offset: Offset, leaderEpoch: LeaderEpoch, nowMs: number): void {
     this.#inFlight++;
-    if (this.#begun.size === 0 && this.#sole === none) {
+    if (this.#records.size === 0 && this.#sole === none) {
       this.#sole = offset;
       this.#soleEpoch = leaderEpoch;
       this.#soleBeganMs = nowMs;
       return;
     }
-    this.#enter();
-    this.#begun.set(offset, { leaderEpoch, beganMs: nowMs, isHandled: false, isAbandoned: false });
+    this.#spillSole();
+    this.#records.set(offset, {
+      leaderEpoch,
+      beganMs: nowMs,
+      isHandled: false,
+      isAbandoned: false,
+    });
   }
 
-  /** A record is handled. One that is not known any more changes nothing. */
+  /** Marks a record as handled. Unknown offsets are ignored. */
   finish(offset: Offset): void {
     if (offset === this.#sole) {
       this.#inFlight--;
@@ -80,29 +86,29 @@ export class OffsetTracker {
       this.#sole = none;
       return;
     }
-    const record = this.#begun.get(offset);
+    const record = this.#records.get(offset);
     if (record === undefined || record.isHandled || record.isAbandoned) return;
     record.isHandled = true;
     this.#inFlight--;
-    for (const [first, { isHandled, leaderEpoch }] of this.#begun) {
+    for (const [first, { isHandled, leaderEpoch }] of this.#records) {
       if (!isHandled) return;
-      this.#begun.delete(first);
+      this.#records.delete(first);
       this.#last = first;
       this.#lastEpoch = leaderEpoch;
     }
   }
 
-  /** A record will not be handled here. */
+  /** Marks a record as never to be handled under this tracker. */
   abandon(offset: Offset): void {
-    this.#enter();
-    const record = this.#begun.get(offset);
+    this.#spillSole();
+    const record = this.#records.get(offset);
     if (record === undefined || record.isHandled || record.isAbandoned) return;
     record.isAbandoned = true;
     this.#inFlight--;
   }
 
-  /** One for what is handed out anew behind what is handled. */
-  static behind(handled: HandledUpTo | undefined): OffsetTracker {
+  /** Creates a tracker that continues from an already handled position. */
+  static startingAfter(handled: HandledUpTo | undefined): OffsetTracker {
     const tracker = new OffsetTracker();
     if (handled === undefined) return tracker;
     tracker.#last = offsetAfter(handled.offset, -1);
@@ -110,10 +116,10 @@ export class OffsetTracker {
     return tracker;
   }
 
-  /** The only record gets an entry like others. */
-  #enter(): void {
+  /** Leaves the fast path by moving the sole record into the map. */
+  #spillSole(): void {
     if (this.#sole === none || this.#soleEpoch === none) return;
-    this.#begun.set(this.#sole, {
+    this.#records.set(this.#sole, {
       leaderEpoch: this.#soleEpoch,
       beganMs: this.#soleBeganMs,
       isHandled: false,

@@ -1,40 +1,40 @@
 /**
- * The batches of one partition, from first to last, and what becomes of each.
+ * The ordering and retry state machine for the batches of one partition.
  *
- * Invariants: (1) batches are sent in the order of their records, at most `inFlightMax` from the oldest
- * unanswered on (rule B6.5); (2) once one was refused nothing is sent until all in flight are answered,
- * then they are sent again from the first: order survives every retry; (3) a batch that may have been
- * written is only ever sent again under the same sequence, so it is written once (rule B6.2); where
- * the sequence was lost it fails as maybe written, while those that were certainly not written go on
- * under the next epoch (rule B6.3); (4) a batch fails as not written only if each attempt was.
+ * Invariants:
+ * 1. Batches are sent in order, at most `maxProducerInFlight` counted from the oldest
+ *    unacknowledged one (rule B6.5).
+ * 2. After a rejection nothing is sent until every in-flight batch has a response. Retries then
+ *    start from the first, which preserves order.
+ * 3. A batch that may have been written is retried only with the same sequence, so it is written
+ *    once (rule B6.2). If the broker has lost that sequence, the batch fails as `maybe-written`,
+ *    while batches that were certainly not written continue in the next producer epoch (rule B6.3).
+ * 4. A batch fails as `not-written` only if that is certain for every attempt.
  */
-import type { HighwaterError } from '../../../proto/model/errors.ts';
+import { HighwaterError, isUnknownTopicOrPartition } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
-import { deadlineError, isUncertain, sequenceLostError, withOutcome } from './batch-errors.ts';
-import { type Divisible, halve } from './halving.ts';
-import { ProducerSequence, usesUpSequences } from './producer-sequence.ts';
-import { type BatchPlan, QueuedBatch } from './queued-batch.ts';
-import { decideRetry, isOutOfSequence } from './retry.ts';
+import { type BatchPlan, ProducerBatch, type Splittable, splitBatch } from './producer-batch.ts';
+import { ProducerSequence, wrapsSequence } from './producer-sequence.ts';
 import { everyProducerRule, type ProducerRules } from './rules.ts';
 
-/** What is to be told to those who wait for a batch. */
-export interface BatchFailed<Waiters> {
-  readonly batch: QueuedBatch<Waiters>;
+/** A final failure, which the caller must report to the batch's waiters. */
+export interface BatchFailure<Waiters> {
+  readonly batch: ProducerBatch<Waiters>;
   readonly error: HighwaterError;
 }
 
-export class PartitionQueue<Waiters extends Divisible<Waiters>> {
+export class PartitionQueue<Waiters extends Splittable<Waiters>> {
   readonly sequence = new ProducerSequence();
   readonly #isIdempotent: boolean;
   readonly #rules: ProducerRules;
-  /** Not resolved, in order: what was sent before, then what was not, the last of it perhaps open. */
-  #batches: QueuedBatch<Waiters>[] = [];
+  /** Incomplete batches in order. Only the last can be open. */
+  #batches: ProducerBatch<Waiters>[] = [];
   #inFlight = 0;
-  /** A batch was refused: see invariant 2. */
+  /** Waiting for the remaining responses after a rejection (invariant 2). */
   #isSettling = false;
-  /** What is in flight went to a former leader, whose refusal is no reason to keep the present one waiting. */
+  /** The in-flight batches went to a former leader, so their rejection needs no backoff. */
   #hasNewLeader = false;
   #failures = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
@@ -44,13 +44,12 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     this.#rules = rules;
   }
 
-  /** Nothing can be sent: the cluster has given no producer id yet. */
-  get waitsForIdentity(): boolean {
+  get needsProducerId(): boolean {
     return this.#isIdempotent && this.sequence.identity === undefined;
   }
 
-  /** So many more may be sent, and the broker still remembers the oldest when that is sent again. */
-  get #room(): number {
+  /** How many more batches can be sent while the broker can still deduplicate the oldest. */
+  get #freeSlots(): number {
     if (!this.#rules.limitsInFlight) return Number.POSITIVE_INFINITY;
     const taken = this.#inFlight + (this.#batches[0]?.overtakenBy ?? 0);
     return (this.#isIdempotent ? limits.maxProducerInFlight : 1) - taken;
@@ -64,69 +63,73 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return this.#inFlight;
   }
 
-  /** Refusals in a row, for the pause before the next attempt. */
+  /** Consecutive rounds of rejections, for the backoff. */
   get failures(): number {
     return this.#failures;
   }
 
-  /** When the next attempt is allowed, after a refusal. */
+  /** The end of the current backoff. */
   get notBeforeMs(): number {
     return this.#notBeforeMs;
   }
 
-  /** Every batch that is not resolved, oldest first. */
-  batches(): readonly QueuedBatch<Waiters>[] {
+  /** The incomplete batches, oldest first. */
+  batches(): readonly ProducerBatch<Waiters>[] {
     return this.#batches;
   }
 
-  /** Begins a batch behind all others. The builder takes records for as long as the batch is `open`. */
-  begin(plan: BatchPlan<Waiters>, builder: BatchBuilder): QueuedBatch<Waiters> {
-    const before = this.#batches.at(-1);
-    if (before?.state === 'open') before.state = 'ready';
-    const batch = new QueuedBatch(plan, builder);
+  /** Adds a new open batch at the end, closing the previous one. */
+  begin(plan: BatchPlan<Waiters>, builder: BatchBuilder): ProducerBatch<Waiters> {
+    const earlier = this.#batches.at(-1);
+    if (earlier?.state === 'open') earlier.state = 'ready';
+    const batch = new ProducerBatch(plan, builder);
     this.#batches.push(batch);
     return batch;
   }
 
-  /** A batch that will carry a sequence is begun, at this time of the wall clock. */
-  noteUse(wallMs: number): void {
-    const isQuiet = this.sequence.endsQuiet(wallMs);
+  /**
+   * Call before starting a sequenced batch. Bumps the epoch if brokers may have expired the
+   * producer.
+   */
+  recordUse(wallMs: number): void {
+    const isQuiet = this.sequence.touch(wallMs);
     if (isQuiet && this.#batches.every((batch) => batch.sequence === undefined))
       this.sequence.nextEpoch();
   }
 
-  /** A batch that was begun in vain, just now. */
-  drop(batch: QueuedBatch<Waiters>): void {
+  /** Removes a batch that was just begun and will not be used. */
+  drop(batch: ProducerBatch<Waiters>): void {
     this.#remove(batch);
   }
 
   /** The next batch that may be sent, or undefined. The caller passes it to `send` at once. */
-  next(nowMs: number): QueuedBatch<Waiters> | undefined {
+  next(nowMs: number): ProducerBatch<Waiters> | undefined {
     if (this.#rules.settlesFirst && this.#isSettling) return undefined;
-    if (nowMs < this.#notBeforeMs || this.#room <= 0) return undefined;
+    if (nowMs < this.#notBeforeMs || this.#freeSlots <= 0) return undefined;
     const batch = this.#batches[this.#inFlight];
     if (batch === undefined || batch.recordCount === 0) return undefined;
-    // No sequence holds it back at the broker: it would overtake one in flight that has to be sent again.
+    // An acks=none batch has no sequence, so it could overtake an in-flight batch that needs a
+    // retry.
     if (batch.plan.acks === 'none') return this.#inFlight === 0 ? batch : undefined;
-    const isHeldBack = this.#inFlight > 0 && usesUpSequences(this.#batches[this.#inFlight - 1]);
-    return this.waitsForIdentity || isHeldBack ? undefined : batch;
+    const isHeldBack = this.#inFlight > 0 && wrapsSequence(this.#batches[this.#inFlight - 1]);
+    return this.needsProducerId || isHeldBack ? undefined : batch;
   }
 
-  /** Bytes of all that `next` would give, one batch after the other; counted up to `enough`. */
+  /** The size of the batches that could be sent now. Stops counting at `enough`. */
   bytesReady(nowMs: number, enough: number): number {
     if (this.next(nowMs) === undefined) return 0;
     let bytes = 0;
-    const end = Math.min(this.#batches.length, this.#inFlight + this.#room);
+    const end = Math.min(this.#batches.length, this.#inFlight + this.#freeSlots);
     for (let index = this.#inFlight; index < end && bytes < enough; index++)
-      bytes += (this.#batches[index] as QueuedBatch<Waiters>).byteLength;
+      bytes += (this.#batches[index] as ProducerBatch<Waiters>).byteLength;
     return bytes;
   }
 
   /**
-   * The bytes of an attempt that is made right after. A batch at level `none` is over with it and
-   * carries no sequence: it is never sent twice, and a gap would stop what comes behind it.
+   * Marks the batch as in flight and returns its bytes. An acks=none batch completes here and gets
+   * no sequence: it is never retried, so losing it would leave a gap that blocks later batches.
    */
-  send(batch: QueuedBatch<Waiters>, codec?: CompressionCodec): Buffer {
+  send(batch: ProducerBatch<Waiters>, codec?: CompressionCodec): Buffer {
     const isSequenced = this.#isIdempotent && batch.plan.acks !== 'none';
     const sequence = isSequenced
       ? (batch.sequence ?? this.sequence.take(batch.recordCount))
@@ -142,35 +145,35 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
     return bytes;
   }
 
-  /** A receipt came: the batch is over. */
-  written(batch: QueuedBatch<Waiters>, nowMs: number): readonly BatchFailed<Waiters>[] {
+  /** Completes an acknowledged batch. Returns other batches that have now failed for good. */
+  acknowledge(batch: ProducerBatch<Waiters>, nowMs: number): readonly BatchFailure<Waiters>[] {
     this.#inFlight--;
     this.#failures = 0;
-    for (const before of this.#batches) {
-      if (before === batch) break;
-      before.overtakenBy++;
+    for (const earlier of this.#batches) {
+      if (earlier === batch) break;
+      earlier.overtakenBy++;
     }
     this.#remove(batch);
     return this.#settle(nowMs, 0);
   }
 
-  /** An attempt failed. `pauseMs` is how long to wait before the next one. */
-  refused(
-    batch: QueuedBatch<Waiters>,
+  /** Records a failed attempt. Returns the batches that have now failed for good. */
+  reject(
+    batch: ProducerBatch<Waiters>,
     failure: HighwaterError,
     nowMs: number,
-    pauseMs: number,
-  ): readonly BatchFailed<Waiters>[] {
+    backoffMs: number,
+  ): readonly BatchFailure<Waiters>[] {
     this.#inFlight--;
-    batch.state = 'answered';
+    batch.state = 'rejected';
     batch.failure = failure;
     if (failure.mayHaveBeenApplied) batch.mayBeWritten = true;
     if (!this.#isSettling) this.#failures++;
     this.#isSettling = true;
-    return this.#settle(nowMs, pauseMs);
+    return this.#settle(nowMs, backoffMs);
   }
 
-  /** There is another leader: what waited for the old one to recover waits no more. */
+  /** Cancels the backoff, which applied to the previous leader. */
   leaderChanged(): void {
     this.#notBeforeMs = Number.NEGATIVE_INFINITY;
     this.#failures = 0;
@@ -178,113 +181,176 @@ export class PartitionQueue<Waiters extends Divisible<Waiters>> {
   }
 
   /**
-   * Fails what is past its deadline. What is in flight keeps its place until it is answered. A retry has `graceMs` more
-   * for its answer: else a batch that is refused each time would be told as maybe written by chance.
+   * Fails batches that are past their deadline. An in-flight batch stays queued until its response.
+   * A retry in flight gets `graceMs` extra, so that a batch that is rejected every time is not
+   * reported as `maybe-written` merely because of timing.
    */
-  expire(nowMs: number, graceMs: number): readonly BatchFailed<Waiters>[] {
-    const failed: BatchFailed<Waiters>[] = [];
+  expire(nowMs: number, graceMs: number): readonly BatchFailure<Waiters>[] {
+    const failed: BatchFailure<Waiters>[] = [];
     let isFirst = true;
     for (const batch of [...this.#batches]) {
-      if (batch.state === 'over') continue;
-      // What has waited for room may have less time left than what it waited behind.
-      if (batch.plan.deadlineMs + (batch.awaitsDecidingAnswer ? graceMs : 0) > nowMs) {
+      if (batch.state === 'done') continue;
+      // Keep scanning: a later batch may have an earlier deadline if its records waited for memory.
+      if (batch.plan.deadlineMs + (batch.isRetryInFlight ? graceMs : 0) > nowMs) {
         isFirst = false;
         continue;
       }
-      // Without it, those before it could not go on under their sequence.
+      // Removing this batch would force an epoch bump while earlier batches still need their
+      // sequence.
       if (!isFirst && batch.state === 'ready' && batch.sequence !== undefined) continue;
-      if (!batch.isTold) failed.push({ batch, error: deadlineError(batch) });
-      if (batch.state === 'in-flight' || batch.state === 'answered') {
-        batch.isTold = true;
+      if (!batch.isReported) failed.push({ batch, error: deadlineError(batch) });
+      if (batch.state === 'in-flight' || batch.state === 'rejected') {
+        batch.isReported = true;
         continue;
       }
       const { sequence } = batch;
       this.#remove(batch);
-      if (sequence !== undefined && !batch.mayBeWritten) this.#leaveSequence(failed);
+      if (sequence !== undefined && !batch.mayBeWritten) this.#bumpEpoch(failed);
     }
     return failed;
   }
 
-  /** Fails everything: the producer closes, or is given no id. */
-  failAll(error: HighwaterError): readonly BatchFailed<Waiters>[] {
+  /** Fails every batch, for example because the producer is closing. */
+  failAll(error: HighwaterError): readonly BatchFailure<Waiters>[] {
     const failed = this.#batches
-      .filter((batch) => !batch.isTold)
+      .filter((batch) => !batch.isReported)
       .map((batch) => ({ batch, error: withOutcome(error, isUncertain(batch)) }));
-    for (const batch of this.#batches) batch.state = 'over';
+    for (const batch of this.#batches) batch.state = 'done';
     this.#batches = [];
     this.#inFlight = 0;
     this.#isSettling = false;
     return failed;
   }
 
-  /** Once everything in flight is answered: who is sent again, who fails (invariants 2 to 4). */
-  #settle(nowMs: number, pauseMs: number): readonly BatchFailed<Waiters>[] {
+  /** Once nothing is in flight, retries or fails each rejected batch (invariants 2 to 4). */
+  #settle(nowMs: number, backoffMs: number): readonly BatchFailure<Waiters>[] {
     if (this.#inFlight > 0) return [];
-    const notBeforeMs = this.#hasNewLeader ? nowMs : nowMs + pauseMs;
+    const notBeforeMs = this.#hasNewLeader ? nowMs : nowMs + backoffMs;
     this.#hasNewLeader = false;
     if (!this.#isSettling) return [];
     this.#isSettling = false;
-    const failed: BatchFailed<Waiters>[] = [];
+    const failed: BatchFailure<Waiters>[] = [];
     let isFirst = true;
-    let reason: HighwaterError | undefined;
+    let rootCause: HighwaterError | undefined;
     for (const batch of [...this.#batches]) {
-      if (batch.state !== 'answered') continue;
+      if (batch.state !== 'rejected') continue;
       const { failure } = batch;
       const verdict =
-        failure === undefined || batch.isTold ? 'fail' : decideRetry(failure, batch, isFirst);
+        failure === undefined || batch.isReported ? 'fail' : decideRetry(failure, batch, isFirst);
       batch.state = 'ready';
-      if (verdict === 'halve') {
-        this.#batches.splice(this.#batches.indexOf(batch) + 1, 0, halve(batch));
+      if (verdict === 'split') {
+        this.#batches.splice(this.#batches.indexOf(batch) + 1, 0, splitBatch(batch));
         isFirst = false;
         continue;
       }
-      if (verdict === 'again') {
-        // What failed for good says nothing against the next batch: only a retry waits.
+      if (verdict === 'retry') {
+        // Only a retry backs off. A final failure does not delay the next batch.
         this.#notBeforeMs = notBeforeMs;
         isFirst = false;
-        // Should its time run out, it is to tell what held up the one before it.
-        if (failure !== undefined && isOutOfSequence(failure)) batch.failure = reason ?? failure;
-        else reason ??= failure;
+        // If this batch times out, report the root cause rather than the resulting sequence error.
+        if (failure !== undefined && isOutOfSequence(failure)) batch.failure = rootCause ?? failure;
+        else rootCause ??= failure;
         continue;
       }
       if (verdict === 'sequence-lost' && !batch.mayBeWritten) {
-        this.#leaveSequence(failed);
+        this.#bumpEpoch(failed);
         isFirst = false;
         continue;
       }
       this.#remove(batch);
       const isLost = verdict === 'sequence-lost';
-      if (!batch.isTold && failure !== undefined) {
+      if (!batch.isReported && failure !== undefined) {
         const error = isLost ? sequenceLostError(batch) : withOutcome(failure, batch.mayBeWritten);
         failed.push({ batch, error });
       }
       const isGap = isLost || !batch.mayBeWritten;
-      if (batch.sequence !== undefined && isGap) this.#leaveSequence(failed);
+      if (batch.sequence !== undefined && isGap) this.#bumpEpoch(failed);
     }
     return failed;
   }
 
-  /** The next batches cannot follow under this sequence. */
-  #leaveSequence(failed: BatchFailed<Waiters>[]): void {
+  /** Abandons the current sequence, and fails the batches that cannot safely get a new one. */
+  #bumpEpoch(failed: BatchFailure<Waiters>[]): void {
     this.sequence.nextEpoch();
     for (const batch of [...this.#batches]) {
       if (batch.sequence === undefined) continue;
       batch.sequence = undefined;
-      // It is late and was told so: it keeps its place until its answer has been counted.
+      // This batch has expired, but stays queued until its response is counted.
       if (batch.state === 'in-flight') continue;
-      if (batch.state === 'answered') batch.state = 'ready';
-      // Whose deadline has passed was told that it is not written: it does not go on either.
-      const isOver = batch.isTold && batch.state === 'ready';
+      if (batch.state === 'rejected') batch.state = 'ready';
+      // A batch that was already reported as expired must not be sent again.
+      const isExpired = batch.isReported && batch.state === 'ready';
       const isUncertain = batch.mayBeWritten && this.#rules.failsUncertain;
-      if (!isUncertain && !isOver) continue;
+      if (!isUncertain && !isExpired) continue;
       this.#remove(batch);
-      if (!batch.isTold) failed.push({ batch, error: sequenceLostError(batch) });
+      if (!batch.isReported) failed.push({ batch, error: sequenceLostError(batch) });
     }
   }
 
-  #remove(batch: QueuedBatch<Waiters>): void {
-    batch.state = 'over';
+  #remove(batch: ProducerBatch<Waiters>): void {
+    batch.state = 'done';
     if (this.#batches[0] === batch) this.#batches.shift();
-    else this.#batches = this.#batches.filter((one) => one !== batch);
+    else this.#batches = this.#batches.filter((other) => other !== batch);
   }
+}
+
+/** `sequence-lost`: the log lacks the preceding batches, so this sequence cannot continue. */
+export type RetryVerdict = 'retry' | 'split' | 'fail' | 'sequence-lost';
+
+/** `isFirst` is true if no earlier batch is waiting to be retried. */
+export function decideRetry(
+  failure: HighwaterError,
+  batch: Pick<ProducerBatch<unknown>, 'sequence' | 'canSplit'>,
+  isFirst: boolean,
+): RetryVerdict {
+  const { code } = failure;
+  if (code === 'PRODUCER_FENCED') return 'sequence-lost';
+  if (isOutOfSequence(failure)) {
+    // After an earlier batch was rejected, a sequence error is only a consequence of that.
+    return isFirst ? 'sequence-lost' : 'retry';
+  }
+  // The partition is in the client's metadata, so this broker has not caught up yet. If it was
+  // deleted, the next metadata update fails the whole queue.
+  if (isUnknownTopicOrPartition(failure)) return 'retry';
+  if (code === 'RECORD_TOO_LARGE' && batch.canSplit) return 'split';
+  if (!failure.retriable) return 'fail';
+  // Without a sequence, retrying a batch that may have been written could duplicate it.
+  return batch.sequence !== undefined || !failure.mayHaveBeenApplied ? 'retry' : 'fail';
+}
+
+export function isOutOfSequence({ code }: HighwaterError): boolean {
+  return code === 'OUT_OF_ORDER_SEQUENCE' || code === 'UNKNOWN_PRODUCER';
+}
+
+export function isUncertain(batch: ProducerBatch<unknown>): boolean {
+  return batch.mayBeWritten || batch.state === 'in-flight';
+}
+
+export function withOutcome(error: HighwaterError, mayBeWritten: boolean): HighwaterError {
+  const outcome = mayBeWritten ? 'maybe-written' : 'not-written';
+  if (error.outcome === outcome) return error;
+  const { code, message, facts, cause } = error;
+  return new HighwaterError(code, message, { facts, cause, outcome });
+}
+
+export function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {
+  const last = batch.failure;
+  return new HighwaterError(
+    'DEADLINE_EXCEEDED',
+    `delivery timed out after ${batch.attempts} attempts${last === undefined ? '' : `; last error: ${last.message}`}`,
+    {
+      outcome: isUncertain(batch) ? 'maybe-written' : 'not-written',
+      facts: { attempts: batch.attempts, ...(last === undefined ? {} : { lastCode: last.code }) },
+      ...(last === undefined ? {} : { cause: last }),
+    },
+  );
+}
+
+/** Replaces the broker's message about sequence numbers with what it means for the records. */
+export function sequenceLostError({ failure }: ProducerBatch<unknown>): HighwaterError {
+  return new HighwaterError(
+    failure?.code ?? 'LEADERSHIP_LOST',
+    'the batch may have been written, but the leader lost the producer state needed to deduplicate it; not retrying, because that could write it twice',
+    { outcome: 'maybe-written', ...(failure && { facts: failure.facts, cause: failure }) },
+  );
 }

@@ -1,9 +1,10 @@
 /**
- * Which partition a record goes to. A key always goes to the same one: murmur2 over its bytes, as
- * Kafka's clients do, so that producers of both agree. Records without a key stay with one partition
- * until its batch is full or has left ("sticky"), which makes few large batches instead of many small.
- * They go on to where the leader owes least, so that one that stands still for a moment holds up what
- * it has, and no more; and to no partition without a leader while another has one.
+ * The default partitioning strategies.
+ *
+ * Keyed records are hashed with murmur2, as in Kafka's Java client, so both choose the same
+ * partition. Records without a key stick to one partition until its batch is full or sent, which
+ * yields fewer and larger batches. They then move to a partition with a small backlog, so a stalled
+ * leader stops receiving new records.
  */
 import { shortBytes, writeShortAscii } from '../../../proto/records/short-ascii.ts';
 
@@ -39,11 +40,11 @@ export function murmur2(bytes: Uint8Array, length: number = bytes.length): numbe
 }
 
 /** The partition of a key among `count`. */
-export function partitionOfKey(key: Uint8Array | string, count: number): number {
-  return (hashOf(key) & 0x7fff_ffff) % count;
+export function partitionForKey(key: Uint8Array | string, count: number): number {
+  return (hashKey(key) & 0x7fff_ffff) % count;
 }
 
-function hashOf(key: Uint8Array | string): number {
+function hashKey(key: Uint8Array | string): number {
   if (typeof key !== 'string') return murmur2(key);
   if (key.length < shortBytes && writeShortAscii(scratch, key, 0))
     return murmur2(scratch, key.length);
@@ -55,26 +56,26 @@ function byteAt(bytes: Uint8Array, at: number): number {
   return bytes[at] ?? 0;
 }
 
-/** What is known when the next partition is chosen. */
+/** Inputs for choosing the next sticky partition. */
 export interface StickyChoice {
   /** Partitions of the topic. */
   readonly count: number;
-  /** Any whole number from 0. */
-  readonly drawn: () => number;
-  /** Bytes that a partition and its leader have not acknowledged; infinite for one that is not to be chosen. */
-  readonly owed: (partition: number) => number;
+  /** Returns a random non-negative integer. */
+  readonly randomInt: () => number;
+  /** Unacknowledged bytes of a partition and its leader. Infinity excludes the partition. */
+  readonly backlogBytes: (partition: number) => number;
 }
 
-/** Partitions that are compared: enough to pass by one leader of three, few for a topic of thousands. */
-const comparedMax = 4;
+/** Enough to avoid one slow leader out of three, yet cheap with thousands of partitions. */
+const sampleSize = 4;
 
-/** Where records without a key go at present. */
+/** The partition that currently receives records without a key. */
 export class StickyPartition {
   #current = -1;
 
-  /** The partition in use; chosen by `drawn` (any whole number from 0) if there is none. */
-  pick(count: number, drawn: () => number): number {
-    if (this.#current < 0 || this.#current >= count) this.#current = drawn() % count;
+  /** Returns the current partition, choosing a random one if there is none. */
+  pick(count: number, randomInt: () => number): number {
+    if (this.#current < 0 || this.#current >= count) this.#current = randomInt() % count;
     return this.#current;
   }
 
@@ -83,28 +84,27 @@ export class StickyPartition {
     return partition;
   }
 
-  /** Another one is drawn for the next record, unless the partition in use is still of use. */
-  keepIf(isOfUse: (partition: number) => boolean): void {
-    if (this.#current >= 0 && !isOfUse(this.#current)) this.#current = -1;
+  /** Clears the current partition unless it is still usable. */
+  keepIf(isUsable: (partition: number) => boolean): void {
+    if (this.#current >= 0 && !isUsable(this.#current)) this.#current = -1;
   }
 
-  /** True if records without a key go to that partition at present. */
   is(partition: number): boolean {
     return this.#current === partition;
   }
 
   /**
-   * A batch of this partition was closed: the next record goes elsewhere, to the one that is owed least
-   * of a few neighbours in the circle, the first of them drawn.
+   * Switches away from `from` after its batch was closed. Samples a few consecutive partitions from
+   * a random start, and takes the one with the smallest backlog.
    */
-  moveOn(from: number, { count, drawn, owed }: StickyChoice): void {
+  switchFrom(from: number, { count, randomInt, backlogBytes }: StickyChoice): void {
     if (from !== this.#current || count < 2) return;
     const others = count - 1;
-    const first = drawn() % others;
+    const first = randomInt() % others;
     let least = Number.POSITIVE_INFINITY;
-    for (let at = 0; at < Math.min(comparedMax, others) && least > 0; at++) {
+    for (let at = 0; at < Math.min(sampleSize, others) && least > 0; at++) {
       const candidate = (from + 1 + ((first + at) % others)) % count;
-      const bytes = owed(candidate);
+      const bytes = backlogBytes(candidate);
       if (bytes >= least) continue;
       least = bytes;
       this.#current = candidate;

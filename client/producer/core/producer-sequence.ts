@@ -1,33 +1,35 @@
 /**
- * The sequence of one producer on one partition. Sequences count records and begin at 0 in each epoch
- * (rule B6.2). A lost sequence is left behind by a greater epoch: the broker then refuses whatever of
- * the old one is still under way, so that it cannot appear behind what is sent later.
+ * The idempotent producer's sequence numbers for one partition. They count records and start at 0
+ * in each producer epoch (rule B6.2). A broken sequence is abandoned by bumping the epoch. The
+ * broker then rejects delayed batches from the old epoch, so they cannot land after newer ones.
  */
-import type { BatchSequence, QueuedBatch } from './queued-batch.ts';
+import type { BatchSequence, ProducerBatch } from './producer-batch.ts';
 
-/** Given out by the cluster. */
+/** Assigned by the controller. */
 export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
 const sequenceModulus = 2 ** 31;
-/** It travels as 16 bits. */
-const epochMax = 2 ** 15 - 1;
-/** Half the time for which a log knows a producer (rule B6.4): clocks differ, and records may be dated ahead. */
-const quietMsMax = 12 * 3_600_000;
+/** The epoch is a signed 16-bit field. */
+const maxEpoch = 2 ** 15 - 1;
+/**
+ * Half of the brokers' producer expiry (rule B6.4), to allow for clock skew and future timestamps.
+ */
+const maxIdleMs = 12 * 3_600_000;
 
-/** The sequence of what follows so many records. */
-export function sequenceBehind(sequence: BatchSequence, recordCount: number): BatchSequence {
+/** The sequence of the batch that follows `recordCount` records. */
+export function sequenceAfter(sequence: BatchSequence, recordCount: number): BatchSequence {
   const baseSequence = (sequence.baseSequence + recordCount) % sequenceModulus;
   return { ...sequence, baseSequence };
 }
 
 /**
- * What follows has sequence 0 again. A leader that has forgotten the producer would take that for its first
- * batch, and refuse this one: so nothing follows it before it is answered.
+ * True if the next batch wraps around to sequence 0. A leader that has forgotten the producer would
+ * accept that one as a first batch while rejecting this one, so it must wait for this response.
  */
-export function usesUpSequences(batch: QueuedBatch<unknown> | undefined): boolean {
+export function wrapsSequence(batch: ProducerBatch<unknown> | undefined): boolean {
   if (batch?.sequence === undefined) return false;
   return batch.sequence.baseSequence + batch.recordCount === sequenceModulus;
 }
@@ -37,43 +39,44 @@ export class ProducerSequence {
   #next = 0;
   #usedMs: number | undefined;
 
-  /** Undefined while an id is wanted: at first, and when the epochs of the last one are used up. */
+  /** Undefined until an ID is assigned, and again when the epochs of that ID are exhausted. */
   get identity(): ProducerIdentity | undefined {
     return this.#identity;
   }
 
-  /** Takes an id that no other producer has; sequences begin at 0. */
+  /** Starts at sequence 0 under a new producer ID. */
   begin(identity: ProducerIdentity): void {
     this.#identity = identity;
     this.#next = 0;
   }
 
-  /** The sequence of the next batch. Asked only while there is an identity. */
+  /** Allocates the sequence numbers of the next batch. */
   take(recordCount: number): BatchSequence | undefined {
     if (this.#identity === undefined) return undefined;
     const sequence = { ...this.#identity, baseSequence: this.#next };
-    this.#next = sequenceBehind(sequence, recordCount).baseSequence;
+    this.#next = sequenceAfter(sequence, recordCount).baseSequence;
     return sequence;
   }
 
   /**
-   * Notes a use. True if the log may have forgotten the producer since the last one: it would refuse what goes on
-   * with this sequence, and where that answer is lost the batch could only fail, as maybe written.
+   * Records a use. Returns true if brokers may have expired the producer since the last one. They
+   * would reject the old sequence, and if that response were lost the batch would fail as
+   * `maybe-written`.
    */
-  endsQuiet(wallMs: number): boolean {
-    const before = this.#usedMs ?? wallMs;
+  touch(wallMs: number): boolean {
+    const previous = this.#usedMs ?? wallMs;
     this.#usedMs = wallMs;
-    return wallMs - before > quietMsMax;
+    return wallMs - previous > maxIdleMs;
   }
 
-  /** Goes on under the next epoch, or waits for another id. */
+  /** Bumps the epoch, or clears the identity if no epochs are left. */
   nextEpoch(): void {
-    const before = this.#identity;
+    const previous = this.#identity;
     this.#next = 0;
-    if (before === undefined) return;
+    if (previous === undefined) return;
     this.#identity =
-      before.producerEpoch >= epochMax
+      previous.producerEpoch >= maxEpoch
         ? undefined
-        : { producerId: before.producerId, producerEpoch: before.producerEpoch + 1 };
+        : { producerId: previous.producerId, producerEpoch: previous.producerEpoch + 1 };
   }
 }

@@ -1,7 +1,7 @@
-/** Which replica a reader asks. */
+/** The policy for choosing which replica to fetch from. */
 import type { NodeId } from '../../../proto/model/ids.ts';
 
-/** `nearest`: one in the reader's rack that is in sync, else any that is in sync. */
+/** `nearest` is an in-sync replica in the reader's rack, or failing that any in-sync replica. */
 export type ReadFrom = 'leader' | 'nearest' | NodeId;
 
 /** A replica as the metadata shows it. */
@@ -10,30 +10,35 @@ export interface ReplicaCandidate {
   readonly rack: string;
   readonly isLeader: boolean;
   readonly isInSync: boolean;
-  /** Known to be alive. */
+  /** The broker is not fenced. */
   readonly isLive: boolean;
-  /** It failed this reader a moment ago. */
+  /** A recent fetch from this replica failed or stalled. */
   readonly isAvoided: boolean;
 }
 
-/** How to choose. `drawn` spreads readers without a rack; it stays the same for one partition. */
-export interface ReplicaWish {
+/** `tieBreaker` is a random number, fixed per partition, that spreads readers across replicas. */
+export interface ReplicaPreference {
   readonly readFrom: ReadFrom;
   readonly rack: string | undefined;
-  readonly drawn: number;
+  readonly tieBreaker: number;
 }
 
-/** The replica to ask, or undefined while none can be asked. */
+/** Returns undefined while the required replica is unavailable. */
 export function chooseReplica(
   candidates: readonly ReplicaCandidate[],
-  wish: ReplicaWish,
+  preference: ReplicaPreference,
 ): ReplicaCandidate | undefined {
-  const leader = candidates.find((one) => one.isLeader);
-  if (wish.readFrom === 'leader') return leader;
-  if (wish.readFrom !== 'nearest') return candidates.find((one) => one.nodeId === wish.readFrom);
-  const good = candidates.filter((one) => one.isLive && one.isInSync && !one.isAvoided);
-  const sameRack = good.filter((one) => wish.rack !== undefined && one.rack === wish.rack);
-  const pool = sameRack.length > 0 ? sameRack : good;
-  // Where all were tried in vain the leader knows best.
-  return pool[wish.drawn % Math.max(1, pool.length)] ?? leader ?? candidates[0];
+  const leader = candidates.find((replica) => replica.isLeader);
+  if (preference.readFrom === 'leader') return leader;
+  if (preference.readFrom !== 'nearest')
+    return candidates.find((replica) => replica.nodeId === preference.readFrom);
+  const eligible = candidates.filter(
+    (replica) => replica.isLive && replica.isInSync && !replica.isAvoided,
+  );
+  const sameRack = eligible.filter(
+    (replica) => preference.rack !== undefined && replica.rack === preference.rack,
+  );
+  const pool = sameRack.length > 0 ? sameRack : eligible;
+  // Fall back to the leader when no replica is eligible.
+  return pool[preference.tieBreaker % Math.max(1, pool.length)] ?? leader ?? candidates[0];
 }

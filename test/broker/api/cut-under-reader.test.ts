@@ -1,6 +1,6 @@
 /** A reader for whom bytes came from the disk, and whose replica was cut before it took them. */
 import { expect, it } from 'vitest';
-import { scanBatches } from '../../../client/reader/read-chunk.ts';
+import { scanBatches } from '../../../client/reader/fetch-buffer.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { metadata, nodes } from '../replication/core/builders.ts';
 import { loneReplica } from '../replication/lone-replica.ts';

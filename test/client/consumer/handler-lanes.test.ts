@@ -1,11 +1,14 @@
 import { expect, it } from 'vitest';
-import { laneOfKey } from '../../../client/consumer/core/key-lane.ts';
-import { HandlerLanes, type HandlerLanesOptions } from '../../../client/consumer/handler-lanes.ts';
+import {
+  copyRecordsTogether,
+  HandlerLanes,
+  type HandlerLanesOptions,
+  laneForKey,
+} from '../../../client/consumer/handler-lanes.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { Delivery } from '../../../client/consumer/record-source.ts';
-import { keepTogether } from '../../../client/consumer/waiting-record.ts';
+import { EventLoopGuard } from '../../../client/reader/event-loop-guard.ts';
 import type { ReadRecord } from '../../../client/reader/read-record.ts';
-import { Turns } from '../../../client/reader/turns.ts';
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
@@ -30,24 +33,24 @@ function delivery(
 function lanesOf(lanes: number, handle: HandlerLanesOptions['handle']): HandlerLanes {
   const nothing = (): void => undefined;
   const others = {
-    turns: new Turns(new VirtualTime().clockFor('member')),
-    onRearranged: nothing,
+    guard: new EventLoopGuard(new VirtualTime().clockFor('member')),
+    onRequeued: nothing,
     onFailure: nothing,
   };
-  return new HandlerLanes({ lanes, waitingBytesMax: 1e6, handle, ...others });
+  return new HandlerLanes({ lanes, maxQueuedBytes: 1e6, handle, ...others });
 }
 
 /** A key for each of so many lanes. */
 function keysOf(lanes: number): Buffer[] {
   const keys = Array.from({ length: 100 }, (_, index) => Buffer.from(`key ${index}`));
   return Array.from({ length: lanes }, (_, lane) => {
-    const key = keys.find((one) => laneOfKey(one, lanes) === lane);
+    const key = keys.find((one) => laneForKey(one, lanes) === lane);
     if (key === undefined) throw new Error(`no key for lane ${lane}`);
     return key;
   });
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const yielding = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 it('a record that finds room when its partition is let go waits for no handler of another', async () => {
   const [slow, leaving] = [partition(0), partition(1)];
@@ -63,8 +66,8 @@ it('a record that finds room when its partition is let go waits for no handler o
   await lanes.push(delivery(slow, 0));
   for (let at = 0; at < 16; at++) await lanes.push(delivery(leaving, at));
   const pushed = lanes.push(delivery(leaving, 16));
-  leaving.isClosed = true;
-  lanes.rearrange();
+  leaving.close();
+  lanes.requeue();
   await pushed;
   expect(leaving.tracker.inFlight).toBe(0);
   goOn();
@@ -81,8 +84,8 @@ it('a record whose partition is let go while a lane is full of another waits no 
   const lanes = lanesOf(1, () => held);
   for (let at = 0; at < 17; at++) await lanes.push(delivery(slow, at));
   const pushed = lanes.push(delivery(leaving, 0));
-  leaving.isClosed = true;
-  lanes.rearrange();
+  leaving.close();
+  lanes.requeue();
   await pushed;
   expect(leaving.tracker.inFlight).toBe(0);
   goOn();
@@ -101,7 +104,7 @@ it('a handler that does not end keeps no more than so many records of its partit
   const pushed = lanes.push(delivery(stuck, 100_000)).then(() => {
     hasRoom = true;
   });
-  await turn();
+  await yielding();
   expect(hasRoom).toBe(false);
   end();
   await pushed;
@@ -115,7 +118,7 @@ it('a partition that goes on elsewhere leaves its place in a full lane', async (
   for (let at = 0; at < 17; at++) await lanes.push(delivery(moved, at));
   const pushed = lanes.push(delivery(other, 0));
   moved.moveTo({ offset: offset(50), epoch: undefined });
-  lanes.rearrange();
+  lanes.requeue();
   await pushed;
   expect(other.tracker.inFlight).toBe(1);
 });
@@ -134,17 +137,17 @@ it('behind a handler that does not end wait many records, the others are handled
     await lanes.push(delivery(stuck, at, { key: hot, value }));
     await lanes.push(delivery(other, at, { key, value }));
   }
-  await turn();
+  await yielding();
   expect(other.tracker.handled?.offset).toBe(90);
   let pushed = 90;
   const pushing = (async () => {
     for (; pushed < 200; pushed++) await lanes.push(delivery(stuck, pushed, { key: hot, value }));
   })();
-  await turn();
+  await yielding();
   expect(pushed).toBeLessThanOrEqual(101);
   end();
   await pushing;
-  await turn();
+  await yielding();
   expect(stuck.tracker.handled?.offset).toBe(200);
 });
 
@@ -161,7 +164,7 @@ it('what waits is bounded by its bytes, however many lanes there are, and keeps 
     for (; pushed < 100; pushed++)
       await lanes.push(delivery(stuck, pushed, { key: keys[pushed % 8], value }));
   })();
-  await turn();
+  await yielding();
   expect(begun).toBe(8);
   // 1 MB may wait.
   expect(pushed).toBe(10);
@@ -208,20 +211,20 @@ it('what waits of a paused partition makes room for others, and is handled in or
   });
   for (let at = 0; at < 17; at++) await lanes.push(delivery(paused, at));
   const pushed = lanes.push(delivery(paused, 17));
-  paused.isPaused = true;
-  lanes.rearrange();
+  paused.pause();
+  lanes.requeue();
   await pushed;
   for (let at = 1; at < 17; at++) await lanes.push(delivery(other, at));
   // One that was at hand when its partition was paused does not wait for room either.
   await lanes.push(delivery(paused, 18));
   end();
-  await turn();
+  await yielding();
   expect(handled).toEqual(['0:0', ...Array.from({ length: 16 }, (_, at) => `1:${at + 1}`)]);
   handled.length = 0;
-  paused.isPaused = false;
-  lanes.rearrange();
+  paused.resume(0);
+  lanes.requeue();
   await lanes.push(delivery(paused, 19));
-  await turn();
+  await yielding();
   expect(handled).toEqual(Array.from({ length: 19 }, (_, at) => `0:${at + 1}`));
   await lanes.stop();
 });
@@ -235,7 +238,7 @@ it('records that are given memory of their own keep each key, value and header, 
     ] as unknown as ReadRecord[];
   const records = made();
   const header = records[1]?.headers[0]?.value;
-  keepTogether(records);
+  copyRecordsTogether(records);
   expect(records).toEqual(made());
   expect(records[1]?.headers[0]?.value?.buffer).not.toBe(header?.buffer);
 });

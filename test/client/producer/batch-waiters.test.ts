@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { BatchWaiters, type WaitingGroup } from '../../../client/producer/batch-waiters.ts';
+import { BatchWaiters, type GroupWaiter } from '../../../client/producer/batch-waiters.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 
 const error = new HighwaterError('CLOSED', 'the end');
@@ -7,14 +7,14 @@ const error = new HighwaterError('CLOSED', 'the end');
 /** A letter for each record: the group that waits for it, or a dot for a promise of its own. */
 function waitersOf(records: string, told: string[]): BatchWaiters {
   const waiters = new BatchWaiters();
-  const groupOf = (name: string): WaitingGroup => ({
-    written: () => undefined,
-    failed: (_error, count) => told.push(name.repeat(count)),
+  const groupOf = (name: string): GroupWaiter => ({
+    onWritten: () => undefined,
+    onFailed: (_error, count) => told.push(name.repeat(count)),
   });
   for (let index = 0; index < records.length; index++) {
     const name = records.charAt(index);
-    if (name === '.') waiters.one(index, { resolve() {}, reject: () => void told.push('.') });
-    else if (name !== records[index - 1]) waiters.group(index, groupOf(name));
+    if (name === '.') waiters.addRecord(index, { resolve() {}, reject: () => void told.push('.') });
+    else if (name !== records[index - 1]) waiters.addGroup(index, groupOf(name));
   }
   return waiters;
 }
@@ -35,7 +35,7 @@ it.each(['aaaaaa', '......', 'aa.abb', '.aabb.', 'abab.a'])(
           [middle, records.slice(first, second)],
           [back, records.slice(second)],
         ] as const) {
-          waiters.failed(error, own.length);
+          waiters.fail(error, own.length);
           expect(told).not.toContain('');
           expect(sorted(told.splice(0).join(''))).toBe(sorted(own));
         }

@@ -1,7 +1,7 @@
 /** A close, and a flush, meet records wherever these wait. */
 import { beforeEach, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
-import { WaitingLine } from '../../../client/producer/waiting-line.ts';
+import { RecordBacklog } from '../../../client/producer/record-backlog.ts';
 import type { FakeCluster, FakeTopic } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { rejection } from '../support/rejection.ts';
@@ -77,12 +77,16 @@ it('a close that gives up leaves the connection to other producers', async () =>
 });
 
 it('a flush waits for a record whose topic becomes known in the same moment', async () => {
-  const line = new WaitingLine();
-  const told = { faultOf: () => undefined, placed: () => undefined, failed: () => undefined };
-  const sent = { ...told, acks: 'all' as const, records: [record], deadlineMs: 1, wallMs: 0 };
-  line.pushUnknown(record, { sent, next: 0, bytes: 0 });
-  const passed = line.passed().then(() => line.isEmpty);
-  line.placeResolved(record, undefined);
+  const line = new RecordBacklog();
+  const callbacks = {
+    validate: () => undefined,
+    onAppended: () => undefined,
+    onFailed: () => undefined,
+  };
+  const send = { ...callbacks, acks: 'all' as const, records: [record], deadlineMs: 1, wallMs: 0 };
+  line.parkForLookup(record, { send, next: 0, bytes: 0 });
+  const passed = line.flush().then(() => line.isEmpty);
+  line.completeLookup(record, undefined);
   await cluster.time.advance(1);
   line.shift();
   expect(await passed).toBe(true);

@@ -1,7 +1,7 @@
 /** What is left over when the lead has moved or a stream has ended: records that gather, and answers that come late. */
 import { expect, it } from 'vitest';
 import type { ProducerRetry } from '../../../client/index.ts';
-import { lostWith } from '../../../client/producer/lost-stream.ts';
+import { streamClosedError } from '../../../client/producer/broker-sender.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
@@ -88,14 +88,14 @@ it.each([
   'a stream that ends with %s, %s, ends its writes with %s, %s',
   (end, said, code, outcome) => {
     const reason = new HighwaterError(end, 'the end', { outcome: said });
-    expect(lostWith(reason, 'b1:9092')).toMatchObject({ code, outcome });
+    expect(streamClosedError(reason, 'b1:9092')).toMatchObject({ code, outcome });
   },
 );
 
 it.each(['b1:9092: another node has this address now', 'another node has this address now'])(
   'the end of a stream names its address once: %s',
   (text) => {
-    const { message } = lostWith(new HighwaterError('CONNECTION_LOST', text), 'b1:9092');
+    const { message } = streamClosedError(new HighwaterError('CONNECTION_LOST', text), 'b1:9092');
     expect(message).toBe('b1:9092: another node has this address now');
   },
 );

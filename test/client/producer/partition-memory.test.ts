@@ -33,14 +33,14 @@ function writeWith(
       isIdempotent: false,
       graceMs: 0,
       storedLevel: () => Promise.reject(new Error('nobody asks')),
-      bytesChanged() {},
-      memoryFree: (one) => freed.push(one),
-      batchLeft() {},
-      begunSince: () => 0,
-      batchOver() {},
-      retried() {},
-      identityWanted() {},
-      isIdentityLate: () => false,
+      onBytesChanged() {},
+      recycleBuffer: (one) => freed.push(one),
+      onBatchSent() {},
+      batchesStartedSince: () => 0,
+      onBatchComplete() {},
+      onRetry() {},
+      requestProducerId() {},
+      isProducerIdLate: () => false,
     },
     orders,
     partitionNumber(0),
@@ -49,8 +49,8 @@ function writeWith(
   const open = partition.begin({
     acks: 'all',
     waiters: new BatchWaiters(),
-    bytesMax: 1000,
-    bytesExpected: 100,
+    maxBytes: 1000,
+    expectedBytes: 100,
     memory,
     deadlineMs: Number.POSITIVE_INFINITY,
     isExclusive: false,
@@ -60,11 +60,11 @@ function writeWith(
   open.append(0, null, 'value');
   const send = (): void => {
     partition.queue.send(batch);
-    partition.sealed(batch);
+    partition.onSealed(batch);
   };
   act(partition, send, freed);
   const deliver = partition.queue.batches()[0];
-  if (deliver !== undefined) partition.written(deliver, deliver.attempts, answer);
+  if (deliver !== undefined) partition.onAcknowledged(deliver, deliver.attempts, answer);
   partition.failAll(new HighwaterError('CLOSED', 'the end'));
   return freed;
 }
@@ -93,7 +93,7 @@ it('memory of a batch that was sent twice is not used again: the first attempt m
     send();
     const [batch] = partition.queue.batches();
     const refusal = new HighwaterError('LEADERSHIP_LOST', 'gone', { outcome: 'not-written' });
-    if (batch !== undefined) partition.refused(batch, 1, refusal);
+    if (batch !== undefined) partition.onRejected(batch, 1, refusal);
     send();
   });
   expect(freed).toHaveLength(0);

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { gatherMsMax } from '../../../client/producer/core/leaving.ts';
+import { maxLingerMs } from '../../../client/producer/core/linger.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
@@ -73,7 +73,7 @@ describe('a producer', () => {
     const value = 'v'.repeat(batchBytesTarget);
     const records = Array.from({ length: 20 }, () => ({ topic: 'orders', value }));
     await cluster.run(producer.sendBatch(records));
-    expect(cluster.clientClock.now() - beganMs).toBeLessThan(gatherMsMax);
+    expect(cluster.clientClock.now() - beganMs).toBeLessThan(maxLingerMs);
   });
 
   it('holds little more than its records where many batches fill side by side', async () => {

@@ -1,7 +1,7 @@
 /** What a producer promises, where its retry meets something that random seeds hardly ever put there. */
 import { expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
-import type { SendBatchOptions } from '../../../client/producer/record.ts';
+import type { SendBatchOptions } from '../../../client/producer/producer-record.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
 import { runningCluster } from './calm-cluster.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { assignmentChange } from '../../../../client/consumer/core/assignment-change.ts';
+import { diffAssignment } from '../../../../client/consumer/core/assignment-change.ts';
 import { OffsetTracker } from '../../../../client/consumer/core/offset-tracker.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 
@@ -52,5 +52,5 @@ it('a partition that was given anew is let go and not kept', () => {
     ['b', 4],
     ['d', 4],
   ]);
-  expect(assignmentChange(held, assigned)).toEqual({ release: ['b', 'c'], take: ['d'] });
+  expect(diffAssignment(held, assigned)).toEqual({ release: ['b', 'c'], take: ['d'] });
 });

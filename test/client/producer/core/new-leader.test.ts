@@ -13,9 +13,9 @@ it('a former leader’s refusal costs the present one no pause, and its own does
   if (batch === undefined) throw new Error('there is one to send');
   queue.send(batch);
   queue.leaderChanged();
-  queue.refused(batch, notLeader, 0, 50);
+  queue.reject(batch, notLeader, 0, 50);
   expect(queue.next(0)).toBe(batch);
   queue.send(batch);
-  queue.refused(batch, notLeader, 0, 50);
+  queue.reject(batch, notLeader, 0, 50);
   expect(queue.next(49)).toBeUndefined();
 });

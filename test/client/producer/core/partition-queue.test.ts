@@ -198,7 +198,7 @@ describe('the batches of one partition', () => {
     const batch = one.queue.next(0);
     if (batch === undefined) throw new Error('there is one to send');
     one.queue.send(batch);
-    one.queue.refused(batch, refusal('NOT_LEADER'), 0, 50);
+    one.queue.reject(batch, refusal('NOT_LEADER'), 0, 50);
     expect(one.queue.next(49)).toBeUndefined();
     one.queue.leaderChanged();
     expect(one.queue.next(1)).toBe(batch);

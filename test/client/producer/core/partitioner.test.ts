@@ -3,7 +3,7 @@ import { Partitioners } from 'kafkajs';
 import { describe, expect, it } from 'vitest';
 import {
   murmur2,
-  partitionOfKey,
+  partitionForKey,
   StickyPartition,
 } from '../../../../client/producer/core/partitioner.ts';
 
@@ -34,7 +34,7 @@ describe('a key', () => {
         }));
         const message = { key: Buffer.from(key), value: null };
         const expected = kafkajs({ topic: 't', partitionMetadata, message });
-        return partitionOfKey(key, count) === expected;
+        return partitionForKey(key, count) === expected;
       }),
     );
   });
@@ -42,22 +42,26 @@ describe('a key', () => {
   it('means the same as text and as its UTF-8 bytes, of any length', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 600 }), (key) => {
-        expect(partitionOfKey(key, 97)).toBe(partitionOfKey(Buffer.from(key), 97));
+        expect(partitionForKey(key, 97)).toBe(partitionForKey(Buffer.from(key), 97));
       }),
     );
   });
 });
 
 describe('records without a key', () => {
-  const evenly = (count: number, drawn: number) => ({ count, drawn: () => drawn, owed: () => 0 });
+  const evenly = (count: number, randomInt: number) => ({
+    count,
+    randomInt: () => randomInt,
+    backlogBytes: () => 0,
+  });
 
   it('stay with one partition until its batch is closed, and then leave it', () => {
     const sticky = new StickyPartition();
     const first = sticky.pick(4, () => 5);
     expect(sticky.pick(4, () => 5)).toBe(first);
-    sticky.moveOn((first + 1) % 4, evenly(4, 5));
+    sticky.switchFrom((first + 1) % 4, evenly(4, 5));
     expect(sticky.pick(4, () => 5)).toBe(first);
-    sticky.moveOn(first, evenly(4, 5));
+    sticky.switchFrom(first, evenly(4, 5));
     expect(sticky.pick(4, () => 5)).not.toBe(first);
   });
 
@@ -65,16 +69,16 @@ describe('records without a key', () => {
     const sticky = new StickyPartition();
     expect(sticky.pick(8, () => 7)).toBe(7);
     expect(sticky.pick(2, () => 7)).toBeLessThan(2);
-    sticky.moveOn(1, evenly(1, 3));
+    sticky.switchFrom(1, evenly(1, 3));
     expect(sticky.pick(1, () => 3)).toBe(0);
   });
 
-  it('reach every partition where none is owed anything', () => {
+  it('reach every partition where none is backlogBytes anything', () => {
     const sticky = new StickyPartition();
     const met = new Set<number>();
     let at = sticky.pick(7, () => 0);
-    for (const drawn of fc.sample(fc.nat(), { seed: 1, numRuns: 200 })) {
-      sticky.moveOn(at, evenly(7, drawn));
+    for (const randomInt of fc.sample(fc.nat(), { seed: 1, numRuns: 200 })) {
+      sticky.switchFrom(at, evenly(7, randomInt));
       at = sticky.pick(7, () => 0);
       met.add(at);
     }
@@ -88,12 +92,16 @@ describe('records without a key', () => {
         fc.integer({ min: leaders, max: 60 }),
         fc.nat(),
         fc.nat({ max: leaders - 1 }),
-        (count, drawn, still) => {
+        (count, randomInt, still) => {
           const sticky = new StickyPartition();
-          const from = sticky.pick(count, () => drawn);
-          const owed = (partition: number) => (partition % leaders === still ? 1_000 : 10);
-          sticky.moveOn(from, { count, drawn: () => drawn, owed });
-          const next = sticky.pick(count, () => drawn);
+          const from = sticky.pick(count, () => randomInt);
+          const backlogBytes = (partition: number) => (partition % leaders === still ? 1_000 : 10);
+          sticky.switchFrom(from, {
+            count,
+            randomInt: () => randomInt,
+            backlogBytes: backlogBytes,
+          });
+          const next = sticky.pick(count, () => randomInt);
           return next !== from && (next % leaders !== still || count === leaders);
         },
       ),

@@ -37,18 +37,18 @@ export function walkProducer(
 }
 
 function act(world: QueueWorld, random: SeededRandom, loses: boolean): void {
-  const drawn = random.below(34);
-  if (drawn < 7) world.append(1 + random.below(2));
-  else if (drawn < 13) world.pump();
-  else if (drawn < 20) world.handle();
-  else if (drawn < 27) world.answer();
-  else if (drawn < 29) {
+  const randomInt = random.below(34);
+  if (randomInt < 7) world.append(1 + random.below(2));
+  else if (randomInt < 13) world.pump();
+  else if (randomInt < 20) world.handle();
+  else if (randomInt < 27) world.answer();
+  else if (randomInt < 29) {
     const code = refusals[random.below(refusals.length)] ?? 'NOT_LEADER';
     world.handle(new HighwaterError(code, code));
-  } else if (drawn < 30) world.disconnect(random.below(2) === 0);
-  else if (drawn < 31) world.straggle();
-  else if (drawn < 32) world.expire(15, 15);
-  else if (drawn < 33 && loses) world.log.lose(1 + random.below(4));
+  } else if (randomInt < 30) world.disconnect(random.below(2) === 0);
+  else if (randomInt < 31) world.straggle();
+  else if (randomInt < 32) world.expire(15, 15);
+  else if (randomInt < 33 && loses) world.log.lose(1 + random.below(4));
 }
 
 function check({ log: { values }, told, queue }: QueueWorld, loses: boolean): void {

@@ -1,7 +1,7 @@
 import { ProducerState } from '../../../../broker/storage/core/producer-state.ts';
 import { everyRule, type LogRules } from '../../../../broker/storage/core/rules.ts';
 import type { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
-import type { QueuedBatch } from '../../../../client/producer/core/queued-batch.ts';
+import type { ProducerBatch } from '../../../../client/producer/core/producer-batch.ts';
 import type { Acks } from '../../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
@@ -11,7 +11,7 @@ import { RecordCursor } from '../../../../proto/records/record-cursor.ts';
 
 /** What became of one record, as its sender was told. */
 export type Told = 'written' | 'not-written' | 'maybe-written';
-export type TestBatch = QueuedBatch<number[]>;
+export type TestBatch = ProducerBatch<number[]>;
 
 interface Begun {
   readonly batch: TestBatch;
@@ -115,8 +115,8 @@ export class QueueWorld {
     const plan = {
       acks,
       waiters: [],
-      bytesMax: 10_000,
-      bytesExpected: 200,
+      maxBytes: 10_000,
+      expectedBytes: 200,
       memory: undefined,
       // Some have waited for room, behind others whose time began later.
       deadlineMs: this.nowMs + this.deadlineMs / (this.#nextValue % 4 === 3 ? 2 : 1),
@@ -124,8 +124,8 @@ export class QueueWorld {
       expectedOffset: undefined,
     };
     const builder = new BatchBuilder({
-      maxBytes: plan.bytesMax,
-      expectedBytes: plan.bytesExpected,
+      maxBytes: plan.maxBytes,
+      expectedBytes: plan.expectedBytes,
     });
     return { batch: this.queue.begin(plan, builder), builder };
   }
@@ -154,12 +154,12 @@ export class QueueWorld {
     const { batch, attempt } = answer.request;
     if (batch.state !== 'in-flight' || batch.attempts !== attempt) return;
     if (answer.error === undefined) {
-      const isTold = batch.isTold;
-      const failed = this.queue.written(batch, this.nowMs);
+      const isTold = batch.isReported;
+      const failed = this.queue.acknowledge(batch, this.nowMs);
       if (!isTold) this.#tell(batch, 'written');
       this.#fail(failed);
     } else {
-      this.#fail(this.queue.refused(batch, answer.error, this.nowMs, 0));
+      this.#fail(this.queue.reject(batch, answer.error, this.nowMs, 0));
     }
   }
 
@@ -172,7 +172,7 @@ export class QueueWorld {
     for (const { batch, attempt } of lost) {
       if (batch.state !== 'in-flight' || batch.attempts !== attempt) continue;
       const error = new HighwaterError('CONNECTION_LOST', 'cut', { outcome: 'maybe-written' });
-      this.#fail(this.queue.refused(batch, error, this.nowMs, 0));
+      this.#fail(this.queue.reject(batch, error, this.nowMs, 0));
     }
   }
 

@@ -16,7 +16,7 @@ const replica = (id: number, more: Partial<ReplicaCandidate> = {}): ReplicaCandi
   isAvoided: false,
   ...more,
 });
-const wish = (rack?: string) => ({ readFrom: 'nearest', rack, drawn: 0 }) as const;
+const wish = (rack?: string) => ({ readFrom: 'nearest', rack, tieBreaker: 0 }) as const;
 
 describe('the nearest replica', () => {
   it('is one in the own rack that is in sync and alive, else another one that is', () => {
@@ -38,17 +38,17 @@ describe('the nearest replica', () => {
 
 describe('credit', () => {
   it('is never more than the bound and an eighth, with what is queued', () => {
-    const line = fc.record({ credit: fc.integer({ min: -500, max: 5_000 }) });
-    const lines = fc.array(line, { minLength: 1, maxLength: 5 });
+    const stream = fc.record({ credit: fc.integer({ min: -500, max: 5_000 }) });
+    const streams = fc.array(stream, { minLength: 1, maxLength: 5 });
     fc.assert(
       fc.property(
-        lines,
+        streams,
         fc.nat(10_000),
         fc.integer({ min: 1, max: 20_000 }),
         (all, queued, max) => {
           const before = all.reduce((sum, one) => sum + Math.max(0, one.credit), queued);
           const grants = decideGrants(all, max, queued);
-          for (const { line: granted, bytes } of grants) {
+          for (const { stream: granted, bytes } of grants) {
             expect(bytes).toBeGreaterThan(0);
             granted.credit += bytes;
           }
@@ -64,7 +64,7 @@ describe('credit', () => {
     const hoard = { credit: 10_000 };
     const starved = { credit: 0 };
     const [grant, ...more] = decideGrants([hoard, starved], 10_000, 0);
-    expect(grant?.line).toBe(starved);
+    expect(grant?.stream).toBe(starved);
     expect(grant?.bytes).toBeGreaterThan(0);
     expect(more).toHaveLength(0);
   });
@@ -81,8 +81,8 @@ describe('credit', () => {
         fc.integer({ min: 1, max: 8 }),
         fc.integer({ min: 8, max: 10_000 }),
         (count, max) => {
-          const lines = Array.from({ length: count }, () => ({ credit: 0 }));
-          expect(decideGrants(lines, max, 0)).toHaveLength(count);
+          const streams = Array.from({ length: count }, () => ({ credit: 0 }));
+          expect(decideGrants(streams, max, 0)).toHaveLength(count);
         },
       ),
     );

@@ -1,0 +1,192 @@
+/**
+ * Finds a group's coordinator and sends requests to it, rediscovering it after failures. Requests
+ * share one channel with the member's stream.
+ */
+import {
+  type CommitOffsetsRequest,
+  groupService,
+  type OffsetCommit,
+} from '../../proto/generated/highwater/v1/group.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { type BackoffPolicy, backoffDelayMs } from '../../proto/runtime/backoff.ts';
+import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
+import type { ClientContext } from '../client-context.ts';
+import { failureToError, finalError, moreInformativeError } from '../errors.ts';
+import { addressOf } from '../metadata/cluster-view.ts';
+import { sleep } from '../waiting.ts';
+
+const findTimeoutMs = 10_000;
+const attemptTimeoutMs = 10_000;
+const backoff = { minMs: 20, maxMs: 500 };
+const busyDelay = { msPerPartition: 2, maxMs: 4_000 };
+/** Errors from the right coordinator. Dropping its channel would also end the member's stream. */
+const busyCodes: ReadonlySet<string> = new Set([
+  'COORDINATOR_LOADING',
+  'DISK_FULL',
+  'NOT_ENOUGH_REPLICAS',
+  'OVERLOADED',
+]);
+
+export class CoordinatorClient {
+  readonly #context: ClientContext;
+  readonly #group: string;
+  readonly #signal: AbortSignal;
+  #channel: RpcChannel | undefined;
+  #finding: Promise<RpcChannel> | undefined;
+
+  /** The signal ends every wait. */
+  constructor(context: ClientContext, group: string, signal: AbortSignal) {
+    this.#context = context;
+    this.#group = group;
+    this.#signal = signal;
+  }
+
+  /** Returns the channel to the coordinator. Concurrent callers share one lookup. */
+  connect(timeoutMs = findTimeoutMs): Promise<RpcChannel> {
+    if (this.#channel !== undefined) return Promise.resolve(this.#channel);
+    this.#finding ??= this.#find(Math.min(findTimeoutMs, timeoutMs)).finally(() => {
+      this.#finding = undefined;
+    });
+    return this.#finding;
+  }
+
+  /**
+   * Drops the channel so that the next request rediscovers the coordinator, unless it is only busy.
+   */
+  invalidate(channel: RpcChannel, error?: HighwaterError): void {
+    if (this.#channel !== channel || (error !== undefined && busyCodes.has(error.code))) return;
+    this.#channel = undefined;
+    this.#context.channels.drop(channel);
+    this.#context.metadata.requestUpdate();
+  }
+
+  /** Sends a request, retrying across coordinator changes. */
+  async call<Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    timeoutMs: number,
+  ): Promise<Response> {
+    return (await this.#callWithRetries(method, request, timeoutMs, 0)).response;
+  }
+
+  /**
+   * Returns the error, if any, for each offset. An error is `maybe-written` if an earlier attempt
+   * lost its response.
+   */
+  async commit(
+    request: CommitOffsetsRequest,
+    timeoutMs: number,
+  ): Promise<(HighwaterError | undefined)[]> {
+    const { response, mayHaveBeenApplied } = await this.#callWithRetries(
+      groupService.commitOffsets,
+      request,
+      timeoutMs,
+      request.offsets.length,
+    );
+    return response.results.map(
+      ({ failure }) => failure && finalError(mayHaveBeenApplied, failureToError(failure)),
+    );
+  }
+
+  close(): void {
+    if (this.#channel !== undefined) this.#context.channels.drop(this.#channel);
+    this.#channel = undefined;
+  }
+
+  /**
+   * Retries until a response or the deadline. A busy coordinator must decode each retry again, so
+   * the backoff grows with the number of partitions in the request.
+   */
+  async #callWithRetries<Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    timeoutMs: number,
+    partitions: number,
+  ): Promise<{ readonly response: Response; readonly mayHaveBeenApplied: boolean }> {
+    const { clock, random } = this.#context.runtime;
+    const deadlineMs = clock.now() + timeoutMs;
+    const leftMs = (): number => Math.max(1, deadlineMs - clock.now());
+    let mayHaveBeenApplied = false;
+    let last: HighwaterError | undefined;
+    try {
+      for (let failures = 1; ; failures++) {
+        this.#context.channels.checkOpen();
+        let channel: RpcChannel | undefined;
+        let policy = backoff;
+        try {
+          channel = await this.connect(leftMs());
+          const response = await channel.unary(method, request, {
+            deadlineMs: Math.min(attemptTimeoutMs, leftMs()),
+            headers: this.#context.channels.headers,
+            signal: this.#signal,
+          });
+          return { response, mayHaveBeenApplied };
+        } catch (caught) {
+          const error = HighwaterError.from(caught);
+          // A failed lookup sent nothing, so it cannot have applied the request.
+          if (channel !== undefined && error.mayHaveBeenApplied) mayHaveBeenApplied = true;
+          const isTransient = error.retriable || error.code === 'CLOSED';
+          if (!isTransient || this.#signal.aborted) throw error;
+          last = moreInformativeError(
+            last,
+            this.#context.channels.toCallerError('the coordinator', error),
+          );
+          if (clock.now() >= deadlineMs) throw last;
+          if (channel !== undefined) this.invalidate(channel, error);
+          if (busyCodes.has(error.code)) policy = busyBackoff(partitions);
+        }
+        await sleep(
+          clock,
+          Math.min(backoffDelayMs(random, failures, policy), leftMs()),
+          this.#signal,
+        );
+        // An attempt with no time left would only turn a definite rejection into `maybe-written`.
+        if (clock.now() >= deadlineMs) throw last;
+      }
+    } catch (caught) {
+      throw finalError(mayHaveBeenApplied, caught);
+    }
+  }
+
+  async #find(timeoutMs: number): Promise<RpcChannel> {
+    const { calls, channels } = this.#context;
+    const found = await calls.call(
+      groupService.findCoordinator,
+      { group: this.#group },
+      { timeoutMs, signal: this.#signal },
+    );
+    this.#channel = channels.openDedicated(addressOf(found), 'control');
+    return this.#channel;
+  }
+}
+
+function busyBackoff(partitions: number): BackoffPolicy {
+  const ms = Math.min(partitions * busyDelay.msPerPartition, busyDelay.maxMs);
+  return { ...backoff, maxMs: Math.max(backoff.maxMs, ms) };
+}
+
+const fetchOffsetsTimeoutMs = 30_000;
+
+/**
+ * Fetches the group's committed offsets for the given partitions, or all of them for an empty list.
+ */
+export async function fetchCommittedOffsets(
+  coordinator: CoordinatorClient,
+  identity: { readonly group: string; readonly generation: number },
+  wanted: readonly { readonly topicId: TopicId; readonly partition: number }[],
+): Promise<readonly OffsetCommit[]> {
+  const { group, generation } = identity;
+  const partitions = wanted.map(({ topicId, partition }) => ({
+    topicId,
+    topic: '',
+    partitions: [partitionNumber(partition)],
+    given: [],
+  }));
+  const { offsets } = await coordinator.call(
+    groupService.fetchOffsets,
+    { group, generation, partitions },
+    fetchOffsetsTimeoutMs,
+  );
+  return offsets;
+}

@@ -1,0 +1,350 @@
+/**
+ * Implements `Consumer.run`: feeds records to the handler lanes, retries failures and writes dead
+ * letters.
+ */
+
+import { inspect } from 'node:util';
+import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { ClientContext } from '../client-context.ts';
+import { Producer } from '../producer/producer.ts';
+import type { ProducerRecord } from '../producer/producer-record.ts';
+import type { ReadRecord } from '../reader/read-record.ts';
+import {
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateCount,
+  validateOptions,
+} from '../validation.ts';
+import { sleep, untilAborted, waitForCallback } from '../waiting.ts';
+import type { ConsumerPipeline } from './consumer-pipeline.ts';
+import { HandlerLanes } from './handler-lanes.ts';
+import type { Delivery } from './record-source.ts';
+
+/**
+ * Handles one record. The record counts as handled when the function returns or its promise
+ * resolves. `close` waits for running handlers, and aborts `signal` only after `closeTimeoutMs`; to
+ * stop sooner, watch your own shutdown signal.
+ */
+export type RecordHandler = (record: ReadRecord, signal: AbortSignal) => Promise<void> | void;
+
+/** Options for {@link Consumer.run}. */
+export interface RunOptions {
+  /**
+   * `byKey` is the number of handlers that may run at once, capped at 10,000. Records with the same
+   * key are still handled in order.
+   * @defaultValue one record at a time
+   */
+  readonly concurrency?: { readonly byKey: number };
+  /**
+   * Retries failed records, then sends them to a dead-letter topic and continues.
+   * @defaultValue the first handler error ends the run
+   */
+  readonly deadLetter?: DeadLetterOptions;
+}
+
+export interface Run {
+  /** Records may finish out of order. */
+  readonly isConcurrent: boolean;
+  /** The records in handlers. After the run has ended, those that it stopped waiting for. */
+  inHandler(): readonly ReadRecord[];
+  /** Resolves when the consumer closes. Rejects with the error that ended the run. */
+  readonly ended: Promise<void>;
+  /** Starts no more handlers, and resolves when the running ones have finished. */
+  stop(): Promise<void>;
+}
+
+const maxLanes = 10_000;
+const defaultRetryPauseMs = 100;
+
+/** Starts delivering records to the handler. */
+export function runHandlers(
+  context: ClientContext,
+  pipeline: ConsumerPipeline,
+  handler: RecordHandler,
+  options: RunOptions,
+): Run {
+  if (typeof handler !== 'function')
+    throw invalidRequest(
+      `run ${formatValue(handler)}: expected a function that handles one record`,
+    );
+  validateRunOptions(options);
+  const concurrency = validateCount(options.concurrency?.byKey ?? 1, 1, 'concurrency.byKey');
+  const retrying = new RetryingHandler(context, pipeline, handler, options.deadLetter);
+  const { clock } = context.runtime;
+  const { releaseTimeoutMs } = pipeline.settings;
+  const hasDeadLetters = options.deadLetter !== undefined;
+  let failed: { readonly error: unknown } | undefined;
+  const lanes = new HandlerLanes({
+    lanes: Math.min(maxLanes, concurrency),
+    maxQueuedBytes: pipeline.settings.prefetchBytesMax,
+    guard: pipeline.source.guard,
+    handle: (delivery, isCancelled) => retrying.handle(delivery, isCancelled),
+    onRequeued: () => retrying.endPauses(),
+    onFailure: (error, delivery) => {
+      // Interrupting after this run has already failed could stop the next run instead.
+      if (failed !== undefined || (hasDeadLetters && isSuperseded(delivery))) return;
+      // A handler aborted by `close` does not fail the run. Its record stays uncommitted.
+      const isShuttingDown =
+        pipeline.signal.aborted || (hasDeadLetters && pipeline.source.isFinished);
+      if (!isShuttingDown) failed = { error };
+      pipeline.source.interrupt();
+      void lanes.stop();
+    },
+  });
+  const run = async (): Promise<void> => {
+    pipeline.setLanes(lanes);
+    try {
+      for (;;) {
+        const delivery = await pipeline.source.nextRecord();
+        if (delivery === undefined) break;
+        await lanes.push(delivery);
+        if (failed !== undefined) break;
+      }
+    } catch (error) {
+      failed ??= { error };
+    } finally {
+      // Stop waiting for handlers once the consumer is closed, or when they delay reporting a
+      // failure.
+      const timeouts =
+        failed === undefined ? [] : [sleep(clock, releaseTimeoutMs, pipeline.signal)];
+      await untilAborted(Promise.race([lanes.stop(), ...timeouts]), pipeline.signal);
+      await pipeline.commitInBackground();
+      await retrying.close();
+      pipeline.setLanes(undefined);
+    }
+    if (failed === undefined) return;
+    pipeline.source.clearInterrupt();
+    pipeline.rewind();
+    throw failed.error;
+  };
+  return {
+    isConcurrent: concurrency > 1,
+    inHandler: () => lanes.inHandler(),
+    ended: run(),
+    stop: () => lanes.stop(),
+  };
+}
+
+/** Validates up front, or a mistake would surface only when the first record fails. */
+function validateRunOptions(options: RunOptions): void {
+  rejectUnknownOptions(
+    validateOptions(options, 'run'),
+    { concurrency: true, deadLetter: true },
+    'run',
+  );
+  const { concurrency, deadLetter } = options;
+  if (concurrency !== undefined)
+    rejectUnknownOptions(
+      validateOptions(concurrency, 'concurrency'),
+      { byKey: true },
+      'concurrency',
+    );
+  if (deadLetter === undefined) return;
+  const { topic, retries = 0, retryPauseMs = 0 } = validateOptions(deadLetter, 'deadLetter');
+  rejectUnknownOptions(
+    deadLetter,
+    { topic: true, retries: true, retryPauseMs: true },
+    'deadLetter',
+  );
+  if (typeof topic !== 'string' || !isTopicName(topic))
+    throw invalidRequest(`deadLetter.topic ${formatValue(topic)}: expected ${topicNameExpected}`);
+  validateCount(retries, 0, 'deadLetter.retries');
+  validateCount(retryPauseMs, 0, 'deadLetter.retryPauseMs');
+}
+
+/** True if the record's partition was revoked or moved after the delivery. */
+function isSuperseded({ owned, tracker }: Delivery<ReadRecord>): boolean {
+  return owned.isClosed || owned.tracker !== tracker;
+}
+
+/** Calls the handler with retries, and sends records that keep failing to the dead-letter topic. */
+class RetryingHandler {
+  readonly #context: ClientContext;
+  readonly #pipeline: ConsumerPipeline;
+  readonly #handler: RecordHandler;
+  readonly #deadLetter: DeadLetterOptions | undefined;
+  /** Retry delays in progress: each one's cancellation check, and the function that ends it. */
+  readonly #pauses = new Map<() => boolean, () => void>();
+  #producer: Producer | undefined;
+
+  constructor(
+    context: ClientContext,
+    pipeline: ConsumerPipeline,
+    handler: RecordHandler,
+    deadLetter: DeadLetterOptions | undefined,
+  ) {
+    this.#context = context;
+    this.#pipeline = pipeline;
+    this.#handler = handler;
+    this.#deadLetter = deadLetter;
+  }
+
+  async handle({ item }: Delivery<ReadRecord>, isCancelled: () => boolean): Promise<void> {
+    const { signal, source } = this.#pipeline;
+    const { retries = 0, retryPauseMs = defaultRetryPauseMs } = this.#deadLetter ?? {};
+    // A failure during shutdown may only mean that the handler's dependencies are closing, and a
+    // revoked record may already be handled elsewhere. Leave both to the next owner.
+    const shouldStop = (): boolean => source.isFinished || isCancelled();
+    for (let attempt = 0; ; attempt++) {
+      try {
+        await this.#handler(item, signal);
+        return;
+      } catch (error) {
+        if (this.#deadLetter === undefined || shouldStop()) throw error;
+        if (attempt >= retries) return this.#sendToDeadLetter(item, error, this.#deadLetter);
+        await this.#pause(retryPauseMs, shouldStop);
+        if (shouldStop()) throw error;
+      }
+    }
+  }
+
+  /** Ends the delays of cancelled retries, so that they do not hold up a close or rebalance. */
+  endPauses(): void {
+    for (const [shouldStop, end] of this.#pauses) if (shouldStop()) end();
+  }
+
+  async #pause(ms: number, shouldStop: () => boolean): Promise<void> {
+    const { clock } = this.#context.runtime;
+    const waitOptions = { clock, deadlineMs: clock.now() + ms, signal: this.#pipeline.signal };
+    await waitForCallback(waitOptions, (end) => {
+      this.#pauses.set(shouldStop, end);
+      return () => this.#pauses.delete(shouldStop);
+    });
+  }
+
+  /** Once the consumer is closed, pending dead letters are abandoned. */
+  async close(): Promise<void> {
+    await this.#producer?.close(this.#pipeline.signal.aborted ? { timeoutMs: 0 } : {});
+  }
+
+  /**
+   * The record counts as handled only after its copy is acknowledged with acks=all. A record from
+   * the dead-letter topic itself is not copied, which would loop forever.
+   */
+  async #sendToDeadLetter(
+    record: ReadRecord,
+    error: unknown,
+    { topic }: DeadLetterOptions,
+  ): Promise<void> {
+    const { settings } = this.#pipeline;
+    if (record.topic !== topic) await this.#copy(record, error, topic);
+    const { topic: from, partition, offset } = record;
+    settings.onEvent({ kind: 'dead-letter', topic: from, partition, offset, error });
+  }
+
+  async #copy(record: ReadRecord, error: unknown, topic: string): Promise<void> {
+    const { settings } = this.#pipeline;
+    this.#producer ??= new Producer(this.#context, { acks: 'all' }, () => undefined);
+    try {
+      await sendFirstThatFits(
+        this.#producer,
+        buildDeadLetters(record, error, { topic, group: settings.group }),
+      );
+    } catch (caught) {
+      throw new HighwaterError(
+        HighwaterError.from(caught).code,
+        `could not write to dead-letter topic "${topic}"; the record had failed with ${describeError(error)}`,
+        {
+          cause: caught,
+          facts: { topic },
+        },
+      );
+    }
+  }
+}
+
+async function sendFirstThatFits(
+  producer: Producer,
+  [copy, ...shorter]: readonly ProducerRecord[],
+): Promise<void> {
+  if (copy === undefined) return;
+  try {
+    await producer.send(copy);
+  } catch (caught) {
+    const isTooLarge = HighwaterError.from(caught).code === 'RECORD_TOO_LARGE';
+    if (!isTooLarge || shorter.length === 0) throw caught;
+    await sendFirstThatFits(producer, shorter);
+  }
+}
+
+/** How {@link Consumer.run} retries failed records, and where it sends those that keep failing. */
+export interface DeadLetterOptions {
+  /**
+   * An existing topic that receives a copy of each failed record. Headers prefixed
+   * `highwater.dead-letter.` describe its origin and the error.
+   */
+  readonly topic: string;
+  /**
+   * How many times to retry the handler first.
+   * @defaultValue 0
+   */
+  readonly retries?: number;
+  /**
+   * The delay between attempts, in milliseconds.
+   * @defaultValue 100
+   */
+  readonly retryPauseMs?: number;
+}
+
+const headerPrefix = 'highwater.dead-letter.';
+/** Longer messages and stack traces are truncated. */
+const maxErrorLength = 4_096;
+/** The message length in the brief variant, which omits the stack trace. */
+const maxBriefErrorLength = 100;
+/** Limits the cause chain, which may be circular. */
+const maxCauses = 5;
+
+/**
+ * Builds dead-letter copies of a record with full, brief and no error headers. They are tried in
+ * that order, because the record alone may almost fill the topic's size limit.
+ *
+ * The original timestamp moves to a header, or retention could delete an old record immediately.
+ * Dead-letter headers from an earlier failure are dropped.
+ */
+export function buildDeadLetters(
+  record: ReadRecord,
+  error: unknown,
+  { topic, group }: { readonly topic: string; readonly group: string },
+): readonly ProducerRecord[] {
+  const text = describeError(error);
+  const origin = {
+    group,
+    topic: record.topic,
+    partition: String(record.partition),
+    offset: String(record.offset),
+    timestamp: String(record.timestamp),
+  };
+  const stack = error instanceof Error ? (error.stack ?? '') : '';
+  const full = {
+    ...origin,
+    error: text.slice(0, maxErrorLength),
+    stack: stack.slice(0, maxErrorLength),
+  };
+  const brief = { ...origin, error: text.slice(0, maxBriefErrorLength) };
+  const kept = record.headers.filter(({ key }) => !key.startsWith(headerPrefix));
+  return [full, brief, {}].map((facts) => ({
+    topic,
+    key: record.key,
+    value: record.value,
+    headers: [...kept, ...Object.entries<string>(facts).map(prefixHeader)],
+  }));
+}
+
+function prefixHeader([name, value]: readonly [string, string]): [string, string] {
+  return [`${headerPrefix}${name}`, value];
+}
+
+/** Describes an error with its causes, since wrappers such as "fetch failed" say little alone. */
+export function describeError(error: unknown): string {
+  const texts: string[] = [];
+  let next = error;
+  while (next instanceof Error && texts.length < maxCauses) {
+    texts.push(`${next.name}: ${next.message}`);
+    // The first error of an AggregateError (one per address of a host, for example) is enough.
+    next = next.cause ?? (next instanceof AggregateError ? next.errors[0] : undefined);
+  }
+  if (texts.length === 0) texts.push(typeof error === 'string' ? error : inspect(error));
+  return texts.join('; cause: ');
+}

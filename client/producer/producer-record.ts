@@ -1,0 +1,190 @@
+/** Records and send options as users pass them, and their validation. */
+import { isUint8Array } from 'node:util/types';
+import { type Acks, acksLevels } from '../../proto/model/acks.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import {
+  headerPair,
+  isHeaderList,
+  type RecordBytes,
+  type RecordHeaders,
+} from '../../proto/records/record-writer.ts';
+import {
+  findUnknownOption,
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateChoice,
+  validateOptions,
+} from '../validation.ts';
+
+/** A record to send. Strings are encoded as UTF-8. */
+export interface ProducerRecord {
+  /** The name of an existing topic. */
+  readonly topic: string;
+  /**
+   * The payload. A null value is a tombstone in a compacted topic.
+   * @defaultValue null
+   */
+  readonly value?: RecordBytes;
+  /**
+   * Records with the same key go to the same partition, in order.
+   * @defaultValue null
+   */
+  readonly key?: RecordBytes;
+  /**
+   * An object, a list of `[name, value]` pairs (names may repeat), or the headers of a consumed
+   * record.
+   * @defaultValue no headers
+   */
+  readonly headers?: RecordHeaders;
+  /**
+   * The partition to write to.
+   * @defaultValue chosen by the partitioner
+   */
+  readonly partition?: number;
+  /**
+   * Milliseconds since the Unix epoch.
+   * @defaultValue the time of the call
+   */
+  readonly timestamp?: number;
+}
+
+type HeaderPair = readonly [name: string, value: RecordBytes];
+
+/** Options for {@link Producer.send}. */
+export interface SendOptions {
+  /**
+   * Acknowledgement level for this call.
+   * @defaultValue the producer's `acks`
+   */
+  readonly acks?: Acks;
+  /**
+   * Rejects the call with `CANCELLED`. Records that are already in a batch may still be written.
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** Options for {@link Producer.sendBatch}. */
+export interface SendBatchOptions extends SendOptions {
+  /**
+   * Writes all records or none, as one batch in the first record's partition.
+   * @defaultValue false
+   */
+  readonly atomic?: boolean;
+  /**
+   * Writes only if this is the partition's log end offset, and fails with `OFFSET_MISMATCH`
+   * otherwise. Implies `atomic`. Use it for optimistic concurrency or to enforce a single writer.
+   * @defaultValue no condition
+   */
+  readonly expectedOffset?: bigint;
+}
+
+const recordNames: Readonly<Record<keyof ProducerRecord, true>> = {
+  topic: true,
+  value: true,
+  key: true,
+  headers: true,
+  partition: true,
+  timestamp: true,
+};
+/** Checked strictly: ignoring a misplaced `expectedOffset` would make the write unconditional. */
+const optionNames = {
+  send: { acks: true, signal: true },
+  sendBatch: { acks: true, signal: true, atomic: true, expectedOffset: true },
+  writer: { acks: true },
+} as const;
+
+/** Validates the options of a call and returns its acknowledgement level. */
+export function resolveAcks(
+  options: SendOptions | undefined,
+  defaultAcks: Acks,
+  call: keyof typeof optionNames,
+): Acks {
+  if (options === undefined) return defaultAcks;
+  rejectUnknownOptions<object>(validateOptions(options, call), optionNames[call], call);
+  const { acks } = options;
+  return acks === undefined ? defaultAcks : validateChoice(acks, acksLevels, 'acks');
+}
+
+/** Returns the error for an invalid record, or undefined. */
+export function findRecordError(record: ProducerRecord): HighwaterError | undefined {
+  if (typeof record !== 'object' || record === null)
+    return invalidRequest(
+      `record: expected an object with a topic and a value, not ${String(record)}`,
+    );
+  const { topic, key, value, headers, timestamp } = record;
+  if (typeof topic !== 'string') return invalidRequest('record.topic: expected a topic name');
+  if (value === undefined) {
+    const error = findUnknownOption(record, recordNames, 'record');
+    if (error !== undefined) return error;
+  }
+  if (!isBytes(key)) return invalidRequest('key: expected a string, bytes or null');
+  if (!isBytes(value)) return invalidRequest('value: expected a string, bytes or null');
+  if (timestamp !== undefined && !(Number.isSafeInteger(timestamp) && timestamp >= 0))
+    return invalidRequest(`timestamp ${String(timestamp)}: expected whole milliseconds from 0`);
+  return headers === undefined ? undefined : findHeadersError(headers);
+}
+
+function findHeadersError(headers: RecordHeaders): HighwaterError | undefined {
+  // Reject iterables such as Map, whose entries `Object.entries` would silently miss.
+  const isObject = typeof headers === 'object' && headers !== null && !(Symbol.iterator in headers);
+  if (!isObject && !Array.isArray(headers))
+    return invalidRequest(`headers ${formatValue(headers)}: expected an object or a list of pairs`);
+  for (const pair of headerPairs(headers) as readonly unknown[]) {
+    if (!Array.isArray(pair)) return invalidRequest(`header ${String(pair)}: expected a pair`);
+    const [name, value] = pair as readonly unknown[];
+    if (typeof name !== 'string' || !isBytes(value))
+      return invalidRequest(`header ${String(name)}: expected a string, bytes or null`);
+  }
+  return undefined;
+}
+
+function headerPairs(headers: RecordHeaders): readonly HeaderPair[] {
+  return isHeaderList(headers) ? headers.map(headerPair) : Object.entries(headers);
+}
+
+/** Avoids `instanceof`: under jsdom-style test globals even a Buffer is not a `Uint8Array`. */
+function isBytes(value: unknown): boolean {
+  return value === undefined || value === null || typeof value === 'string' || isUint8Array(value);
+}
+
+/**
+ * Deep-copies a record, because the caller may reuse the object or its buffers after `send`
+ * returns.
+ */
+export function copyRecord(record: ProducerRecord): ProducerRecord {
+  const { topic, key, value, headers, partition, timestamp } = record;
+  return {
+    ...record,
+    topic,
+    key: copyBytes(key),
+    value: copyBytes(value),
+    ...(headers === undefined ? {} : { headers: headerPairs(headers).map(copyHeader) }),
+    ...(partition === undefined ? {} : { partition }),
+    ...(timestamp === undefined ? {} : { timestamp }),
+  };
+}
+
+function copyHeader([name, value]: HeaderPair): HeaderPair {
+  return [name, copyBytes(value)];
+}
+
+function copyBytes(bytes: RecordBytes): RecordBytes {
+  return isUint8Array(bytes) ? Buffer.from(bytes) : bytes;
+}
+
+/** Approximate memory use of a record that is not in a batch yet. */
+export function estimateRecordBytes({ key, value, headers }: ProducerRecord): number {
+  let bytes = 128 + (key?.length ?? 0) + (value?.length ?? 0);
+  if (headers === undefined) return bytes;
+  for (const [name, text] of headerPairs(headers)) bytes += name.length + (text?.length ?? 0);
+  return bytes;
+}
+
+export function tooLargeError(record: ProducerRecord, maxBytes: number): HighwaterError {
+  return new HighwaterError(
+    'RECORD_TOO_LARGE',
+    `a record of about ${estimateRecordBytes(record)} bytes does not fit in a batch: topic "${record.topic}" has max.message.bytes=${maxBytes}`,
+    { facts: { bytesMax: maxBytes } },
+  );
+}

@@ -1,0 +1,96 @@
+/**
+ * Combines the offset queries of one tick into one ListOffsets request per broker, so that opening
+ * a topic with a thousand partitions costs one request per leader.
+ */
+import {
+  fetchService,
+  type OffsetAnswer,
+  type OffsetQuery,
+} from '../../proto/generated/highwater/v1/fetch.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
+import { raceAbort } from '../waiting.ts';
+import { SharedBackoff } from './shared-backoff.ts';
+
+/** A request that collects queries until the end of the tick. */
+interface PendingRequest {
+  readonly queries: OffsetQuery[];
+  readonly results: Promise<readonly OffsetAnswer[]>;
+  /** One abortable promise per signal, because adding an abort listener takes linear time. */
+  readonly resultsBySignal: Map<AbortSignal, PendingRequest['results']>;
+}
+
+/** With `linearizable`, the broker proves that it is still the leader before it responds. */
+export type OffsetLevel = 'leader' | 'linearizable';
+
+export const listOffsetsTimeoutMs = 5_000;
+const backoff = { minMs: 20, maxMs: 500 };
+/** Further queries go into additional, concurrent requests. */
+const maxQueriesPerRequest = 1_000;
+
+/** Shared by all readers of one client. */
+export class ListOffsetsBatcher {
+  readonly #channels: ConnectionPool;
+  readonly #runtime: ClientRuntime;
+  readonly #pending = new Map<string, PendingRequest>();
+  readonly #backoffs = new WeakMap<AbortSignal, SharedBackoff>();
+
+  constructor(channels: ConnectionPool, runtime: ClientRuntime) {
+    this.#channels = channels;
+    this.#runtime = runtime;
+  }
+
+  /** Makes one attempt. A partition error is part of the result; a failed request rejects. */
+  async query(
+    address: string,
+    query: OffsetQuery,
+    { level, signal }: { readonly level: OffsetLevel; readonly signal?: AbortSignal },
+  ): Promise<OffsetAnswer> {
+    const pending = this.#requestFor(address, level);
+    const index = pending.queries.push(query) - 1;
+    const result = (await abortableResults(pending, signal))[index];
+    if (result !== undefined) return result;
+    throw new HighwaterError(
+      'INTERNAL',
+      `the ListOffsets response has no result for partition ${query.partition}`,
+    );
+  }
+
+  /**
+   * Waits before a retry. Queries with the same signal wake together, so they are batched again.
+   */
+  backOff(failures: number, signal: AbortSignal): Promise<void> {
+    const shared = this.#backoffs.get(signal) ?? new SharedBackoff(this.#runtime, backoff, signal);
+    this.#backoffs.set(signal, shared);
+    return shared.wait(failures);
+  }
+
+  #requestFor(address: string, level: OffsetLevel): PendingRequest {
+    const key = `${level} ${address}`;
+    const existing = this.#pending.get(key);
+    if (existing !== undefined && existing.queries.length < maxQueriesPerRequest) return existing;
+    const queries: OffsetQuery[] = [];
+    const endOfTick = yieldToEventLoop(this.#runtime.clock);
+    const results = endOfTick.then(async () => {
+      this.#pending.delete(key);
+      const request = { partitions: queries, level };
+      const limits = { deadlineMs: listOffsetsTimeoutMs };
+      return (await this.#channels.call(address, fetchService.listOffsets, request, limits))
+        .partitions;
+    });
+    const pending: PendingRequest = { queries, results, resultsBySignal: new Map() };
+    this.#pending.set(key, pending);
+    return pending;
+  }
+}
+
+function abortableResults(
+  pending: PendingRequest,
+  signal: AbortSignal | undefined,
+): PendingRequest['results'] {
+  if (signal === undefined) return pending.results;
+  const results = pending.resultsBySignal.get(signal) ?? raceAbort(pending.results, signal);
+  pending.resultsBySignal.set(signal, results);
+  return results;
+}
